@@ -18,10 +18,10 @@ from talos_stacks.clients.talos import Client, Code, Credentials, CredentialsErr
 from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.connection import NoDetails
 from talos_stacks.clients.talos.gen.machine_pb2 import Bootstrap, BootstrapRequest, BootstrapResponse
-from talos_stacks.clients.talos.polling import Patience, joined, until_met
+from talos_stacks.clients.talos.polling import WaitOptions, combine_errors, poll_until
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.machinery import KeyPair
-from talos_stacks.machinery.pki import SERVER, issue, named
+from talos_stacks.machinery.pki import SERVER_AUTH, issue_certificate, subject_name
 from talos_stacks.topology import Topology
 
 from .recovery import Recovery
@@ -49,7 +49,7 @@ class BootstrapRelay:
         self._recovery = recovery
         self._credentials = credentials
         self._authority = authority
-        self._patience = Patience(timeout=topology.rollout.timeout, report=pulumi.log.info)
+        self._wait_options = WaitOptions(timeout=topology.rollout.timeout, report=pulumi.log.info)
 
     def endpoint(self) -> pulumi.Output[str]:
         """Start the relay and return its address.
@@ -85,19 +85,19 @@ class BootstrapRelay:
         credentials = await self._credentials.future()
         assert credentials is not None  # noqa: S101 - the machine secrets are always known in an update
         control_planes, node = self._topology.controlplanes, self._topology.bootstrap
-        existence = await etcd.existence(control_planes, credentials, patience=self._patience)
+        existence = await etcd.existence(control_planes, credentials, wait_options=self._wait_options)
         if existence.where:
             pulumi.log.info(
                 f"etcd already exists on {existence.where.name}; recording the bootstrap without repeating it"
             )
             return
         if existence.unknown:
-            raise joined(existence.unknown)
+            raise combine_errors(existence.unknown)
         if self._recovery:
-            await self._recovery.start(node, credentials, self._patience)
+            await self._recovery.start(node, credentials, self._wait_options)
             return
         async with Client(str(node.address), credentials, name=node.name) as client:
-            await until_met(node, lambda: _try_bootstrap(client), self._patience)
+            await poll_until(node, lambda: _try_bootstrap(client), self._wait_options)
 
 
 async def _try_bootstrap(client: Client) -> Unmet | None:
@@ -105,7 +105,7 @@ async def _try_bootstrap(client: Client) -> Unmet | None:
         await client.bootstrap()
     except TalosError as error:
         if error.code in _RETRYABLE_CODES:
-            return Unmet(error.message, error.cure, "the node to accept the etcd bootstrap")
+            return Unmet(error.message, error.hint, "the node to accept the etcd bootstrap")
         if error.code is not Code.ALREADY_EXISTS:
             raise
     return None
@@ -113,8 +113,14 @@ async def _try_bootstrap(client: Client) -> Unmet | None:
 
 def _server_context(authority: KeyPair) -> ssl.SSLContext:
     key, valid_from = ed25519.Ed25519PrivateKey.generate(), datetime.now(UTC) - timedelta(minutes=5)
-    certificate = issue(
-        authority, key, named("talos-stacks"), [SERVER], now=valid_from, lifetime=timedelta(hours=6), hosts=[_LOOPBACK]
+    certificate = issue_certificate(
+        authority,
+        key,
+        subject_name("talos-stacks"),
+        [SERVER_AUTH],
+        now=valid_from,
+        lifetime=timedelta(hours=6),
+        hosts=[_LOOPBACK],
     )
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.verify_mode = ssl.CERT_REQUIRED

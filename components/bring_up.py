@@ -13,7 +13,7 @@ from pulumiverse_talos import cluster, machine
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.lifecycle.node.task_inputs import ControlPlaneInputs, control_plane_inputs
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.provenance.lookup import Causes
+from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, talosconfig
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -25,12 +25,12 @@ from .nodes.base import ProvisionedNode
 from .recovery import Recovery
 from .resources.kubernetes import Kubernetes
 from .resources.manifests import Manifests
-from .resources.node import Machines, Membership, Release
+from .resources.node import LifecycleProvider, Membership, Release
 from .rollout.dependencies import NodeOrder
 from .rollout.first_configuration import choose_apply_mode
 from .rollout.hooks import Rollout
-from .rollout.migration_order import Takeover
-from .state.deployed import MIGRATED, Record
+from .rollout.migration_order import MigrationOrder
+from .state.deployed import MIGRATED, DeployedState
 from .state.endpoint_migration import talos_endpoint
 
 
@@ -51,15 +51,15 @@ class BringUpArgs:
     """The schematic ID of each node."""
     leaving: Sequence[Node | KubeadmNode]
     """The control planes that are still etcd members, but are retiring or being migrated from kubeadm."""
-    takeover: Takeover | None
+    takeover: MigrationOrder | None
     """The order of a kubeadm migration, if there is one."""
     rollout: Rollout
-    causes: Causes
+    causes: SourceLookup
     """Finds the patch or stack file key that sets a config field."""
     recovery: Recovery | None
     """The etcd snapshot to bootstrap from, if there is one."""
     provider: talos.Provider
-    own_provider: Machines
+    own_provider: LifecycleProvider
     """The talos-lifecycle provider."""
     everything: Sequence[pulumi.Resource]
     """All other components of the cluster. The protected kubeconfig depends on them, which protects them too."""
@@ -81,12 +81,12 @@ class BringUp(pulumi.ComponentResource):
     kubeconfig: pulumi.Output[str]
     talosconfig: pulumi.Output[str]
 
-    def __init__(self, name: str, record: Record, opts: pulumi.ResourceOptions | None = None) -> None:
+    def __init__(self, name: str, record: DeployedState, opts: pulumi.ResourceOptions | None = None) -> None:
         """Register the component. ``record`` is filled from the state by the time the URN resolves; then call `run`."""
         migrations = pulumi.ResourceOptions(state_migrations=[record.read])
         super().__init__("talos-stacks:index:BringUp", name, None, pulumi.ResourceOptions.merge(opts, migrations))
         self._deployed = record
-        self._order: NodeOrder | Takeover
+        self._order: NodeOrder | MigrationOrder
 
     def run(self, args: BringUpArgs) -> None:
         """Register the resources of each node, then the bootstrap and the manifests, then the kubeconfig."""
@@ -120,7 +120,7 @@ class BringUp(pulumi.ComponentResource):
                 "bootstrap": bootstrap_id,
                 "recoverFrom": args.recovery.source if args.recovery else "",
                 "importFrom": topology.secrets.import_from or "",
-                "architecture": (deployed.lives and deployed.architecture) or topology.architecture,
+                "architecture": (deployed.is_bootstrapped and deployed.architecture) or topology.architecture,
             }
         )
 
@@ -135,16 +135,16 @@ class BringUp(pulumi.ComponentResource):
         nodes = (*topology.controlplanes, *topology.workers)
         for node in nodes:
             self._add_release(node)
-        if self._deployed.lives:
+        if self._deployed.is_bootstrapped:
             registry.kubernetes = self._add_kubernetes(after=registry.releases.values())
         for node in nodes:
             self._add_apply(node)
         return [registry.kubernetes or self._add_kubernetes(after=registry.applies.values())]
 
-    def _add_migrating_nodes(self, order: Takeover) -> list[pulumi.Resource]:
+    def _add_migrating_nodes(self, order: MigrationOrder) -> list[pulumi.Resource]:
         """Register the nodes in migration order, and return the Kubernetes resource and the kubeadm node removals."""
         self._order = order
-        for node in order.nodes_in_order(self._lifecycle_options(hooks=self._args.rollout.departure_gate())):
+        for node in order.nodes_in_order(self._lifecycle_options(hooks=self._args.rollout.kubeadm_removal_gate())):
             self._add_release(node)
             order.add_apply(node, self._add_apply(node))
         return [self._add_kubernetes(after=self._registry.applies.values()), *order.removals]
@@ -215,12 +215,12 @@ class BringUp(pulumi.ComponentResource):
 
     def _add_kubernetes(self, *, after: Iterable[pulumi.Resource]) -> Kubernetes:
         args, options = self._args, self._lifecycle_options(depends_on=list(after))
-        return Kubernetes(args.topology, args.machines, args.configurations, self._deployed.lives, options)
+        return Kubernetes(args.topology, args.machines, args.configurations, self._deployed.is_bootstrapped, options)
 
     def _add_manifests(self, *, after: Sequence[pulumi.Resource]) -> Manifests:
         """The manifests follow the applies of the control planes, whose configs declare them."""
         args, options = self._args, self._lifecycle_options(depends_on=list(after), hooks=manifest_hooks())
-        return Manifests(args.plan, args.machines, args.configurations, self._deployed.lives, options)
+        return Manifests(args.plan, args.machines, args.configurations, self._deployed.is_bootstrapped, options)
 
     def _add_bootstrap(self) -> machine.Bootstrap:
         node, timeout = self._args.topology.bootstrap, self._args.topology.rollout.timeout

@@ -10,7 +10,7 @@ import pulumi
 
 from talos_stacks.deprecated.signatures import legacy_signature
 from talos_stacks.machineconfig import NodeFacts
-from talos_stacks.machineconfig.provenance.lookup import Causes
+from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.state_check import ONLY_STATE, RESULT_PREFIX
@@ -21,25 +21,25 @@ from .cluster_args import ClusterArgs
 from .health import when_healthy
 from .images import BootImages, BootImagesArgs
 from .machine_config import MachineConfig, MachineConfigArgs
-from .machine_secrets import MachineSecrets, MachineSecretsArgs, not_importable
+from .machine_secrets import MachineSecrets, MachineSecretsArgs, check_importable
 from .nodes import PLATFORMS
-from .nodes.base import Ground, NodeArgs, PlatformArgs, ProvisionedNode, cloud_of
-from .nodes.disks import too_small
-from .nodes.imports import Adoption, first_asked
-from .nodes.reboots import Reboots
-from .plan import Plan, accept, refuse
+from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, ProvisionedNode, cloud_settings
+from .nodes.disks import check_disk_sizes
+from .nodes.imports import ResourceImporter, prepend_hook
+from .nodes.reboots import RebootWarnings
+from .plan import Plan, check_changes, validation_error
 from .providers import talos_provider
 from .recovery import Recovery
 from .registry import current_program
-from .resources.node import Machines
+from .resources.node import LifecycleProvider
 from .rollout.dependencies import MachineOrder
 from .rollout.hooks import Rollout
-from .rollout.migration_order import Takeover
+from .rollout.migration_order import MigrationOrder
 from .sdk_patches import run_blocking
 from .secrets_rotation import SecretsRotation, is_rotation_due
-from .state.cert_renewal import Renewal
-from .state.deployed import Record
-from .state.endpoint_migration import Ways
+from .state.cert_renewal import CertRenewal
+from .state.deployed import DeployedState
+from .state.endpoint_migration import EndpointMigration
 from .state.previous import PreviousState
 
 
@@ -72,7 +72,7 @@ class Cluster(pulumi.ComponentResource):
     This kubeconfig skips the final health check, so that an unhealthy node does not fail an unrelated update.
     """
 
-    def _init_from_plan(self, plan: Plan, ground: Ground | None) -> None:
+    def _init_from_plan(self, plan: Plan, ground: FoundationNetwork | None) -> None:
         self._register(plan.topology.name, plan, ground, None)
 
     @legacy_signature(_init_from_plan)
@@ -101,9 +101,15 @@ class Cluster(pulumi.ComponentResource):
         """
         return when_healthy(self.outputs["kubeconfig"], self._plan.topology, self._secrets.credentials)
 
-    def _register(self, name: str, plan: Plan, network: Ground | None, opts: pulumi.ResourceOptions | None) -> None:
+    def _register(
+        self, name: str, plan: Plan, network: FoundationNetwork | None, opts: pulumi.ResourceOptions | None
+    ) -> None:
         """Register the components whose state migrations read the state."""
-        self._previous, self._renewal, self._endpoints = PreviousState(), Renewal(), Ways(plan.topology)
+        self._previous, self._renewal, self._endpoints = (
+            PreviousState(),
+            CertRenewal(),
+            EndpointMigration(plan.topology),
+        )
         migrations = pulumi.ResourceOptions(
             state_migrations=[self._previous.read_during(self._renewal.migrate), self._endpoints.migrate]
         )
@@ -112,7 +118,7 @@ class Cluster(pulumi.ComponentResource):
         self._plan, self._network = plan, network
         self._schematic_ids = {node: schematic.id for node, schematic in plan.schematics.items()}
         self._platform_module = PLATFORMS[self._plan.topology.platform.kind]()
-        self._record = Record()
+        self._record = DeployedState()
         self._bring_up = BringUp("bring-up", self._record, pulumi.ResourceOptions(parent=self))
 
     async def bring_up(self) -> None:
@@ -125,7 +131,7 @@ class Cluster(pulumi.ComponentResource):
         """Wait for the state migrations, and describe what this update does that an update plan cannot hold."""
         await self._bring_up.urn.future()
         changes = {
-            "renews a client certificate": self._renewal.done,
+            "renews a client certificate": self._renewal.has_renewed,
             "changes the endpoints of the nodes": self._endpoints.has_migrated,
             # A plan records the import ID, which is a path of the process that made the plan.
             "imports the machine secrets": self._secrets_to_import is not None,
@@ -148,29 +154,29 @@ class Cluster(pulumi.ComponentResource):
         Raises ``pulumi.RunError`` before anything is changed if the running cluster cannot make the requested change.
         """
         await self._bring_up.urn.future()
-        if self._renewal.done:
+        if self._renewal.has_renewed:
             pulumi.log.info("renewing a client certificate in the state: less than a third of its lifetime is left")
-        accept(
+        check_changes(
             StackChange(self._record, self._plan, self._platform_module.WORDS, self._plan.secrets_source),
-            too_small(self._platform_module, self._plan.topology, self._previous.resources),
+            check_disk_sizes(self._platform_module, self._plan.topology, self._previous.resources),
         )
         source = self._secrets_to_import
-        if source and not self._record.lives and (errors := not_importable(source)):
-            raise refuse(errors)
-        recovery = Recovery.of(self._plan.topology, self._plan.config)
-        if recovery and not self._record.lives:
+        if source and not self._record.is_bootstrapped and (errors := check_importable(source)):
+            raise validation_error(errors)
+        recovery = Recovery.from_topology(self._plan.topology, self._plan.config)
+        if recovery and not self._record.is_bootstrapped:
             await recovery.check()
         self._create_shared_resources()
         move = self._plan.topology.move
-        self._migration = Takeover(self._plan.topology, move) if move else None
+        self._migration = MigrationOrder(self._plan.topology, move) if move else None
         machines, configurations = {}, {}
         for node in self._plan.topology.nodes:
             machines[node.name] = self._provision(node)
             configurations[node.name] = self._machine_config(node)
             await _yield_in_preview()
         machine_resources = [resource for machine in machines.values() for resource in machine.resources]
-        self._adoption.end(machine_resources)
-        self._reboots.sum_up(machine_resources)
+        self._adoption.fail_preview_on_changes(machine_resources)
+        self._reboots.warn_after_preview(machine_resources)
         self._bring_up.run(
             BringUpArgs(
                 self._plan,
@@ -183,7 +189,7 @@ class Cluster(pulumi.ComponentResource):
                 leaving=self._leaving,
                 takeover=self._migration,
                 rollout=self._rollout,
-                causes=Causes(self._plan, pulumi.get_stack()),
+                causes=SourceLookup(self._plan, pulumi.get_stack()),
                 recovery=recovery,
                 provider=self._talos_provider,
                 own_provider=self._lifecycle_provider,
@@ -223,21 +229,21 @@ class Cluster(pulumi.ComponentResource):
         self._rotation = self._create_rotation(initial_secrets) if topology.secrets.rotations else None
         self._secrets = self._rotation or initial_secrets
         # Registered early, so that its plugin starts while the rest is registered.
-        self._lifecycle_provider = Machines(
+        self._lifecycle_provider = LifecycleProvider(
             "machines",
             self._secrets.credentials,
             child,
-            opens_kubeadm=topology.move is not None,
-            cloud=cloud_of(self._platform_module, topology, plan.config),
+            with_kubeadm_access=topology.move is not None,
+            cloud=cloud_settings(self._platform_module, topology, plan.config),
         )
         self._rollout = Rollout(topology, self._schematic_ids, self._secrets.credentials, self._leaving, self._record)
-        self._reboots = Reboots(topology, self._platform_module.WORDS.reboots)
-        self._machine_gates = first_asked(self._reboots.hook, self._rollout.machine_gates)
+        self._reboots = RebootWarnings(topology, self._platform_module.WORDS.reboots)
+        self._machine_gates = prepend_hook(self._reboots.hook, self._rollout.machine_gates)
         self._machine_order = MachineOrder(
             topology, self._rollout, self._record.nodes if self._platform_module.WORDS.reboots else ()
         )
         self._images = BootImages("boot-images", BootImagesArgs(plan.schematics.values()), with_talos)
-        self._adoption = Adoption(self._previous.resources)
+        self._adoption = ResourceImporter(self._previous.resources)
         self._platform = self._platform_module.Platform(
             topology.platform.kind,
             PlatformArgs(
@@ -262,7 +268,7 @@ class Cluster(pulumi.ComponentResource):
         topology, record = self._plan.topology, self._record
         retiring = [node for node in topology.retiring if node.is_controlplane and node.name in record.memberships]
         kubeadm_nodes = topology.move.control_planes if topology.move else ()
-        return [*retiring, *(node for node in kubeadm_nodes if node.name not in record.departures)]
+        return [*retiring, *(node for node in kubeadm_nodes if node.name not in record.removed_kubeadm_nodes)]
 
     def _provision(self, node: Node) -> ProvisionedNode:
         protected = node.is_controlplane and node.name not in self._record.memberships
@@ -274,7 +280,7 @@ class Cluster(pulumi.ComponentResource):
             self._machine_gates,
             self._adoption,
             (self._talos_provider, self._lifecycle_provider),
-            self._migration.leaving(node) if self._migration else (),
+            self._migration.machine_dependencies(node) if self._migration else (),
         )
         options = pulumi.ResourceOptions(
             parent=self._platform, depends_on=self._machine_order.machine_dependencies(node)
@@ -312,7 +318,7 @@ def _reject_second_cluster(name: str) -> None:
         )
 
 
-def _foundation_network(topology: Topology) -> Ground | None:
+def _foundation_network(topology: Topology) -> FoundationNetwork | None:
     if not topology.platform.stands_on:
         return None
     from .foundation import find_network  # imports the large Scaleway SDK

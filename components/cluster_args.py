@@ -11,7 +11,7 @@ from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.inputs import TopologyArgs
 
-from .plan import Plan, default_config, described, prepare, refuse
+from .plan import Plan, default_config, prepare, read_config_object, validation_error
 from .sdk_patches import require_pulumi_version
 
 TopologyInput = TopologyArgs | Mapping[str, Any]
@@ -35,10 +35,10 @@ class ClusterArgs:
     def from_config(cls, config: pulumi.Config | None = None) -> Self:
         """Read the topology from the config key ``cluster``."""
         config = config or default_config()
-        topology: Any = described(config, "cluster")
+        topology: Any = read_config_object(config, "cluster")
         if topology is None:
             key = config.full_key("cluster")
-            raise refuse(
+            raise validation_error(
                 [f"{key}: missing key; add it to Pulumi.{pulumi.get_stack()}.yaml, with the topology below it"]
             )
         return cls(topology, config)
@@ -70,7 +70,7 @@ def load_topology(topology: TopologyInput) -> Topology:
     try:
         return load(to_mapping(topology))
     except TopologyError as error:
-        raise refuse(error.lines) from None
+        raise validation_error(error.lines) from None
 
 
 def to_mapping(topology: TopologyInput) -> Mapping[str, object]:
@@ -79,7 +79,7 @@ def to_mapping(topology: TopologyInput) -> Mapping[str, object]:
     message = "is a Pulumi Output, but the topology must be known before any resource exists"
     errors = [Finding.at(path, NOTHING, message, "pass a plain value") for path in _output_paths(mapping)]
     if errors:
-        raise refuse(map(str, errors))
+        raise validation_error(map(str, errors))
     return mapping
 
 

@@ -4,7 +4,7 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady
 from talos_stacks.clients.talos.conditions import WORKER, control_plane
-from talos_stacks.clients.talos.polling import Patience, wait
+from talos_stacks.clients.talos.polling import WaitOptions, wait
 from talos_stacks.topology import Topology
 
 
@@ -37,5 +37,5 @@ async def _wait_for_nodes(topology: Topology, credentials: Credentials) -> None:
     """Ignore etcd members outside the topology: Pulumi removes a retiring node only after the program has ended."""
     members = topology.controlplanes
     conditions = [(node, control_plane([peer for peer in members if peer is not node])) for node in members]
-    patience = Patience(timeout=topology.rollout.timeout, report=pulumi.log.info)
-    await wait([*conditions, *((node, WORKER) for node in topology.workers)], credentials, patience=patience)
+    wait_options = WaitOptions(timeout=topology.rollout.timeout, report=pulumi.log.info)
+    await wait([*conditions, *((node, WORKER) for node in topology.workers)], credentials, wait_options=wait_options)

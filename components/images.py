@@ -58,13 +58,13 @@ class BootImages(pulumi.ComponentResource):
         self.registered = {
             id_: imagefactory.Schematic(
                 f"{prefix}schematic-{id_[:8]}", schematic=schematic.yaml, opts=options
-            ).id.apply(partial(confirmed, id_))
+            ).id.apply(partial(verify_schematic_id, id_))
             for id_, schematic in {schematic.id: schematic for schematic in args.schematics}.items()
         }
         self.register_outputs({"schematics": list(self.registered.values())})
 
 
-def confirmed(computed: str, answer: str) -> str:
+def verify_schematic_id(computed: str, answer: str) -> str:
     """Return the schematic ID from the Image Factory. Raise ``pulumi.RunError`` if it differs from the computed ID."""
     if answer != computed:
         raise pulumi.RunError(

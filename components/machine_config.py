@@ -7,7 +7,7 @@ from typing import Any, Self
 import pulumi
 
 from talos_stacks.deprecated.signatures import legacy_signature
-from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machinery import Bundle, generate_configuration
 from talos_stacks.topology import Node, Topology
@@ -61,7 +61,7 @@ class MachineConfig(pulumi.ComponentResource):
 
         def generate(resolved: Sequence[Any]) -> str:
             bundle, patches = resolved
-            return generate_configuration(arguments(args.topology, args.node, patches, bundle))
+            return generate_configuration(generate_args(args.topology, args.node, patches, bundle))
 
         # register_outputs is skipped, because each call makes Pulumi write the whole state.
         self.text = pulumi.Output.all(args.bundle, args.patches).apply(generate)

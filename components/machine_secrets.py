@@ -11,7 +11,7 @@ import pulumiverse_talos as talos
 from pulumiverse_talos import machine
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.kubeadm import Access
+from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
 from talos_stacks.deprecated.signatures import legacy_signature
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import from_properties
@@ -19,7 +19,7 @@ from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Topology
 
 from .cluster_args import TopologyInput, load_topology
-from .plan import default_config, read_secrets_source, refuse
+from .plan import default_config, read_secrets_source, validation_error
 
 IN_MEMORY = hasattr(os, "memfd_create")
 """Whether the system has anonymous in-memory files. Secrets are never written to any other file."""
@@ -41,8 +41,8 @@ class MachineSecretsArgs:
         """Validate a topology and take the arguments from it. The source in ``secrets.importFrom`` must exist."""
         validated = load_topology(topology)
         source = read_secrets_source(validated, config or default_config())
-        if source and (errors := [*map(str, source.faults), *not_importable(source)]):
-            raise refuse(errors)
+        if source and (errors := [*map(str, source.errors), *check_importable(source)]):
+            raise validation_error(errors)
         for warning in source.warnings if source else ():
             pulumi.log.warn(str(warning))
         return cls.with_source(validated, source)
@@ -103,7 +103,7 @@ class MachineSecrets(pulumi.ComponentResource):
         self.register_outputs({})
 
 
-def not_importable(source: SecretsSource) -> list[str]:
+def check_importable(source: SecretsSource) -> list[str]:
     """Return the errors that prevent a new cluster from importing this source on this operating system."""
     if source.text and not IN_MEMORY:
         return [
@@ -139,6 +139,6 @@ def _credentials(client: machine.outputs.ClientConfiguration) -> Credentials:
     return Credentials(*(base64.b64decode(pem) for pem in encoded))
 
 
-def _kubeadm_access(bundle: Bundle) -> Access:
+def _kubeadm_access(bundle: Bundle) -> KubeadmCredentials:
     pems = (pem.encode() for pair in (bundle.etcd, bundle.k8s) for pem in (pair.crt, pair.key))
-    return Access.of(*pems, token=bundle.bootstrap_token.partition(".")[0])
+    return KubeadmCredentials.of(*pems, token=bundle.bootstrap_token.partition(".")[0])

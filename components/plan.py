@@ -8,25 +8,34 @@ from pathlib import Path
 import pulumi
 
 from talos_stacks.findings import Finding, plural
-from talos_stacks.lifecycle.snapshots.settings import not_recipients
+from talos_stacks.lifecycle.snapshots.settings import check_recipients
 from talos_stacks.machineconfig import PlanError, make_plan, plan
 from talos_stacks.machineconfig.checks import check_all
-from talos_stacks.machineconfig.model import Patch, withheld
-from talos_stacks.machineconfig.orphaned_patches import strays
-from talos_stacks.machineconfig.placeholder import filled
-from talos_stacks.migration.kubeadm.preflight_inputs import differences, not_carried, preflight_faults
-from talos_stacks.migration.secrets_source import STORED, TOKEN, SecretsSource, secrets_source
+from talos_stacks.machineconfig.model import Patch, redact_finding
+from talos_stacks.machineconfig.orphaned_patches import find_orphaned_patches
+from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
+from talos_stacks.migration.kubeadm.preflight_inputs import (
+    describe_differences,
+    missing_argument_warnings,
+    preflight_errors,
+)
+from talos_stacks.migration.secrets_source import (
+    BOOTSTRAP_TOKEN_KEY,
+    MACHINE_SECRETS_KEY,
+    SecretsSource,
+    secrets_source,
+)
 from talos_stacks.project import PROJECT as NAMESPACE
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
 
 from .changes.analysis import Severity, analyze
 from .changes.change import StackChange
-from .changes.firewall_lockout import locked_out
+from .changes.firewall_lockout import check_firewall_lockout
 from .nodes import PLATFORMS
 from .nodes.base import HasProvider
 from .providers import check_lifecycle_plugin, has_provider
-from .state.endpoint_migration import check_proxy, found_by_nobody
+from .state.endpoint_migration import check_port_forwards, check_proxy
 
 PROJECT = Path.cwd()
 """The program's working directory. Patches and relative paths in the topology are looked up here."""
@@ -51,8 +60,8 @@ class Plan(plan.Plan):
             return patches
 
         def fill_and_check(values: dict[str, str]) -> Sequence[Patch]:
-            with_secrets = [filled(patch, values) for patch in patches]
-            if errors := check_all(self.topology, {node.name: with_secrets}, complete=False).found:
+            with_secrets = [resolve_patch_secrets(patch, values) for patch in patches]
+            if errors := check_all(self.topology, {node.name: with_secrets}, complete=False).errors:
                 raise _secret_value_error(errors, patches)
             return with_secrets
 
@@ -85,26 +94,26 @@ def prepare(
         topology: The topology in stack file form. By default it is read from the config key ``cluster``.
         opts: The cluster's resource options, which may hold the platform's provider.
     """
-    rendered, plan_errors = _try_plan(described(config, "cluster") if topology is None else topology)
+    rendered, plan_errors = _try_plan(read_config_object(config, "cluster") if topology is None else topology)
     errors = [*beside, *plan_errors, *check_lifecycle_plugin()]
     source = read_secrets_source(rendered.topology, config) if rendered else None
-    errors += map(str, source.faults if source else ())
+    errors += map(str, source.errors if source else ())
     if rendered is not None:
         platform_secrets, variables = _platform_requirements(rendered.topology, opts)
         errors += missing_secrets(config, {**rendered.secrets, **platform_secrets})
-        errors += map(str, (*not_recipients(rendered.topology.backup), *preflight_faults(rendered.topology, PROJECT)))
-        errors += [*found_by_nobody(rendered.topology), *check_proxy(rendered.topology)]
-        errors += contradictions(variables, os.environ)
+        errors += map(str, (*check_recipients(rendered.topology.backup), *preflight_errors(rendered.topology, PROJECT)))
+        errors += [*check_port_forwards(rendered.topology), *check_proxy(rendered.topology)]
+        errors += check_environment(variables, os.environ)
     if rendered is None or errors:
-        raise refuse(errors)
+        raise validation_error(errors)
     other_warnings = (
-        *strays(rendered.topology, PROJECT),
-        *locked_out(rendered.topology),
-        *not_carried(rendered, PROJECT),
+        *find_orphaned_patches(rendered.topology, PROJECT),
+        *check_firewall_lockout(rendered.topology),
+        *missing_argument_warnings(rendered, PROJECT),
     )
     for warning in (*rendered.warnings, *(source.warnings if source else ()), *other_warnings):
         pulumi.log.warn(str(warning))
-    if note := differences(rendered.topology, PROJECT):
+    if note := describe_differences(rendered.topology, PROJECT):
         pulumi.log.info(note)
     return Plan(rendered.topology, rendered.schematics, rendered.patches, config, source)
 
@@ -114,7 +123,7 @@ def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Pla
     rendered, errors = _try_plan(topology)
     errors += missing_secrets(config, rendered.secrets) if rendered else ()
     if rendered is None or errors:
-        raise refuse(errors)
+        raise validation_error(errors)
     for warning in rendered.warnings:
         pulumi.log.warn(warning)
     return Plan(rendered.topology, rendered.schematics, rendered.patches, config, None)
@@ -122,7 +131,9 @@ def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Pla
 
 def read_secrets_source(topology: Topology, config: pulumi.Config) -> SecretsSource | None:
     """Read the source that ``secrets.importFrom`` names, if any."""
-    secrets = {key: value for key in (STORED, TOKEN) if (value := config.get(key)) is not None}
+    secrets = {
+        key: value for key in (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY) if (value := config.get(key)) is not None
+    }
     return secrets_source(topology, PROJECT, secrets)
 
 
@@ -137,27 +148,27 @@ def _platform_requirements(
     return dict.fromkeys(KINDS[kind].secrets, needed_by), module.environment(topology)
 
 
-def accept(edits: StackChange, beside: Iterable[Finding]) -> None:
+def check_changes(edits: StackChange, beside: Iterable[Finding]) -> None:
     """Raise one ``pulumi.RunError`` with all changes that the running cluster cannot make, or log warnings and notes.
 
     ``beside`` holds the platform's errors.
     """
     if errors := [*analyze(edits, Severity.ERROR), *map(str, beside)]:
-        raise refuse(errors)
+        raise validation_error(errors)
     for warning in analyze(edits, Severity.WARNING):
         pulumi.log.warn(warning)
     for note in analyze(edits, Severity.NOTE):
         pulumi.log.info(note)
 
 
-def refuse(faults: Iterable[str]) -> pulumi.RunError:
+def validation_error(faults: Iterable[str]) -> pulumi.RunError:
     """Return the exception that ends an update with a list of errors, before anything has changed."""
     lines = tuple(dict.fromkeys(faults))
     summary = f"{plural(len(lines), 'error')}; nothing was changed"
     return pulumi.RunError("\n".join([summary, *(f"  {line}" for line in lines)]))
 
 
-def contradictions(expected: Mapping[str, str | None], environment: Mapping[str, str]) -> list[str]:
+def check_environment(expected: Mapping[str, str | None], environment: Mapping[str, str]) -> list[str]:
     """Return an error for each environment variable that would override the stack file. Values are never shown."""
     return [
         f"the environment variable {name} conflicts with the stack file; unset it, as only the stack file may"
@@ -175,7 +186,7 @@ def _try_plan(topology: object) -> tuple[plan.Plan | None, list[str]]:
         return error.plan, list(error.lines)
 
 
-def described(config: pulumi.Config, key: str) -> object:
+def read_config_object(config: pulumi.Config, key: str) -> object:
     """Return the value of a config key, or None if it is not set. Raises ``pulumi.RunError`` if it holds a secret."""
     if pulumi.runtime.is_config_secret(config.full_key(key)):
         raise pulumi.RunError(
@@ -199,5 +210,7 @@ def missing_secrets(config: pulumi.Config, wanted: Mapping[str, str]) -> list[st
 def _secret_value_error(findings: Iterable[Finding], patches: Sequence[Patch]) -> pulumi.RunError:
     """Report where the real secret values fail a check. The reason is withheld, because it could contain them."""
     message = "fails with the real value of one of its secrets (the reason is not shown, as it could contain the value)"
-    redacted = (withheld(finding, message, patches) for finding in findings if not finding.place.is_in_a_stack_file)
+    redacted = (
+        redact_finding(finding, message, patches) for finding in findings if not finding.location.is_in_stack_file
+    )
     return pulumi.RunError("\n".join(dict.fromkeys(map(str, redacted))))

@@ -6,16 +6,16 @@ from dataclasses import dataclass
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.snapshots import restore
-from talos_stacks.lifecycle.snapshots.encryption import Sealed
+from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY, place_of
-from talos_stacks.lifecycle.snapshots.storage import Place
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology import Node, Topology
 
-from .plan import PROJECT, refuse
+from .plan import PROJECT, validation_error
 
 
 @dataclass(frozen=True)
@@ -23,35 +23,37 @@ class Recovery:
     """Restores etcd from the snapshot ``source`` once, when the cluster is created."""
 
     source: str
-    place: Place
+    storage: SnapshotStorage
     identity: pulumi.Output[str]
 
     @classmethod
-    def of(cls, topology: Topology, config: pulumi.Config) -> "Recovery | None":
+    def from_topology(cls, topology: Topology, config: pulumi.Config) -> "Recovery | None":
         """Return the recovery that the topology requests, or None if etcd starts empty."""
         if topology.bootstrap_given is None:
             return None
-        place = place_of(topology.backup, PROJECT) if topology.backup else Place("", PROJECT)
+        place = storage_for(topology.backup, PROJECT) if topology.backup else SnapshotStorage("", PROJECT)
         identity = pulumi.Output.secret(config.get_secret(IDENTITY) or "")
         return cls(topology.bootstrap_given.recover_from, place, identity)
 
     async def check(self) -> None:
         """Raise ``pulumi.RunError`` if the snapshot cannot be read, decrypted or verified."""
         try:
-            with self.place.reading(self.source) as file:
-                await asyncio.to_thread(Sealed(file, await self._age_identity()).check)
+            with self.storage.reading(self.source) as file:
+                await asyncio.to_thread(SnapshotFile(file, await self._age_identity()).check)
         except SnapshotError as error:
             message = f"cannot be restored: {error}"
             hint = "remove the key to start with an empty etcd"
-            raise refuse([str(Finding.at(("bootstrap", "recoverFrom"), self.source, message, hint))]) from None
+            raise validation_error(
+                [str(Finding.at(("bootstrap", "recoverFrom"), self.source, message, hint))]
+            ) from None
 
-    async def start(self, node: Node, credentials: Credentials, patience: Patience) -> None:
+    async def start(self, node: Node, credentials: Credentials, wait_options: WaitOptions) -> None:
         """Restore the snapshot on the bootstrap node. Raises NotReady, TalosError or SnapshotError."""
-        with self.place.reading(self.source) as file:
-            snapshot = Sealed(file, await self._age_identity())
+        with self.storage.reading(self.source) as file:
+            snapshot = SnapshotFile(file, await self._age_identity())
             database = await asyncio.to_thread(snapshot.check)
             pulumi.log.info(f"{node.name}: starting etcd from {self.source} (sha256 {database.sha256[:16]})")
-            await restore.start(node, snapshot.pieces, credentials, patience=patience)
+            await restore.bootstrap_from_snapshot(node, snapshot.chunks, credentials, wait_options=wait_options)
 
     async def _age_identity(self) -> str:
         return await self.identity.future() or ""

@@ -6,7 +6,7 @@ from weakref import WeakKeyDictionary
 
 from pulumi.runtime import settings
 
-from .nodes.base import Ground
+from .nodes.base import FoundationNetwork
 
 if TYPE_CHECKING:
     from talos_stacks.topology.platforms.scaleway.foundation import Foundation as FoundationSettings
@@ -17,7 +17,7 @@ class ProgramRegistry:
     """The components declared so far in one run of a program."""
 
     cluster_name: str | None = None
-    foundation: "tuple[FoundationSettings, Ground | None] | None" = None
+    foundation: "tuple[FoundationSettings, FoundationNetwork | None] | None" = None
     """The settings of the foundation, and its network."""
 
 

@@ -10,13 +10,13 @@ from pulumiverse_talos import machine
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import Identity
-from talos_stacks.lifecycle.rotation.spec import AUTHORITIES, KINDS
+from talos_stacks.lifecycle.rotation.spec import CA_KINDS, KINDS
 from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.topology import Topology
 
 from .machine_secrets import MachineSecrets
 from .resources.node import PACKAGE
-from .state.deployed import Record
+from .state.deployed import DeployedState
 
 Pair = dict[str, str]
 """``crt`` and ``key`` in PEM format. A client pair is empty while the original client certificate is still valid."""
@@ -35,7 +35,7 @@ class SecretsRotation(pulumi.ComponentResource):
     credentials: pulumi.Output[Credentials]
 
     def __init__(
-        self, topology: Topology, secrets: MachineSecrets, state: Record, opts: pulumi.ResourceOptions
+        self, topology: Topology, secrets: MachineSecrets, state: DeployedState, opts: pulumi.ResourceOptions
     ) -> None:
         """``secrets`` are the original secrets, and ``state`` has the nodes that get the new ones."""
         super().__init__("talos-stacks:index:SecretsRotation", "secrets-rotation", None, opts)
@@ -44,7 +44,7 @@ class SecretsRotation(pulumi.ComponentResource):
         child = pulumi.ResourceOptions(parent=self, provider=provider)
         counts = {kind: getattr(topology.secrets.rotations, kind) for kind in KINDS}
         rotated = RotatedSecrets("rotated-secrets", counts, secrets, child)
-        history = {"tokens": rotated.tokens} | {f"{ca}Pairs": getattr(rotated, f"{ca}Pairs") for ca in AUTHORITIES}
+        history = {"tokens": rotated.tokens} | {f"{ca}Pairs": getattr(rotated, f"{ca}Pairs") for ca in CA_KINDS}
         rotation = Rotation("rotation", {**counts, **history, **_node_inputs(topology, state)}, child)
 
         # The URN of the Rotation delays these values until the rollout is done.
@@ -84,7 +84,7 @@ class RotatedSecrets(pulumi.CustomResource):
         self, name: str, counts: dict[str, int], secrets: MachineSecrets, opts: pulumi.ResourceOptions
     ) -> None:
         """``counts`` are the counters of ``secrets.rotations``. Each history starts with the value in ``secrets``."""
-        outputs = ["tokens", *(f"{ca}{part}" for ca in AUTHORITIES for part in ("Pairs", "Client"))]
+        outputs = ["tokens", *(f"{ca}{part}" for ca in CA_KINDS for part in ("Pairs", "Client"))]
         originals = {
             "talosFirst": secrets.bundle.apply(lambda bundle: asdict(bundle.os)),
             "kubernetesFirst": secrets.bundle.apply(lambda bundle: asdict(bundle.k8s)),
@@ -105,12 +105,12 @@ class Rotation(pulumi.CustomResource):
         super().__init__(f"{PACKAGE}:index:Rotation", name, properties, opts)
 
 
-def is_rotation_due(topology: Topology, state: Record) -> bool:
+def is_rotation_due(topology: Topology, state: DeployedState) -> bool:
     """Return whether the stack file asks for a rotation that has not reached all nodes."""
-    return any(getattr(topology.secrets.rotations, kind) != state.rotated.get(kind, 0) for kind in KINDS)
+    return any(getattr(topology.secrets.rotations, kind) != state.completed_rotations.get(kind, 0) for kind in KINDS)
 
 
-def _node_inputs(topology: Topology, state: Record) -> dict[str, Any]:
+def _node_inputs(topology: Topology, state: DeployedState) -> dict[str, Any]:
     """List only the nodes in the state. A new node gets the newest secrets with its first config."""
     remaining = {node.name for node in topology.nodes}
     inputs: dict[str, Any] = {"controlPlanes": [], "workers": [], "timeout": topology.rollout.timeout}

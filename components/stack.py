@@ -11,7 +11,7 @@ from talos_stacks.topology.state_check import ONLY_STATE
 
 from .cluster import Cluster, state_check_result
 from .cluster_args import ClusterArgs
-from .plan import default_config, described, refuse
+from .plan import default_config, read_config_object, validation_error
 from .providers import check_lifecycle_plugin
 from .sdk_patches import require_pulumi_version, run_blocking
 
@@ -35,13 +35,13 @@ def load_stack(config: pulumi.Config | None = None) -> StackConfig:
     Raises one ``pulumi.RunError`` with all errors.
     """
     config = config or default_config()
-    has_foundation, has_cluster = (described(config, key) is not None for key in ("foundation", "cluster"))
+    has_foundation, has_cluster = (read_config_object(config, key) is not None for key in ("foundation", "cluster"))
     foundation, errors = _foundation_module().settings_in(config) if has_foundation else (None, [])
     cluster = ClusterArgs.from_config(config) if has_cluster or not has_foundation else None
     if cluster is None:
         require_pulumi_version()
         if errors := [*errors, *check_lifecycle_plugin()]:
-            raise refuse(errors)
+            raise validation_error(errors)
         if os.environ.get(ONLY_STATE):
             raise state_check_result([])
         return StackConfig(foundation, None)

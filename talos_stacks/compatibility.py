@@ -36,7 +36,7 @@ ETCD: dict[Contract, Contract] = {
     _v1(14): Contract(3, 7),
 }
 # Source: kubeadm's default etcd for each Kubernetes version (its constants package).
-ETCD_OF_KUBEADM: dict[Contract, Contract] = {
+KUBEADM_ETCD: dict[Contract, Contract] = {
     **dict.fromkeys(map(_v1, range(28, 34)), Contract(3, 5)),
     **dict.fromkeys(map(_v1, range(34, 37)), Contract(3, 6)),
 }
@@ -48,7 +48,7 @@ NEWEST_TALOS = max(SUPPORT)
 OLDEST_CONTRACT = _v1(0)
 
 
-def refusal(running: str, target: str) -> str:
+def upgrade_path_error(running: str, target: str) -> str:
     """Return why a node cannot go from one Talos version to another, or "" if it can.
 
     The Talos installer accepts slightly more, but only adjacent minor versions are tested upstream, and it rejects
@@ -65,7 +65,7 @@ def refusal(running: str, target: str) -> str:
     return _skipped_minor("the node", running, following)
 
 
-def kubernetes_refusal(running: str, target: str) -> str:
+def kubernetes_upgrade_path_error(running: str, target: str) -> str:
     """Return why a cluster cannot go from one Kubernetes version to another, or "" if it can.
 
     A version that cannot be parsed is accepted.
@@ -89,7 +89,7 @@ _SAFE_PROMOTION = Version(3, 5, 26)
 """The first etcd 3.5 release that never loses a learner's promotion. Talos members join as learners."""
 
 
-def etcd_refusal(running: Version | Contract, joining: Contract) -> str:
+def etcd_join_error(running: Version | Contract, joining: Contract) -> str:
     """Return why a member cannot join a running etcd cluster, or "" if it can.
 
     If only the minor version of the cluster is known, its patch version is assumed to be recent enough.
@@ -104,12 +104,12 @@ def etcd_refusal(running: Version | Contract, joining: Contract) -> str:
     return ""
 
 
-def etcd_fault(talos: Version, kubernetes: Version) -> tuple[str, str] | None:
+def kubeadm_etcd_error(talos: Version, kubernetes: Version) -> tuple[str, str] | None:
     """Return why Talos's etcd cannot join kubeadm's, with a hint. Return None if it can or a version is unknown."""
-    running, joining = ETCD_OF_KUBEADM.get(kubernetes.contract), ETCD.get(talos.contract)
-    reason = etcd_refusal(running, joining) if running and joining else ""
+    running, joining = KUBEADM_ETCD.get(kubernetes.contract), ETCD.get(talos.contract)
+    reason = etcd_join_error(running, joining) if running and joining else ""
     if running is None or not reason:
         return None
-    compatible = [contract for contract, etcd in ETCD.items() if not etcd_refusal(running, etcd)]
+    compatible = [contract for contract, etcd in ETCD.items() if not etcd_join_error(running, etcd)]
     message = f"has etcd {joining}, which {reason} (kubeadm's default for Kubernetes {kubernetes})"
     return message, f"use Talos {compatible[-1]} for the migration, or waive this check if another etcd version runs"

@@ -9,6 +9,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import TypeAlias
 
+from talos_stacks.deprecated import renamed
+
 Path: TypeAlias = tuple[str | int, ...]
 """The keys and indexes that lead to a value, such as ``("nodes", 2, "address")``."""
 
@@ -24,7 +26,7 @@ class Nothing:
 NOTHING = Nothing()
 
 
-def written(path: Path) -> str:
+def format_path(path: Path) -> str:
     """Format a path as ``nodes[2].address``."""
     text = ""
     for part in path:
@@ -35,14 +37,16 @@ def written(path: Path) -> str:
     return text
 
 
-def path_of(text: str) -> Path:
+def parse_path(text: str) -> Path:
     """Parse a path of plain keys, such as ``machine.disks[0]``. It is meant for constants, not for user input."""
     return tuple(int(part) if part.isdecimal() else part for part in _PART.findall(text))
 
 
-LOGIN = r"https?://[^/@\s]+@|://[^/@\s:]+:[^/@\s]+@"
+URL_CREDENTIALS = r"https?://[^/@\s]+@|://[^/@\s:]+:[^/@\s]+@"
 """A regular expression for credentials in a URL."""
-_SECRET = re.compile(rf"AGE-SECRET-KEY-|{LOGIN}|[?&][\w.-]*(?:token|key|secret|password|signature|sig)=", re.IGNORECASE)
+_SECRET = re.compile(
+    rf"AGE-SECRET-KEY-|{URL_CREDENTIALS}|[?&][\w.-]*(?:token|key|secret|password|signature|sig)=", re.IGNORECASE
+)
 """Text that is always a secret, wherever it appears: an age identity, or a URL with credentials."""
 
 
@@ -74,7 +78,7 @@ def nearest(name: str, known: Iterable[str], cutoff: float = 0.6) -> str:
     return next(iter(difflib.get_close_matches(name[:100], tuple(known), n=1, cutoff=cutoff)), "")
 
 
-def near(name: str, known: Iterable[str]) -> str:
+def did_you_mean(name: str, known: Iterable[str]) -> str:
     """Return the suggestion `` (did you mean "worker"?)``, or "" if no known name is similar."""
     suggestion = nearest(name, known)
     return f' (did you mean "{suggestion}"?)' if suggestion else ""
@@ -95,13 +99,14 @@ def _text(text: str) -> str:
     return "".join(char if char.isprintable() else f"\\u{ord(char):04x}" for char in quoted)
 
 
-def mark(key: str) -> str:
+def secret_placeholder(key: str) -> str:
     """Return the placeholder for a secret whose value is not known."""
     return f"<secret {key}>"
 
 
+@renamed(is_in_a_stack_file="is_in_stack_file")
 @dataclass(frozen=True)
-class Place:
+class Location:
     """The location of a finding. Parts that are unknown stay empty."""
 
     file: str = ""
@@ -116,19 +121,20 @@ class Place:
     """The nodes whose machine config is affected. Empty if the finding is not specific to a node."""
 
     @property
-    def is_in_a_stack_file(self) -> bool:
+    def is_in_stack_file(self) -> bool:
         """Whether this is a value in a stack file rather than in a machine config."""
         return bool(self.path) and not self.document
 
     def __str__(self) -> str:
         """Return ``nodes[2].address`` for a stack file, ``patches/all/20-network.yaml.j2:3 (w1)`` for a patch."""
         file = self.file if self.line is None else f"{self.file}:{self.line}"
-        if self.is_in_a_stack_file:
-            return f"{file}: {written(self.path)}" if file else written(self.path)
+        if self.is_in_stack_file:
+            return f"{file}: {format_path(self.path)}" if file else format_path(self.path)
         nodes = f" ({join_names(self.nodes, limit=3, conjunction='')})" if self.nodes else ""
         return f"{file or 'machine configuration'}{nodes}"
 
 
+@renamed(place="location", cure="hint")
 @dataclass(frozen=True)
 class Finding:
     """An error or warning, with its location and a hint on how to fix it.
@@ -136,10 +142,10 @@ class Finding:
     ``str()`` returns the line that the user reads. A finding never contains a secret, a document or a block of text.
     """
 
-    place: Place
+    location: Location
     message: str
     """The problem, including the value where that helps."""
-    cure: str
+    hint: str
     value: str = ""
     """The value as text. Empty if it is absent or must not be shown."""
     check: str = ""
@@ -148,15 +154,16 @@ class Finding:
     """Other paths that the finding depends on, such as the second of two conflicting values."""
 
     @classmethod
-    def at(cls, path: Path, value: object, message: str, cure: str, also: tuple[Path, ...] = ()) -> Finding:
+    @renamed(cure="hint")
+    def at(cls, path: Path, value: object, message: str, hint: str, also: tuple[Path, ...] = ()) -> Finding:
         """Create a finding for a value in the stack file's topology. ``message`` is printed after the value."""
         shown = show(value)
-        place = Place(path=path or ("cluster",))
-        return cls(place, f"{shown} {message}" if shown else message, cure, value=shown, also=also)
+        place = Location(path=path or ("cluster",))
+        return cls(place, f"{shown} {message}" if shown else message, hint, value=shown, also=also)
 
     def __str__(self) -> str:
         """Return one line: the location first, as compilers print it, and the check id last."""
-        return f"{self.place}: {self.message}; {self.cure}{f' [{self.check}]' if self.check else ''}"
+        return f"{self.location}: {self.message}; {self.hint}{f' [{self.check}]' if self.check else ''}"
 
 
 class FindingsError(ValueError):
@@ -172,17 +179,19 @@ class FindingsError(ValueError):
         return tuple(dict.fromkeys(map(str, self.findings)))
 
 
-def said_once(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+def merge_by_node(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """Merge findings that differ only in the node into one finding that names all of those nodes."""
     groups: dict[Finding, list[Finding]] = {}
     for finding in findings:
-        groups.setdefault(replace(finding, place=Place(finding.place.file, finding.place.line)), []).append(finding)
+        groups.setdefault(replace(finding, location=Location(finding.location.file, finding.location.line)), []).append(
+            finding
+        )
     return tuple(map(_merge, groups.values()))
 
 
 def _merge(findings: list[Finding]) -> Finding:
-    nodes = dict.fromkeys(node for finding in findings for node in finding.place.nodes)
-    return replace(findings[0], place=replace(findings[0].place, nodes=tuple(nodes)))
+    nodes = dict.fromkeys(node for finding in findings for node in finding.location.nodes)
+    return replace(findings[0], location=replace(findings[0].location, nodes=tuple(nodes)))
 
 
 def join_names(names: Iterable[object], *, limit: int | None = None, conjunction: str = "and") -> str:

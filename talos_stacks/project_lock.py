@@ -12,7 +12,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.findings import Finding, FindingsError, Place
+from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.project import LOCK_FILE
 
 HISTORY_FILE = Path(__file__).with_name("file_history.json")
@@ -78,7 +78,7 @@ def _has_type(value: Any, expected: type) -> bool:
 
 
 def _invalid(message: str, line: int | None = None) -> FindingsError:
-    return FindingsError([Finding(Place(LOCK_FILE, line), message, "restore it from version control")])
+    return FindingsError([Finding(Location(LOCK_FILE, line), message, "restore it from version control")])
 
 
 @dataclass(frozen=True)

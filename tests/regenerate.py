@@ -14,7 +14,7 @@ def main() -> None:
     """Pin new public names, write the golden files that changed, and delete those of removed nodes."""
     for kind, names in {**SURFACES, "template_variables": template_variables.variables}.items():
         add_pins(kind, names())
-    for folder, texts in {**golden.everything(), kubeadm.FOLDER: kubeadm.made()}.items():
+    for folder, texts in {**golden.everything(), kubeadm.FOLDER: kubeadm.generate()}.items():
         for path in sorted(set(folder.glob("*/*.yaml")) - set(texts)):
             path.unlink()
             _report("removed", path)

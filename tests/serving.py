@@ -7,7 +7,7 @@ from threading import Thread
 
 
 @contextmanager
-def served(server: HTTPServer) -> Iterator[str]:
+def serve_in_thread(server: HTTPServer) -> Iterator[str]:
     """Serve until the block ends, and yield the server's URL."""
     thread = Thread(target=server.serve_forever, args=(0.01,))
     thread.start()

@@ -84,5 +84,7 @@ RULES = (
 
 def analyze(change: StackChange, severity: Severity) -> list[str]:
     """Run the rules of one severity, and return one line per finding."""
-    rules = (rule for rule in RULES if rule.severity is severity and (change.state.lives or rule.before_bootstrap))
+    rules = (
+        rule for rule in RULES if rule.severity is severity and (change.state.is_bootstrapped or rule.before_bootstrap)
+    )
     return [str(finding) for rule in rules for finding in rule.check(change)]

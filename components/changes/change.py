@@ -4,25 +4,25 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.checks.configuration import Final, made
+from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
 
-from ..nodes.base import Words
-from ..state.deployed import AppliedConfig, Record
+from ..nodes.base import PlatformMessages
+from ..state.deployed import AppliedConfig, DeployedState
 
 
 @dataclass(frozen=True)
 class StackChange:
     """The deployed state of a cluster, and the plan that the stack file now asks for."""
 
-    state: Record
+    state: DeployedState
     plan: Plan
-    platform: Words
+    platform: PlatformMessages
     """The parts of messages that depend on the platform."""
     secrets_source: SecretsSource | None = None
     """The file or folder that ``secrets.importFrom`` names."""
-    _rendered: dict[str, Final | None] = field(default_factory=dict, init=False, repr=False, compare=False)
+    _rendered: dict[str, FinalConfig | None] = field(default_factory=dict, init=False, repr=False, compare=False)
 
     @property
     def topology(self) -> Topology:
@@ -34,11 +34,11 @@ class StackChange:
         """The nodes that are in both the state and the topology, each with its applied config."""
         return [(self.state.nodes[node.name], node) for node in self.topology.nodes if node.name in self.state.nodes]
 
-    def render(self, node: Node) -> Final | None:
+    def render(self, node: Node) -> FinalConfig | None:
         """Return the node's new config, with placeholders for secrets, or None if it cannot be rendered."""
         if node.name not in self._rendered:
-            config = made(self.topology, node, self.plan.patches[node.name])
-            self._rendered[node.name] = config if isinstance(config, Final) else None
+            config = build_final_config(self.topology, node, self.plan.patches[node.name])
+            self._rendered[node.name] = config if isinstance(config, FinalConfig) else None
         return self._rendered[node.name]
 
     def render_text(self, node: Node) -> str:

@@ -6,9 +6,9 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.machineconfig.immutable_fields import both, read_once
+from talos_stacks.machineconfig.immutable_fields import immutable_changes, parse_pair
 from talos_stacks.machineconfig.impact import Effect, Impact, effects
-from talos_stacks.machineconfig.provenance.lookup import Causes
+from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.topology import Topology
 
 from .messages import api_outage_suffix, name_list
@@ -20,7 +20,7 @@ ApplyInputs = Mapping[str, Any] | None
 class ConfigImpactReporter:
     """Compares the old and new config in a hook before each apply. The hook also runs in a preview, and never fails."""
 
-    def __init__(self, topology: Topology, causes: Causes) -> None:
+    def __init__(self, topology: Topology, causes: SourceLookup) -> None:
         self._topology = topology
         self._causes = causes
         self._warned: set[str] = set()
@@ -36,7 +36,7 @@ class ConfigImpactReporter:
 
     async def _compare(self, args: pulumi.ResourceHookArgs) -> None:
         old, new = await config_in(args.old_inputs), await config_in(args.new_inputs)
-        parsed = both(old, new) if old and new else None
+        parsed = parse_pair(old, new) if old and new else None
         if parsed is None:
             return
         node = self._topology.node(args.name)
@@ -44,11 +44,11 @@ class ConfigImpactReporter:
         for effect in effects(*parsed, minor, upgrades=upgrades):
             if not self._is_rotated(effect.place):
                 self._nodes_by_effect[effect].append(args.name)
-        for field in read_once(*parsed):
+        for field in immutable_changes(*parsed):
             if self._is_rotated(field.path):
                 continue
             # A cluster-wide field is reported once per source line, not once per node.
-            is_cluster_wide, cause = field.path.startswith("cluster."), self._causes.of(args.name, field.path)
+            is_cluster_wide, cause = field.path.startswith("cluster."), self._causes.source_of(args.name, field.path)
             key = f"{cause} {field}" if is_cluster_wide else f"{args.name} {field}"
             if key not in self._warned:
                 self._warned.add(key)

@@ -17,9 +17,9 @@ def check_architecture(change: StackChange) -> Iterator[Finding]:
 
 def check_imported_secrets(change: StackChange) -> Iterator[Finding]:
     """Warn that the secrets of another cluster are not imported."""
-    if change.state.rotations:  # The file still has the CAs from before the rotation.
+    if change.state.started_rotations:  # The file still has the CAs from before the rotation.
         return
-    imported = change.secrets_source.authorities if change.secrets_source else frozenset()
+    imported = change.secrets_source.ca_certificates if change.secrets_source else frozenset()
     deployed = change.state.ca_certificates
     if deployed and not imported <= deployed:
         yield Finding.at(

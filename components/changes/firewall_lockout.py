@@ -17,7 +17,7 @@ def source_address(destination: IPv4Address | IPv6Address) -> IPv4Address | IPv6
         return None
 
 
-def locked_out(topology: Topology) -> list[str]:
+def check_firewall_lockout(topology: Topology) -> list[str]:
     """Return a warning for each source address of this host that may not reach the Talos API.
 
     This is not an error, because behind NAT the nodes see a different address.

@@ -50,7 +50,7 @@ def check_removed_arguments(change: StackChange) -> Iterator[Finding]:
         for argument in arguments(old.text):
             if removal := removed_in(argument.component, argument.kind, argument.name, desired.contract):
                 description = f"the {argument.kind} {argument.name} of {argument.component}"
-                affected[description, argument.place, str(removal)].append(node)
+                affected[description, argument.path, str(removal)].append(node)
     for (description, path, version), nodes in affected.items():
         yield Finding.at(
             _PATH,

@@ -13,7 +13,7 @@ _MANUAL = "docs/kubeadm.md, Going back"
 
 def check_section_removed(change: StackChange) -> Iterator[Finding]:
     """Reject removing the ``kubeadm`` section too early, which would make its control planes unknown etcd members."""
-    remaining = sorted(change.state.kubeadm_control_planes - change.state.departures)
+    remaining = sorted(change.state.kubeadm_control_planes - change.state.removed_kubeadm_nodes)
     if remaining and not change.topology.move:
         members = "is still a voting etcd member" if len(remaining) == 1 else "are still voting etcd members"
         message = f"is missing, but {join_names(remaining)} {members}"
@@ -33,7 +33,7 @@ def check_up_to(change: StackChange) -> Iterator[Finding]:
 def check_versions(change: StackChange) -> Iterator[Finding]:
     """Reject upgrades: the kubeadm nodes would stay behind, and the next node would join a mixed-version cluster."""
     migration, state, versions = change.topology.move, change.state, change.topology.versions
-    if not migration or all(node.name in state.departures for node in migration.kubeadm.nodes):
+    if not migration or all(node.name in state.removed_kubeadm_nodes for node in migration.kubeadm.nodes):
         return
     talos = {release.version for release in state.releases.values() if release.version}
     kubernetes = {tag(image) for name in state.nodes for image in state.kubernetes_images_of(name).values()}
@@ -60,7 +60,7 @@ def describe_order(change: StackChange) -> Iterator[str]:
     if not migration:
         return
     pairs = [(node, old) for node in migration.now if (old := migration.replaced_by(node))]
-    pairs = [(node, old) for node, old in pairs if old.name not in change.state.departures]
+    pairs = [(node, old) for node, old in pairs if old.name not in change.state.removed_kubeadm_nodes]
     if not pairs:
         return
     for node, old in pairs:
@@ -90,6 +90,6 @@ def describe_point_of_no_return(change: StackChange) -> Iterator[str]:
     last = next((node for node in reversed(migration.order) if node.replaces), None)
     control_planes = {old.name for old in migration.control_planes}
     all_are_removed = control_planes.isdisjoint(old.name for old in migration.left)
-    is_pending = not control_planes <= change.state.departures
+    is_pending = not control_planes <= change.state.removed_kubeadm_nodes
     if last and last.is_controlplane and last in migration.now and all_are_removed and is_pending:
         yield f"you can revert to kubeadm until {last.replaces} is removed, but not afterwards ({_MANUAL})"

@@ -1,4 +1,4 @@
-"""Rules for a change of the counters in ``secrets.rotations``."""
+"""Rules for a change of the counters in ``secrets.started_rotations``."""
 
 from collections.abc import Iterator
 
@@ -27,17 +27,17 @@ def check_counters(change: StackChange) -> Iterator[Finding]:
     """Reject a counter that decreases, skips a number, or increases while the cluster is only partly created."""
     state = change.state
     for kind, secret in KINDS.items():
-        desired, current = _counter(change, kind), state.rotations.get(kind, 0)
+        desired, current = _counter(change, kind), state.started_rotations.get(kind, 0)
         path = ("secrets", "rotations", kind)
         if desired < current:
             message = f"is below the rotation count of the {secret} ({current}), and a rotation cannot be undone"
             yield Finding.at(
                 path, desired or NOTHING, message, f"set it to {current}, or {current + 1} to rotate again"
             )
-        elif desired > current and state.nodes and not state.lives:
+        elif desired > current and state.nodes and not state.is_bootstrapped:
             message = "cannot be applied yet: nodes are configured, but the cluster is not bootstrapped"
             yield Finding.at(path, desired, message, f"set it to {current}, run `up`, then rotate")
-        elif desired > current + 1 and state.lives:
+        elif desired > current + 1 and state.is_bootstrapped:
             message = f"asks for more than one rotation: the {secret} was rotated {plural(current, 'time')}"
             yield Finding.at(path, desired, message, f"set it to {current + 1}")
 
@@ -45,7 +45,7 @@ def check_counters(change: StackChange) -> Iterator[Finding]:
 def describe_rotations(change: StackChange) -> Iterator[str]:
     """Describe each pending rotation, including one that an interrupted update started."""
     for kind, secret in KINDS.items():
-        if _counter(change, kind) > change.state.rotated.get(kind, 0):
+        if _counter(change, kind) > change.state.completed_rotations.get(kind, 0):
             yield (
                 f"the {secret} is rotated on {plural(len(change.state.nodes), 'node')} before any other change:"
                 f" {_STEPS[kind]}. No node reboots, and the configs in the state are updated. {_FOLLOW_UP[kind]}"

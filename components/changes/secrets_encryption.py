@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from talos_stacks.compatibility import ENCRYPTION_IN_STEPS
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machinery.encryption import IDENTITY, providers
+from talos_stacks.machinery.encryption import IDENTITY, provider_names
 from talos_stacks.topology import Node, Topology
 from talos_stacks.versions import read_version
 
@@ -124,7 +124,7 @@ def _intermediate_step(topology: Topology, keys: _Providers) -> str:
 def _compare(change: StackChange) -> list[_Providers]:
     """Return the providers of every existing control plane, including those that do not change."""
     return [
-        _Providers(node, providers(old.configuration), providers(new.configuration))
+        _Providers(node, provider_names(old.configuration), provider_names(new.configuration))
         for old, node in change.existing_nodes
         if node.is_controlplane and old.is_controlplane and (new := change.render(node))
     ]

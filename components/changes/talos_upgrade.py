@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from talos_stacks.clients.talos.kubernetes_images import tag
-from talos_stacks.compatibility import SUPPORT, refusal
+from talos_stacks.compatibility import SUPPORT, upgrade_path_error
 from talos_stacks.findings import Finding, Path, plural
 from talos_stacks.topology import Node
 from talos_stacks.versions import read_version
@@ -20,7 +20,7 @@ def check_upgrade_path(change: StackChange) -> Iterator[Finding]:
     for node, old, new in _upgrades(change):
         affected[old.version, new.version].append(node)
     for (running, desired), nodes in affected.items():
-        if error := refusal(running, desired):
+        if error := upgrade_path_error(running, desired):
             path = change.topology.place_of_talos(nodes[0])
             yield Finding.at(path, desired, f"cannot be installed on {node_list(nodes)}", error)
 

@@ -8,7 +8,7 @@ from pulumiverse_scaleway import databases, secrets
 
 from talos_stacks.topology.platforms.scaleway import foundation
 
-from ..nodes.scaleway.provider import Place
+from ..nodes.scaleway.provider import Locality
 from ..resources.node import PACKAGE
 
 
@@ -17,7 +17,7 @@ class DatabaseArgs:
     """The arguments of ``Database``."""
 
     settings: foundation.Foundation
-    place: Place
+    locality: Locality
     network: pulumi.Input[str]
     """The ID of the private network."""
     password_provider: pulumi.ProviderResource
@@ -52,7 +52,7 @@ class Database(pulumi.ComponentResource):
         """``opts`` must hold the Scaleway provider."""
         super().__init__("talos-stacks:scaleway:Database", name, None, pulumi.ResourceOptions(parent=opts.parent))
         assert args.settings.database  # noqa: S101 - only created for a foundation with a database
-        self._args, self._settings, self._region = args, args.settings.database, args.place.region
+        self._args, self._settings, self._region = args, args.settings.database, args.locality.region
         self._child = pulumi.ResourceOptions(parent=self, provider=opts.provider)
         instance, secret = self._instance(), self._secret_id()
         self.last_resource = self._privilege(instance, self._user(instance, secret))
@@ -68,7 +68,7 @@ class Database(pulumi.ComponentResource):
 
     def _instance(self) -> databases.Instance:
         """Return the instance. It has no load balancer, so it is reachable only from the private network."""
-        settings, args, place = self._settings, self._args, self._args.place
+        settings, args, place = self._settings, self._args, self._args.locality
         if settings.id:
             return databases.Instance.get("instance", place.regional(settings.id), opts=self._child)
         volume, backups = settings.volume, settings.backups
@@ -95,7 +95,7 @@ class Database(pulumi.ComponentResource):
 
     def _secret_id(self) -> pulumi.Output[str]:
         """Return the ID of the secret that holds the password."""
-        place, existing_id = self._args.place, self._settings.password.secret
+        place, existing_id = self._args.locality, self._settings.password.secret
         if existing_id:
             return pulumi.Output.from_input(place.regional(existing_id))
         name = f"{self._args.settings.name}-database-password"

@@ -8,13 +8,14 @@ from pulumiverse_scaleway import network as vpc
 from pulumiverse_scaleway import object as storage
 from pulumiverse_scaleway import registry, secrets
 
+from talos_stacks.deprecated import renamed
 from talos_stacks.topology import TopologyError
 from talos_stacks.topology.platforms.scaleway import foundation
 
-from ..nodes.base import Ground
-from ..nodes.scaleway.network import Network, private_network, public_gateway, way_out
-from ..nodes.scaleway.provider import Keys, Place, provider
-from ..plan import default_config, refuse
+from ..nodes.base import FoundationNetwork
+from ..nodes.scaleway.network import Network, attach_gateway, create_private_network, create_public_gateway
+from ..nodes.scaleway.provider import Locality, ScalewayLifecycleProvider, provider
+from ..plan import default_config, validation_error
 from ..registry import current_program
 from ..resources.node import PACKAGE
 from .database import Database, DatabaseArgs
@@ -33,6 +34,7 @@ class Guard(pulumi.CustomResource):
         super().__init__(f"{PACKAGE}:index:Guard", name, {"network": network, "gateway": gateway}, opts)
 
 
+@renamed(ground="network")
 class Foundation(pulumi.ComponentResource):
     """A private network with its gateway, a database, buckets, a registry namespace and secrets. Each is optional.
 
@@ -41,7 +43,7 @@ class Foundation(pulumi.ComponentResource):
 
     outputs: pulumi.Output[dict[str, Any]]
     """The values of ``foundation.Outputs``. Export them as ``foundation``, where other stacks read them."""
-    ground: Ground | None = None
+    network: FoundationNetwork | None = None
     """The network for a cluster, or None if the foundation has no private network."""
 
     def __init__(
@@ -54,9 +56,9 @@ class Foundation(pulumi.ComponentResource):
     ) -> None:
         """Create the foundation. ``config`` holds the Scaleway keys; its default is that of ``ClusterArgs``."""
         super().__init__("talos-stacks:scaleway:Foundation", name, None, opts)
-        self._settings, self._place = wanted, Place(wanted.project, wanted.region, wanted.zone)
+        self._settings, self._place = wanted, Locality(wanted.project, wanted.region, wanted.zone)
         config = config or default_config()
-        self._keys = Keys("keys", self._place, config, pulumi.ResourceOptions(parent=self))
+        self._keys = ScalewayLifecycleProvider("keys", self._place, config, pulumi.ResourceOptions(parent=self))
         self._child = pulumi.ResourceOptions(parent=self, provider=provider(name, self._place, config, self))
         self._protected = pulumi.ResourceOptions.merge(self._child, pulumi.ResourceOptions(protect=True))
         outputs = (
@@ -65,7 +67,7 @@ class Foundation(pulumi.ComponentResource):
             | self._create_public_resources()
         )
         self.outputs = pulumi.Output.all(**outputs).apply(partial(_check_outputs, wanted))
-        current_program().foundation = wanted, self.ground
+        current_program().foundation = wanted, self.network
         self.register_outputs({})
 
     def _create_private_resources(self) -> dict[str, Any]:
@@ -91,7 +93,7 @@ class Foundation(pulumi.ComponentResource):
             guarded.append(database.last_resource)
             outputs["database"] = database.outputs
         options = pulumi.ResourceOptions(parent=self, provider=self._keys, depends_on=guarded)
-        self.ground = Ground(
+        self.network = FoundationNetwork(
             Guard("guard", network.id, attachment.id if attachment else None, options).network, gateway
         )
         return outputs
@@ -100,7 +102,7 @@ class Foundation(pulumi.ComponentResource):
         """Return the network. It is protected, because changing the subnet would replace it."""
         if settings.id:
             return vpc.PrivateNetwork.get("network", self._place.regional(settings.id), opts=self._child)
-        return private_network(self._settings.name, settings.subnet, settings.vpc, self._place, self._protected)
+        return create_private_network(self._settings.name, settings.subnet, settings.vpc, self._place, self._protected)
 
     def _gateway(
         self, settings: foundation.PublicGateway, network: vpc.PrivateNetwork
@@ -111,10 +113,10 @@ class Foundation(pulumi.ComponentResource):
             gateway = vpc.PublicGateway.get("gateway", place.zoned(settings.id), opts=self._child)
         else:
             assert settings.ip  # noqa: S101 - validation requires it for a new gateway
-            gateway = public_gateway(self._settings.name, settings.ip, settings.type, place, self._child)
+            gateway = create_public_gateway(self._settings.name, settings.ip, settings.type, place, self._child)
         if not settings.inside:
             return gateway.id, gateway
-        attachment = way_out(gateway.id, Network(network.id, place), settings.inside, self._child)
+        attachment = attach_gateway(gateway.id, Network(network.id, place), settings.inside, self._child)
         return attachment.gateway_id, attachment
 
     def _create_public_resources(self) -> dict[str, Any]:
@@ -160,5 +162,5 @@ def _check_outputs(settings: foundation.Foundation, outputs: dict[str, Any]) -> 
     try:
         foundation.check_outputs(settings, outputs)
     except TopologyError as error:
-        raise refuse(error.lines) from None
+        raise validation_error(error.lines) from None
     return outputs

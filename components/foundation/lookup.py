@@ -11,29 +11,29 @@ from talos_stacks.topology.platforms.scaleway.foundation import (
     SECRETS,
     Foundation,
     Outputs,
+    foundation_mismatches,
     load_foundation,
-    misplaced,
     read_outputs,
 )
 
-from ..nodes.base import Ground
-from ..nodes.scaleway.provider import Place, shell
-from ..plan import contradictions, described, missing_secrets, refuse
+from ..nodes.base import FoundationNetwork
+from ..nodes.scaleway.provider import Locality, environment_for
+from ..plan import check_environment, missing_secrets, read_config_object, validation_error
 from ..registry import current_program
 
 
-def settings_in(config: pulumi.Config) -> tuple[Foundation | None, list[str]]:
+def load_settings(config: pulumi.Config) -> tuple[Foundation | None, list[str]]:
     """Return the foundation's settings, or None if they are invalid, together with all errors."""
     try:
-        settings = load_foundation(described(config, "foundation"))
+        settings = load_foundation(read_config_object(config, "foundation"))
     except TopologyError as error:
         return None, list(error.lines)
-    place = Place(settings.project, settings.region, settings.zone)
+    place = Locality(settings.project, settings.region, settings.zone)
     secret_errors = missing_secrets(config, dict.fromkeys(SECRETS, "platform scaleway"))
-    return settings, [*secret_errors, *contradictions(shell(place), os.environ)]
+    return settings, [*secret_errors, *check_environment(environment_for(place), os.environ)]
 
 
-async def look_at(topology: Topology, own: Foundation | None) -> Outputs | None:
+async def check_cluster_fits(topology: Topology, own: Foundation | None) -> Outputs | None:
     """Check that a cluster fits its foundation. ``own`` is the foundation of this stack, if it has one.
 
     Returns the foundation's outputs if it belongs to another stack, and otherwise None. Raises ``pulumi.RunError`` with
@@ -43,20 +43,20 @@ async def look_at(topology: Topology, own: Foundation | None) -> Outputs | None:
     outputs = await _read_stack_outputs(stack) if stack != pulumi.get_stack() else None
     foundation = outputs or own
     if foundation is None:
-        cure = "add talos-stacks:foundation to the stack file, or name another stack"
-        missing = Finding.at(("platform", "foundation"), stack, "is this stack, which has no foundation", cure)
-        raise refuse([str(missing)])
-    if mismatches := list(misplaced(topology, foundation)):
-        raise refuse(map(str, mismatches))
+        hint = "add talos-stacks:foundation to the stack file, or name another stack"
+        missing = Finding.at(("platform", "foundation"), stack, "is this stack, which has no foundation", hint)
+        raise validation_error([str(missing)])
+    if mismatches := list(foundation_mismatches(topology, foundation)):
+        raise validation_error(map(str, mismatches))
     return outputs
 
 
-async def find_network(topology: Topology) -> Ground | None:
+async def find_network(topology: Topology) -> FoundationNetwork | None:
     """Return the network of the foundation that a cluster names: another stack's, or the one this program created."""
     settings, network = current_program().foundation or (None, None)
-    outputs = await look_at(topology, settings)
+    outputs = await check_cluster_fits(topology, settings)
     if outputs and outputs.network:
-        return Ground(outputs.network.id, outputs.gateway.id if outputs.gateway else None)
+        return FoundationNetwork(outputs.network.id, outputs.gateway.id if outputs.gateway else None)
     return network
 
 
@@ -66,4 +66,4 @@ async def _read_stack_outputs(stack: str) -> Outputs:
     try:
         return read_outputs(raw, stack)
     except TopologyError as error:
-        raise refuse(error.lines) from None
+        raise validation_error(error.lines) from None

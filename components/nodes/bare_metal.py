@@ -7,15 +7,15 @@ import pulumi
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 
-from .base import Disk, Known, NodeArgs, NodeComponent, PlatformArgs, ProvisionedNode, Words
+from .base import NodeArgs, NodeComponent, OutputsLookup, PlatformArgs, PlatformMessages, ProvisionedNode, ResizableDisk
 
-WORDS = Words(
-    leaves="; you can then reuse the machine or power it off",
-    readdressed="nothing assigns the new address to the machine",
+WORDS = PlatformMessages(
+    after_removal="; you can then reuse the machine or power it off",
+    address_change="nothing assigns the new address to the machine",
 )
 
 
-def disks(topology: Topology, node: NodeModel, known: Known) -> Iterable[Disk]:
+def disks(topology: Topology, node: NodeModel, known: OutputsLookup) -> Iterable[ResizableDisk]:
     """Return no disks: the stack file does not set the size of a physical disk."""
     return ()
 

@@ -10,27 +10,27 @@ from talos_stacks.findings import Path
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 
-from .imports import Adoption
+from .imports import ResourceImporter
 
 
 @dataclass(frozen=True)
-class Words:
+class PlatformMessages:
     """The platform-specific parts of the messages about a change. An empty text turns its rule off."""
 
-    leaves: str
+    after_removal: str
     """What happens to a machine after its node is removed. It starts with the punctuation that joins it."""
-    readdressed: str
+    address_change: str
     """Why a node's address cannot change. Empty if the platform assigns the addresses."""
-    made_anew: str = ""
+    address_reuse: str = ""
     """Why a new node cannot have the address of a removed one. Empty if both are the same machine."""
-    renamed: str = ""
+    cluster_rename: str = ""
     """What a new cluster name changes on the platform."""
     reboots: Mapping[str, str] = field(default_factory=dict)
     """The stack file key for each machine property whose change needs a reboot."""
 
 
 @dataclass(frozen=True)
-class Ground:
+class FoundationNetwork:
     """The IDs of a foundation's private network and of its public gateway, if it has one."""
 
     network: pulumi.Input[str]
@@ -50,7 +50,7 @@ class PlatformArgs:
     """The config namespace with the platform's credentials."""
     state: Sequence[Mapping[str, Any]] = ()
     """The cluster's resources in the Pulumi state."""
-    ground: Ground | None = None
+    foundation_network: FoundationNetwork | None = None
     """The foundation's network, if the cluster uses one."""
 
 
@@ -64,14 +64,14 @@ class NodeArgs:
     """The ``Platform`` component of the same module."""
     protected: bool
     """Whether to protect the machine, because no Membership would remove it from the cluster before its deletion."""
-    gates: pulumi.ResourceHookBinding
+    hooks: pulumi.ResourceHookBinding
     """The hooks for the resource whose update reboots the machine. That resource must have the node's name."""
-    adoption: Adoption
+    importer: ResourceImporter
     """Imports the resources that existed before the stack."""
     providers: Sequence[pulumi.ProviderResource]
     """The providers of the resources that use the machine. Pulumi deletes those resources before it replaces the
     machine, so the machine must depend on their providers."""
-    before: Sequence[pulumi.Input[pulumi.Resource]] = ()
+    kubeadm_removals: Sequence[pulumi.Input[pulumi.Resource]] = ()
     """The removals of kubeadm nodes that must finish to free the machine's address."""
 
 
@@ -88,22 +88,22 @@ class ProvisionedNode:
     """The ``Node`` component. Depending on it waits for all the machine's resources."""
 
 
-Known = Callable[[str, str], Mapping[str, Any]]
+OutputsLookup = Callable[[str, str], Mapping[str, Any]]
 """Returns a resource's outputs in the state by kind (such as ``Server``) and name; empty for a new resource."""
 
 
 @dataclass(frozen=True)
-class Disk:
+class ResizableDisk:
     """A disk that can grow in place but cannot shrink."""
 
-    place: Path
+    location: Path
     """The location of its size in the stack file."""
-    wanted: int
-    has: float | None
+    desired_size: int
+    current_size: float | None
     """The size in the state, in the same unit, or None for a new disk."""
 
 
-def patience(topology: Topology) -> pulumi.CustomTimeouts:
+def machine_timeouts(topology: Topology) -> pulumi.CustomTimeouts:
     """Return the timeouts for creating, updating and deleting a machine, which all equal ``rollout.timeout``."""
     seconds = f"{topology.rollout.timeout}s"
     return pulumi.CustomTimeouts(create=seconds, update=seconds, delete=seconds)
@@ -122,7 +122,7 @@ class NodeComponent(pulumi.ComponentResource):
     def _options(
         self, import_options: pulumi.ResourceOptions | None = None, **options: object
     ) -> pulumi.ResourceOptions:
-        """Return the options of a child resource, merged with ``import_options`` from ``Adoption.options``."""
+        """Return the options of a child resource, merged with ``import_options`` from ``ResourceImporter.options``."""
         merged = pulumi.ResourceOptions.merge(self._child, pulumi.ResourceOptions(**options))  # type: ignore[arg-type]
         return pulumi.ResourceOptions.merge(merged, import_options)
 
@@ -131,7 +131,7 @@ class PlatformModule(Protocol):
     """The members of a platform module."""
 
     @property
-    def WORDS(self) -> Words:  # noqa: N802
+    def WORDS(self) -> PlatformMessages:  # noqa: N802
         """Message fragments that describe what changing a node does to its machine."""
 
     @property
@@ -142,7 +142,7 @@ class PlatformModule(Protocol):
     def Node(self) -> Callable[[str, NodeArgs, pulumi.ResourceOptions], NodeComponent]:  # noqa: N802
         """The component that provisions one machine."""
 
-    def disks(self, topology: Topology, node: NodeModel, known: Known) -> Iterable[Disk]:
+    def disks(self, topology: Topology, node: NodeModel, known: OutputsLookup) -> Iterable[ResizableDisk]:
         """Return the disks of a machine whose size the stack file sets. ``known`` looks up deployed outputs."""
 
     def environment(self, topology: Topology) -> Mapping[str, str | None]:
@@ -169,6 +169,6 @@ class StopsMachines(Protocol):
         """Return the cloud connection settings for the talos-lifecycle provider, or None if it needs none."""
 
 
-def cloud_of(module: PlatformModule, topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
+def cloud_settings(module: PlatformModule, topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
     """Return the cloud connection settings for stopping kubeadm machines, or None if there are none."""
     return module.cloud(topology, config) if isinstance(module, StopsMachines) else None

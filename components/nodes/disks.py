@@ -10,16 +10,18 @@ from talos_stacks.topology import Topology
 from .base import PlatformModule
 
 
-def too_small(module: PlatformModule, topology: Topology, state: Sequence[Mapping[str, Any]]) -> Iterator[Finding]:
+def check_disk_sizes(
+    module: PlatformModule, topology: Topology, state: Sequence[Mapping[str, Any]]
+) -> Iterator[Finding]:
     """Yield an error for each disk that is smaller in the stack file than in the Pulumi state."""
     outputs = {(resource_kind(resource), resource_name(resource)): resource.get("outputs") or {} for resource in state}
     for node in topology.nodes:
         for disk in module.disks(topology, node, lambda kind, name: outputs.get((kind, name), {})):
-            if disk.has and disk.wanted < disk.has:
+            if disk.current_size and disk.desired_size < disk.current_size:
                 yield Finding.at(
-                    disk.place,
-                    disk.wanted,
-                    f"is less than the current size on {node.name} ({disk.has:.0f}), and a disk can only grow",
-                    f"set it back to {disk.has:.0f}, or run `pulumi refresh` if the disk never reached that size; for a"
+                    disk.location,
+                    disk.desired_size,
+                    f"is less than the current size on {node.name} ({disk.current_size:.0f}), and a disk can only grow",
+                    f"set it back to {disk.current_size:.0f}, or run `pulumi refresh` if the disk never reached that size; for a"
                     " smaller disk, retire the node and add it again (docs/operations.md, Retiring a node)",
                 )

@@ -14,7 +14,7 @@ _DEFAULTS = "__defaults"
 """An input that providers add for their own bookkeeping."""
 
 
-class Adoption:
+class ResourceImporter:
     """Imports resources that have ``adopt`` in the stack file, and rejects changes to them while that key is set."""
 
     def __init__(self, state: Sequence[Mapping[str, Any]]) -> None:
@@ -39,7 +39,7 @@ class Adoption:
         # Protection prevents a replacement, whatever differences the provider finds.
         return pulumi.ResourceOptions(import_=import_id, protect=True, ignore_changes=list(unreadable))
 
-    def gates(
+    def hooks(
         self,
         name: str,
         location: Path,
@@ -58,16 +58,16 @@ class Adoption:
         """
 
         async def reject_changes(args: pulumi.ResourceHookArgs) -> None:
-            errors = [str(finding) for finding in refused(name, location, args, keys, harmless)]
+            errors = [str(finding) for finding in check_unchanged(name, location, args, keys, harmless)]
             self._errors += errors
             if errors and not pulumi.runtime.is_dry_run():
                 raise self._error(errors)
 
         options = pulumi.ResourceHookOptions(on_dry_run=True)
         hook = pulumi.ResourceHook(f"{name} is adopted as it is", reject_changes, options)
-        return first_asked(hook, other_hooks or pulumi.ResourceHookBinding())
+        return prepend_hook(hook, other_hooks or pulumi.ResourceHookBinding())
 
-    def end(self, machines: Iterable[pulumi.Resource]) -> None:
+    def fail_preview_on_changes(self, machines: Iterable[pulumi.Resource]) -> None:
         """Fail a preview with all rejected changes, once Pulumi has diffed every machine."""
 
         def raise_errors(_: object) -> None:
@@ -83,29 +83,29 @@ class Adoption:
         return pulumi.RunError("\n".join(["imported machines must not change, but the stack file differs:", *lines]))
 
 
-def refused(
+def check_unchanged(
     name: str, location: Path, args: pulumi.ResourceHookArgs, keys: Mapping[str, Path], harmless: Collection[str]
 ) -> Iterator[Finding]:
-    """Yield an error for each change to an imported resource. ``Adoption.gates`` describes the arguments."""
-    for path, old_value, new_value in differences(args.old_inputs, args.new_inputs):
+    """Yield an error for each change to an imported resource. ``ResourceImporter.hooks`` describes the arguments."""
+    for path, old_value, new_value in diff_inputs(args.old_inputs, args.new_inputs):
         if path[0] not in harmless:
             key = _stack_file_key(".".join(path), keys)
             base = () if key[:1] == ("platform",) else location
             input_name = f" for {'.'.join(path)}" if key in {("adopt",), ("image",)} else ""
             existing = _format_value(old_value) or ("a different value" if old_value else "no value")
             message = f"does not match {name}, which has {existing}{input_name}"
-            cure = "use the existing value; to change it, remove `adopt` after the import"
-            yield Finding.at((*base, *key), _format_value(new_value) or NOTHING, message, cure)
+            hint = "use the existing value; to change it, remove `adopt` after the import"
+            yield Finding.at((*base, *key), _format_value(new_value) or NOTHING, message, hint)
 
 
-def first_asked(hook: pulumi.ResourceHook, hooks: pulumi.ResourceHookBinding) -> pulumi.ResourceHookBinding:
+def prepend_hook(hook: pulumi.ResourceHook, hooks: pulumi.ResourceHookBinding) -> pulumi.ResourceHookBinding:
     """Return a machine's hooks with ``hook`` added as the first ``before_update`` hook."""
     return pulumi.ResourceHookBinding(
         before_update=[hook, *(hooks.before_update or ())], after_update=hooks.after_update, on_error=hooks.on_error
     )
 
 
-def differences(old: Any, new: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any, Any]]:
+def diff_inputs(old: Any, new: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any, Any]]:
     """Yield the path, old value and new value of each changed input.
 
     A key that only ``old`` has is ignored, but a removed list item is not. None, False and 0 count as equal.
@@ -114,10 +114,10 @@ def differences(old: Any, new: Any, path: tuple[str, ...] = ()) -> Iterator[tupl
         old_inputs = old if isinstance(old, Mapping) else {}
         for key, value in new.items():
             if key != _DEFAULTS:
-                yield from differences(old_inputs.get(key), value, (*path, key))
+                yield from diff_inputs(old_inputs.get(key), value, (*path, key))
     elif isinstance(new, list):
         for index, (old_value, new_value) in enumerate(zip_longest(old if isinstance(old, list) else [], new)):
-            yield from differences(old_value, new_value, (*path, str(index)))
+            yield from diff_inputs(old_value, new_value, (*path, str(index)))
     elif (old or None) != (new or None):
         yield path, old, new
 

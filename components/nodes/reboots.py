@@ -10,13 +10,13 @@ from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.topology import Topology
 
 from ..changes.messages import api_outage_suffix, name_list
-from .imports import differences
+from .imports import diff_inputs
 
 _DISK_SIZE = "size"
 """The input for a disk's size. A disk grows without a reboot."""
 
 
-class Reboots:
+class RebootWarnings:
     """Collects the reboots that a preview's machine updates would cause. A failure of its hook is ignored."""
 
     def __init__(self, topology: Topology, causes: Mapping[str, str]) -> None:
@@ -27,13 +27,13 @@ class Reboots:
         options = pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)
         self.hook = pulumi.ResourceHook("what reboots a machine", self._record, options)
 
-    def sum_up(self, machines: Iterable[pulumi.Resource]) -> None:
+    def warn_after_preview(self, machines: Iterable[pulumi.Resource]) -> None:
         """At the end of a preview, warn which stack file keys reboot which machines."""
         if pulumi.runtime.is_dry_run():
             pulumi.Output.all(*(machine.urn for machine in machines)).apply(lambda _: self._warn())
 
     async def _record(self, args: pulumi.ResourceHookArgs) -> None:
-        for key in rebooting(args.old_inputs, args.new_inputs, self._causes):
+        for key in reboot_causes(args.old_inputs, args.new_inputs, self._causes):
             self._nodes_by_key[key].append(args.name)
 
     def _warn(self) -> None:
@@ -42,9 +42,9 @@ class Reboots:
             pulumi.log.warn(f"{key}: {Impact.REBOOT.value} ({name_list(sorted(names))}){api_outage}")
 
 
-def rebooting(old: Any, new: Any, causes: Mapping[str, str]) -> set[str]:
+def reboot_causes(old: Any, new: Any, causes: Mapping[str, str]) -> set[str]:
     """Return the stack file keys that cause a reboot, given a machine's old and new inputs."""
-    changed = [".".join(path) for path, _, _ in differences(old, new) if path[-1] != _DISK_SIZE]
+    changed = [".".join(path) for path, _, _ in diff_inputs(old, new) if path[-1] != _DISK_SIZE]
     longest_prefixes = (
         max((prefix for prefix in causes if f"{path}.".startswith(f"{prefix}.")), key=len, default="")
         for path in changed

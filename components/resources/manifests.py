@@ -10,9 +10,9 @@ import pulumi
 
 from talos_stacks.clients.talos.manifests import declared
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.checks.configuration import Final, made
-from talos_stacks.machineconfig.placeholder import all_shown
-from talos_stacks.machineconfig.redaction import looks_secret, looks_secret_in_a_manifest
+from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
+from talos_stacks.machineconfig.placeholder import with_all_markers
+from talos_stacks.machineconfig.redaction import looks_secret, manifest_looks_secret
 
 from ..nodes.base import ProvisionedNode
 from .node import PACKAGE
@@ -52,22 +52,22 @@ def visible_manifests(plan: Plan) -> dict[str, str]:
     """Return the text of each manifest whose name may be shown. A text that must stay hidden is an empty string."""
     visible: dict[str, str] = {}
     for node in plan.topology.controlplanes:
-        config = made(plan.topology, node, plan.patches[node.name])
-        for name, text in declared(config.text).manifests.items() if isinstance(config, Final) else ():
+        config = build_final_config(plan.topology, node, plan.patches[node.name])
+        for name, text in declared(config.text).manifests.items() if isinstance(config, FinalConfig) else ():
             if _can_show_line(name):
                 visible[name] = text if _can_show_manifest(text) else ""
     return visible
 
 
 def _can_show_line(text: str) -> bool:
-    return all_shown(text) == text and not looks_secret((), text)
+    return with_all_markers(text) == text and not looks_secret((), text)
 
 
 def _can_show_manifest(text: str) -> bool:
     """Return whether an inline manifest or a manifest URL neither references nor contains a secret."""
     if "\n" not in text:
         return _can_show_line(text) and not _SECRET_KIND.search(text)
-    return all_shown(text) == text and not _SECRET_KIND.search(text) and not looks_secret_in_a_manifest(text)
+    return with_all_markers(text) == text and not _SECRET_KIND.search(text) and not manifest_looks_secret(text)
 
 
 def _manifest_inputs(visible: Mapping[str, str], configs: Sequence[str]) -> dict[str, pulumi.Input[str]]:

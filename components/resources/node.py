@@ -16,7 +16,7 @@ PACKAGE = "talos-lifecycle"
 """Must differ from the project name, or Pulumi would put the project's config and secrets into the environment."""
 
 
-class Machines(pulumi.ProviderResource):
+class LifecycleProvider(pulumi.ProviderResource):
     """The talos-lifecycle provider. It holds the credentials for all its resources, so the state has them only once.
 
     Pulumi starts the plugin from the path in Pulumi.yaml.
@@ -28,7 +28,7 @@ class Machines(pulumi.ProviderResource):
         credentials: pulumi.Output[Credentials],
         opts: pulumi.ResourceOptions | None = None,
         *,
-        opens_kubeadm: bool = False,
+        with_kubeadm_access: bool = False,
         cloud: pulumi.Output[str] | None = None,
     ) -> None:
         """Configure the provider.
@@ -45,7 +45,7 @@ class Machines(pulumi.ProviderResource):
             "crt": credentials.apply(lambda value: value.crt.decode()),
             "key": credentials.apply(lambda value: value.key.decode()),
         }
-        if opens_kubeadm:
+        if with_kubeadm_access:
             config |= {
                 "etcdCa": credentials.apply(lambda value: value.access.etcd.crt.decode()),
                 "etcdCaKey": credentials.apply(lambda value: value.access.etcd.key.decode()),
@@ -73,7 +73,7 @@ class Release(pulumi.CustomResource):
         """``schematic`` is the schematic ID. ``control_planes`` includes those that are leaving."""
         node = topology.node(machine.name)
         # The platform's address may differ from the topology's, and is known only once the machine exists.
-        properties = {**way_of(topology, node, schematic, control_planes), "address": machine.address}
+        properties = {**upgrade_inputs(topology, node, schematic, control_planes), "address": machine.address}
         super().__init__(f"{PACKAGE}:index:Release", node.name, properties, opts)
 
 
@@ -102,7 +102,7 @@ class Membership(pulumi.CustomResource):
         super().__init__(f"{PACKAGE}:index:Membership", node.name, properties, opts)
 
 
-class Departure(pulumi.CustomResource):
+class KubeadmRemoval(pulumi.CustomResource):
     """The removal of a kubeadm node. Once created, the node is drained, powered off, out of etcd, and has no Node."""
 
     def __init__(
@@ -122,7 +122,9 @@ class Departure(pulumi.CustomResource):
         super().__init__(f"{PACKAGE}:index:Departure", node.name, properties, opts)
 
 
-def way_of(topology: Topology, node: Node, schematic: str, control_planes: ControlPlaneInputs) -> dict[str, Any]:
+def upgrade_inputs(
+    topology: Topology, node: Node, schematic: str, control_planes: ControlPlaneInputs
+) -> dict[str, Any]:
     """Return the properties of a node's Release."""
     return {
         **task_inputs(topology, node, control_planes),

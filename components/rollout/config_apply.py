@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from talos_stacks.clients.talos import ApplyMode, vip
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import Machine, Outage
 from talos_stacks.lifecycle.node.task_inputs import task_fields
-from talos_stacks.machineconfig.impact import Impact, effects_of
+from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..changes.config_impact import ApplyInputs, config_in
@@ -36,7 +36,7 @@ class ConfigApplySteps:
         applied: Mapping[str, AppliedConfig],
         probe: HealthProbe,
         credentials: GetCredentials,
-        patience: Patience,
+        wait_options: WaitOptions,
     ) -> None:
         """``control_planes`` includes those that are leaving. ``applied`` has the configs in the state, by node."""
         self._topology = topology
@@ -44,7 +44,7 @@ class ConfigApplySteps:
         self._applied = applied
         self._probe = probe
         self._credentials = credentials
-        self._patience = patience
+        self._wait_options = wait_options
         self._changes: dict[str, ConfigChange] = {}
 
     async def is_installer_only(self, node: Node, inputs: ApplyInputs) -> bool:
@@ -63,7 +63,7 @@ class ConfigApplySteps:
         """Wait for the node, and take it out of maintenance mode if the provider would not. Return if it was new."""
         is_new = await self._probe.wait_for_response(node)
         if is_new:
-            await leave_maintenance_mode(node, inputs, await self._credentials(), self._patience)
+            await leave_maintenance_mode(node, inputs, await self._credentials(), self._wait_options)
         return is_new
 
     async def prepare(self, node: Node, inputs: ApplyInputs) -> None:
@@ -75,16 +75,16 @@ class ConfigApplySteps:
         config, credentials = await config_in(inputs), await self._credentials()
         fields = task_fields(topology, node, self._control_planes)
         task = Outage(**fields, accept_quorum_loss=topology.rollout.accept_quorum_loss)
-        change = ConfigChange(task, config, credentials, self._patience)
+        change = ConfigChange(task, config, credentials, self._wait_options)
         if not is_new:
             self._changes[node.name] = change
             if not topology.move and (applied := self._applied.get(node.name)):
-                await check_image_drift(node, applied.text, config, credentials, self._patience)
+                await check_image_drift(node, applied.text, config, credentials, self._wait_options)
         if mode in _REBOOTING_MODES:
             if not await change.reboot_if_needed(topology.talos_of(node), for_any_change=mode == "reboot"):
                 await self._probe.wait_until_safe_to_reboot(node)
         elif not is_new:
-            await check_configuration(node, config, ApplyMode[mode.upper()], credentials, self._patience)
+            await check_configuration(node, config, ApplyMode[mode.upper()], credentials, self._wait_options)
         if node.is_controlplane and mode != "staged":
             await self._hand_off_vip(node, config)
 
@@ -103,7 +103,7 @@ class ConfigApplySteps:
         applied = self._applied.get(node.name)
         if applied is None or sum(peer.name in self._applied for peer in self._topology.controlplanes) < 2:
             return
-        effects = effects_of(applied.text, config, self._topology.talos_of(node).minor)
+        effects = effects_of_texts(applied.text, config, self._topology.talos_of(node).minor)
         if any(effect.impact in (Impact.SERVICE, Impact.IDENTITY) for effect in effects):
-            async with self._patience.fleet(await self._credentials()) as fleet:
-                await vip.hand_off(fleet, node, self._patience)
+            async with self._wait_options.client_pool(await self._credentials()) as client_pool:
+                await vip.hand_off(client_pool, node, self._wait_options)

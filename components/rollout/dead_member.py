@@ -6,8 +6,8 @@ A retiring node is otherwise removed last, and every health gate would wait for 
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
-from talos_stacks.clients.talos.conditions import ANSWERS
-from talos_stacks.clients.talos.polling import Patience, label, not_ready
+from talos_stacks.clients.talos.conditions import API_RESPONDS
+from talos_stacks.clients.talos.polling import WaitOptions, label, not_ready
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.topology import Node, Topology
@@ -18,16 +18,18 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
 
     A failed quorum check is only a warning, because a change in this update may repair the other members.
     """
-    from talos_stacks.lifecycle.node.etcd_member import EtcdSeat  # not needed in a preview
-    from talos_stacks.lifecycle.node_removal.run import silence
+    from talos_stacks.lifecycle.node.etcd_member import EtcdMembership  # not needed in a preview
+    from talos_stacks.lifecycle.node_removal.run import dead_after
 
-    patience = Patience(timeout=silence(topology.rollout.timeout))
-    async with patience.fleet(credentials) as fleet:
-        member = EtcdSeat(Task(**task_fields(topology, node, topology.controlplanes)), fleet, patience)
-        if not await member.taken() or not await not_ready([(node, [ANSWERS])], credentials, patience=patience):
+    wait_options = WaitOptions(timeout=dead_after(topology.rollout.timeout))
+    async with wait_options.client_pool(credentials) as client_pool:
+        member = EtcdMembership(Task(**task_fields(topology, node, topology.controlplanes)), client_pool, wait_options)
+        if not await member.is_member() or not await not_ready(
+            [(node, [API_RESPONDS])], credentials, wait_options=wait_options
+        ):
             return
         pulumi.log.info(f"{label(node)}: is retiring and does not respond, so its etcd member is removed first")
         try:
-            await member.be_removed()
+            await member.force_remove()
         except (NotReady, TalosError) as error:
             pulumi.log.warn(f"{error}; {node.name} remains an etcd member for now")

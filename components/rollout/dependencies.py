@@ -12,7 +12,7 @@ import pulumi
 from talos_stacks.machineconfig import Plan
 from talos_stacks.topology import Node, Topology
 
-from ..state.deployed import InstalledTalos, Record, kubernetes_images
+from ..state.deployed import DeployedState, InstalledTalos, kubernetes_images
 from .hooks import Rollout
 from .once import Once
 from .unhealthy_first import HEAD_START, HealthSurvey
@@ -50,7 +50,7 @@ class NodeOrder:
     In each phase, control planes go before workers, and unhealthy workers before healthy ones.
     """
 
-    def __init__(self, plan: Plan, rollout: Rollout, state: Record) -> None:
+    def __init__(self, plan: Plan, rollout: Rollout, state: DeployedState) -> None:
         self._plan = plan
         self._rollout = rollout
         self._registry = rollout.registry
@@ -92,7 +92,7 @@ class NodeOrder:
         if node.is_controlplane:
             return False
         etcd_exists = await self._rollout.etcd_exists()
-        return self._state.lives if etcd_exists is None else etcd_exists
+        return self._state.is_bootstrapped if etcd_exists is None else etcd_exists
 
     async def _wait_for_control_planes(self, resources: Mapping[str, pulumi.Resource]) -> None:
         await _wait_for(resources[node.name] for node in self._plan.topology.controlplanes if node.name in resources)

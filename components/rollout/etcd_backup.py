@@ -5,17 +5,22 @@ from collections.abc import Sequence
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.clients.talos.pool import Machine
-from talos_stacks.lifecycle.snapshots.create import take
-from talos_stacks.lifecycle.snapshots.settings import place_of
+from talos_stacks.lifecycle.snapshots.create import take_snapshot
+from talos_stacks.lifecycle.snapshots.settings import storage_for
 from talos_stacks.topology import Topology
 
 from ..plan import PROJECT
 
 
 async def back_up_etcd(
-    topology: Topology, control_planes: Sequence[Machine], credentials: Credentials, patience: Patience, *, before: str
+    topology: Topology,
+    control_planes: Sequence[Machine],
+    credentials: Credentials,
+    wait_options: WaitOptions,
+    *,
+    before: str,
 ) -> None:
     """Save a snapshot to the stack's ``backup`` location, or warn if there is none. Raises SnapshotError."""
     backup = topology.backup
@@ -25,6 +30,8 @@ async def back_up_etcd(
             " (docs/operations.md, etcd)"
         )
         return
-    storage = place_of(backup, PROJECT)
-    snapshot = await take(topology.name, control_planes, credentials, storage, backup.recipients, patience=patience)
+    storage = storage_for(backup, PROJECT)
+    snapshot = await take_snapshot(
+        topology.name, control_planes, credentials, storage, backup.recipients, wait_options=wait_options
+    )
     pulumi.log.info(str(snapshot))

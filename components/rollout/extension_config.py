@@ -4,8 +4,8 @@ from dataclasses import replace
 
 from talos_stacks.clients.talos import ApplyMode, Credentials, TalosError
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.errors import SILENT
-from talos_stacks.clients.talos.polling import Patience, label, until_met
+from talos_stacks.clients.talos.errors import NO_RESPONSE
+from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
 from talos_stacks.machinery import Configuration, parse_configuration
 from talos_stacks.topology import Node
 
@@ -13,7 +13,7 @@ _KINDS = ("ExtensionServiceConfig", "KernelModuleConfig")
 
 
 async def configure_extensions(
-    node: Node, desired: str, applied: str, credentials: Credentials, patience: Patience
+    node: Node, desired: str, applied: str, credentials: Credentials, wait_options: WaitOptions
 ) -> None:
     """Add the extension service configs and kernel modules that are new in ``desired``, and change nothing else.
 
@@ -25,23 +25,23 @@ async def configure_extensions(
 
     async def apply() -> Unmet | None:
         try:
-            client = await fleet.client(node)
+            client = await client_pool.client(node)
             version, configs = (await client.version()).tag, await client.machine_configurations()
             persistent = configs.get("persistent", configs["v1alpha1"])
             current = parse_configuration(persistent, version)
             extended = with_extensions(current, new, old)
             if extended != current:
-                patience.report(f"{label(node)}: applying the config that its extension services wait for")
+                wait_options.report(f"{label(node)}: applying the config that its extension services wait for")
                 mode = ApplyMode.NO_REBOOT if persistent == configs["v1alpha1"] else ApplyMode.STAGED
                 await client.apply(extended.text, mode=mode)
         except TalosError as error:
-            if error.code not in SILENT:
+            if error.code not in NO_RESPONSE:
                 raise
-            return Unmet(error.message, error.cure, "the node to accept the config of its extensions")
+            return Unmet(error.message, error.hint, "the node to accept the config of its extensions")
         return None
 
-    async with patience.fleet(credentials) as fleet:
-        await until_met(node, apply, patience)
+    async with wait_options.client_pool(credentials) as client_pool:
+        await poll_until(node, apply, wait_options)
 
 
 def with_extensions(current: Configuration, desired: Configuration, applied: Configuration) -> Configuration:

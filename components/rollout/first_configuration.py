@@ -6,13 +6,13 @@ Up to Talos 1.12, maintenance mode rejects `no_reboot` and `staged`. From 1.13 o
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, TalosError
-from talos_stacks.clients.talos.conditions import ANSWERS, Unmet
+from talos_stacks.clients.talos.conditions import API_RESPONDS, Unmet
 from talos_stacks.clients.talos.errors import Code
-from talos_stacks.clients.talos.polling import Patience, until_met
+from talos_stacks.clients.talos.polling import WaitOptions, poll_until
 from talos_stacks.topology import Node
 
 from ..changes.config_impact import ApplyInputs, config_in
-from ..state.deployed import Record
+from ..state.deployed import DeployedState
 
 _AUTO = "auto"
 _UNPARSABLE = "failed to parse config"
@@ -21,7 +21,9 @@ _PROVIDER_MODES = {"auto": _AUTO, "reboot": _AUTO, "no_reboot": "no_reboot", "st
 """The Talos provider's mode for each `rollout.applyMode`. The rollout does the reboot, because it drains first."""
 
 
-def choose_apply_mode(setting: str, name: str, state: Record, configuration: pulumi.Output[str]) -> pulumi.Input[str]:
+def choose_apply_mode(
+    setting: str, name: str, state: DeployedState, configuration: pulumi.Output[str]
+) -> pulumi.Input[str]:
     """Return the mode of a node's ConfigurationApply for the `rollout.applyMode` in `setting`.
 
     A node that was configured with `auto` keeps that mode until its configuration changes. A different mode alone would
@@ -36,7 +38,9 @@ def choose_apply_mode(setting: str, name: str, state: Record, configuration: pul
     return pulumi.Output.unsecret(configuration.apply(lambda text: _AUTO if text == applied.text else mode))
 
 
-async def leave_maintenance_mode(node: Node, inputs: ApplyInputs, credentials: Credentials, patience: Patience) -> None:
+async def leave_maintenance_mode(
+    node: Node, inputs: ApplyInputs, credentials: Credentials, wait_options: WaitOptions
+) -> None:
     """Configure a machine in maintenance mode if the provider would not, given the `inputs` of its apply.
 
     The state does not show every new machine: Pulumi may replace a VM in this update, or someone may have
@@ -52,13 +56,13 @@ async def leave_maintenance_mode(node: Node, inputs: ApplyInputs, credentials: C
 
     async def apply() -> Unmet | None:
         try:
-            await (await fleet.anonymous(node)).apply(configuration)
+            await (await client_pool.anonymous(node)).apply(configuration)
         except TalosError as error:
             if error.code is Code.INVALID_ARGUMENT or error.message.startswith(_UNPARSABLE):
                 raise
-            if await ANSWERS.unmet(fleet, node):  # otherwise only the response was lost
-                return Unmet(error.message, error.cure, "the node to accept its first configuration")
+            if await API_RESPONDS.unmet(client_pool, node):  # otherwise only the response was lost
+                return Unmet(error.message, error.hint, "the node to accept its first configuration")
         return None
 
-    async with patience.fleet(credentials) as fleet:
-        await until_met(node, apply, patience)
+    async with wait_options.client_pool(credentials) as client_pool:
+        await poll_until(node, apply, wait_options)

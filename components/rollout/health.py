@@ -7,17 +7,17 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, etcd
-from talos_stacks.clients.talos.cluster import wait_cluster, wait_member, wait_others
-from talos_stacks.clients.talos.conditions import ANSWERS, READY, WORKER, control_plane, unless_in_maintenance
-from talos_stacks.clients.talos.polling import Pace, Patience, not_ready, wait, wait_for_answer
-from talos_stacks.clients.talos.pool import Fleet
-from talos_stacks.clients.talos.quorum import Decision, Step
+from talos_stacks.clients.talos.cluster import wait_for_healthy_cluster, wait_for_member, wait_for_other_control_planes
+from talos_stacks.clients.talos.conditions import API_RESPONDS, READY, WORKER, control_plane, unless_in_maintenance
+from talos_stacks.clients.talos.polling import Backoff, WaitOptions, not_ready, wait, wait_for_api
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.clients.talos.quorum import Decision, MemberOperation
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 GetCredentials = Callable[[], Awaitable[Credentials]]
 """Returns the os:admin credentials, once Pulumi has resolved them."""
 
-QUICK_PROBE = Patience(timeout=5)
+QUICK_PROBE = WaitOptions(timeout=5)
 """For querying the current state of a node, as opposed to waiting for a change."""
 _ETCD_QUERY_TIMEOUT = 20
 """Seconds for the control planes to report whether they run etcd. This leaves each call its usual timeout."""
@@ -27,25 +27,29 @@ class HealthProbe:
     """Queries and waits for node health. Each ``wait_`` method raises NotReady after ``rollout.timeout``."""
 
     def __init__(
-        self, topology: Topology, leaving: Sequence[Node | KubeadmNode], credentials: GetCredentials, patience: Patience
+        self,
+        topology: Topology,
+        leaving: Sequence[Node | KubeadmNode],
+        credentials: GetCredentials,
+        wait_options: WaitOptions,
     ) -> None:
         """``leaving`` are control planes that are still etcd members, but are removed in this update."""
         self._topology = topology
         self._leaving = leaving
         self._members = (*topology.controlplanes, *leaving)
         self._credentials = credentials
-        self._patience = patience
-        self._shared_pool: contextlib.AbstractAsyncContextManager[Fleet] | None = None
+        self._wait_options = wait_options
+        self._shared_pool: contextlib.AbstractAsyncContextManager[ClientPool] | None = None
 
     async def etcd_exists(self) -> bool | None:
         """Return whether any control plane runs etcd, or None if none does and some did not respond."""
-        patience = Patience(timeout=min(_ETCD_QUERY_TIMEOUT, self._patience.timeout))
-        return (await etcd.existence(self._members, await self._credentials(), patience=patience)).yes
+        wait_options = WaitOptions(timeout=min(_ETCD_QUERY_TIMEOUT, self._wait_options.timeout))
+        return (await etcd.existence(self._members, await self._credentials(), wait_options=wait_options)).exists
 
     async def is_configured(self, node: Node) -> bool:
         """Return whether the node accepts this cluster's credentials right now."""
-        async with QUICK_PROBE.fleet(await self._credentials()) as fleet:
-            return await ANSWERS.unmet(fleet, node) is None
+        async with QUICK_PROBE.client_pool(await self._credentials()) as client_pool:
+            return await API_RESPONDS.unmet(client_pool, node) is None
 
     async def find_unhealthy(self, nodes: Sequence[Node]) -> frozenset[str]:
         """Return the names of the nodes that are unhealthy now.
@@ -55,67 +59,73 @@ class HealthProbe:
         conditions = {"controlplane": control_plane(), "worker": (unless_in_maintenance(*WORKER),)}
         checks = [(node, conditions[node.machine_type]) for node in nodes]
         credentials = await self._credentials()
-        suspects = await not_ready(checks, credentials, patience=QUICK_PROBE)
+        suspects = await not_ready(checks, credentials, wait_options=QUICK_PROBE)
         rechecks = [(node, checked) for node, checked in checks if node.name in suspects]
-        one_try = Patience(timeout=self._patience.timeout, attempts=1, pace=Pace(first=math.inf))
-        return frozenset(await not_ready(rechecks, credentials, patience=one_try))
+        one_try = WaitOptions(timeout=self._wait_options.timeout, attempts=1, backoff=Backoff(first=math.inf))
+        return frozenset(await not_ready(rechecks, credentials, wait_options=one_try))
 
     async def wait_for_response(self, node: Node) -> bool:
         """Wait until the node responds, and return whether it is in maintenance mode.
 
         The Talos provider would wait for the node too, but without logging why.
         """
-        return await wait_for_answer(node, await self._credentials(), patience=self._patience)
+        return await wait_for_api(node, await self._credentials(), wait_options=self._wait_options)
 
     async def wait_for_quorum(self, node: Node) -> Decision:
         """Wait until etcd would keep quorum without this control plane."""
-        return await etcd.wait_until_it_may(
-            Step.GOES_DOWN,
+        return await etcd.wait_for_quorum_check(
+            MemberOperation.GOES_DOWN,
             node,
             self._members,
             await self._credentials(),
-            patience=self._patience,
+            wait_options=self._wait_options,
             accept_loss=self._topology.rollout.accept_quorum_loss,
         )
 
     async def wait_until_safe_to_reboot(self, node: Node) -> None:
         """Wait for the quorum check if the node is a control plane, and warn if other control planes do not vote."""
-        if node.is_controlplane and (decision := await self.wait_for_quorum(node)).lacking:
-            pulumi.log.warn(f"{node.name} goes down with reduced etcd fault tolerance: {decision.words}")
+        if node.is_controlplane and (decision := await self.wait_for_quorum(node)).non_voters:
+            pulumi.log.warn(f"{node.name} goes down with reduced etcd fault tolerance: {decision.message}")
 
     async def wait_for_control_planes(self, node: Node) -> None:
         """Wait until all control planes other than ``node`` are healthy."""
         credentials, control_planes = await self._credentials(), self._topology.controlplanes
         if node.is_controlplane:
-            await wait_others(node, control_planes, credentials, patience=self._patience, leaving=self._leaving)
+            await wait_for_other_control_planes(
+                node, control_planes, credentials, wait_options=self._wait_options, leaving=self._leaving
+            )
             return
         # Workers share one pool, because each new pool makes every control plane sign an admin certificate.
-        self._shared_pool = self._shared_pool or self._patience.fleet(credentials)
-        async with self._shared_pool as fleet:
-            patience = self._patience.over(fleet)
-            await wait_others(node, control_planes, credentials, patience=patience, leaving=self._leaving)
+        self._shared_pool = self._shared_pool or self._wait_options.client_pool(credentials)
+        async with self._shared_pool as client_pool:
+            wait_options = self._wait_options.with_pool(client_pool)
+            await wait_for_other_control_planes(
+                node, control_planes, credentials, wait_options=wait_options, leaving=self._leaving
+            )
 
     async def wait_for_workers(self, workers: Iterable[Node]) -> None:
         """Wait until each worker is healthy or in maintenance mode."""
         checks = [(worker, [unless_in_maintenance(*WORKER)]) for worker in workers]
-        await wait(checks, await self._credentials(), patience=self._patience)
+        await wait(checks, await self._credentials(), wait_options=self._wait_options)
 
     async def wait_until_healthy(self, node: Node) -> None:
         """Wait until the node is healthy. A control plane must also be a voting etcd member."""
-        credentials, patience = await self._credentials(), self._patience
+        credentials, wait_options = await self._credentials(), self._wait_options
         if node.is_controlplane:
-            await wait_member(node, self._topology.controlplanes, credentials, patience=patience, leaving=self._leaving)
+            await wait_for_member(
+                node, self._topology.controlplanes, credentials, wait_options=wait_options, leaving=self._leaving
+            )
         else:
-            await wait([(node, WORKER)], credentials, patience=patience)
+            await wait([(node, WORKER)], credentials, wait_options=wait_options)
 
     async def wait_until_ready(self, node: Node) -> None:
         """Wait until Talos reports the machine as ready, which requires a Ready Node."""
-        await wait([(node, [READY])], await self._credentials(), patience=self._patience)
+        await wait([(node, [READY])], await self._credentials(), wait_options=self._wait_options)
 
     async def wait_for_cluster(self) -> None:
         """Wait until every node is healthy and every control plane votes."""
         topology, credentials = self._topology, await self._credentials()
         kubeadm = topology.move.control_planes if topology.move else ()
-        await wait_cluster(
-            topology.controlplanes, topology.workers, credentials, patience=self._patience, leaving=kubeadm
+        await wait_for_healthy_cluster(
+            topology.controlplanes, topology.workers, credentials, wait_options=self._wait_options, leaving=kubeadm
         )

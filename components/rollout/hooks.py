@@ -13,11 +13,11 @@ from functools import cached_property, partial
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.polling import Patience, label, saying
+from talos_stacks.clients.talos.polling import WaitOptions, label, report_heartbeats
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
-from ..state.deployed import Record
+from ..state.deployed import DeployedState
 from .config_apply import ConfigApplySteps
 from .dead_member import remove_dead_member
 from .extension_config import configure_extensions
@@ -44,7 +44,7 @@ class Rollout:
         schematics: Mapping[str, str],
         credentials: pulumi.Output[Credentials],
         leaving: Sequence[Node | KubeadmNode] = (),
-        state: Record | None = None,
+        state: DeployedState | None = None,
         *,
         probe: HealthProbe | None = None,
     ) -> None:
@@ -58,18 +58,22 @@ class Rollout:
             state: The deployed state, which is empty for a new cluster.
             probe: The source of node health. By default, the nodes are queried.
         """
-        self._topology, self._state, self._credentials_output = topology, state or Record(), credentials
-        self._patience = patience = Patience(timeout=topology.rollout.timeout, report=pulumi.log.info)
+        self._topology, self._state, self._credentials_output = topology, state or DeployedState(), credentials
+        self._wait_options = wait_options = WaitOptions(timeout=topology.rollout.timeout, report=pulumi.log.info)
         self.registry = NodeRegistry()
-        self.probe = probe or HealthProbe(topology, leaving, self._credentials, patience)
+        self.probe = probe or HealthProbe(topology, leaving, self._credentials, wait_options)
         # In a kubeadm migration, a node that has yet to join is not unhealthy: it cannot start any earlier.
         present = (node for node in topology.nodes if not topology.move or node.name in self._state.joined)
         self._survey = HealthSurvey(self.probe, present)
         self._scheduler = RolloutScheduler(topology, self.probe, self._survey)
         members = (*topology.controlplanes, *leaving)
-        self._apply = ConfigApplySteps(topology, members, self._state.nodes, self.probe, self._credentials, patience)
-        self._preflight = UpgradePreflight(topology, members, schematics, self._credentials, patience)
-        self._migration = MigrationGates(topology, members, self._credentials, patience, self._state.departures)
+        self._apply = ConfigApplySteps(
+            topology, members, self._state.nodes, self.probe, self._credentials, wait_options
+        )
+        self._preflight = UpgradePreflight(topology, members, schematics, self._credentials, wait_options)
+        self._migration = MigrationGates(
+            topology, members, self._credentials, wait_options, self._state.removed_kubeadm_nodes
+        )
         self._retiring = next((node for node in leaving if isinstance(node, Node)), None)
         self._etcd_exists = Once(self.probe.etcd_exists)
         self._dead_member_removed = Once(self._remove_dead_member)
@@ -109,7 +113,7 @@ class Rollout:
             on_error=[pulumi.ErrorHook("an upgrade failed", self._on_error)],
         )
 
-    def departure_gate(self) -> pulumi.ResourceHookBinding:
+    def kubeadm_removal_gate(self) -> pulumi.ResourceHookBinding:
         """Return the gate before a kubeadm node is removed, which is the first step if its address is reused."""
         hook = pulumi.ResourceHook("a machine may go", lambda _: self._migration.start())
         return pulumi.ResourceHookBinding(before_create=[hook])
@@ -211,7 +215,7 @@ class Rollout:
         desired, applied = self.registry.configs.get(node.name), self._state.nodes.get(node.name)
         if desired and applied:
             config = await desired.future() or ""
-            await configure_extensions(node, config, applied.text, await self._credentials(), self._patience)
+            await configure_extensions(node, config, applied.text, await self._credentials(), self._wait_options)
 
     async def _wait_for_removals(self) -> None:
         """Wait until replaced control planes have left etcd, because two going down at once could cost quorum.
@@ -228,10 +232,10 @@ class Rollout:
 
     async def _lock_quorum(self, node: Node) -> None:
         """Block etcd member removals until the platform is done: etcd cannot see that this node is about to stop."""
-        from talos_stacks.lifecycle.node.quorum_lock import spare_vote  # not needed in a preview
+        from talos_stacks.lifecycle.node.quorum_lock import quorum_lock  # not needed in a preview
 
         async with AsyncExitStack() as lock:
-            await lock.enter_async_context(spare_vote(node, await self._credentials(), self._patience))
+            await lock.enter_async_context(quorum_lock(node, await self._credentials(), self._wait_options))
             await self.probe.wait_until_safe_to_reboot(node)
             self._quorum_locks[node.name] = lock.pop_all()
 
@@ -240,7 +244,7 @@ class Rollout:
 
         async def log_until_canceled() -> None:
             message = f"{label(node)}: still waiting for the provider"
-            async with saying(pulumi.log.info, lambda waited: f"{message} after {waited:.0f} s"):
+            async with report_heartbeats(pulumi.log.info, lambda waited: f"{message} after {waited:.0f} s"):
                 await asyncio.Event().wait()
 
         self._heartbeats[node.name] = asyncio.create_task(log_until_canceled())

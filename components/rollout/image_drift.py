@@ -4,12 +4,12 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.kubernetes_images import images
-from talos_stacks.clients.talos.polling import Patience, label
+from talos_stacks.clients.talos.polling import WaitOptions, label
 from talos_stacks.topology import Node
 
 
 async def check_image_drift(
-    node: Node, applied: str, desired: str, credentials: Credentials, patience: Patience
+    node: Node, applied: str, desired: str, credentials: Credentials, wait_options: WaitOptions
 ) -> None:
     """Raise ``pulumi.RunError`` if the node runs a Kubernetes image that is in neither config.
 
@@ -17,8 +17,8 @@ async def check_image_drift(
     config passes, because the apply may be what repairs it.
     """
     try:
-        async with patience.fleet(credentials) as fleet:
-            running = await (await fleet.client(node)).machine_configuration()
+        async with wait_options.client_pool(credentials) as client_pool:
+            running = await (await client_pool.client(node)).machine_configuration()
     except TalosError:
         return
     if running in (applied, desired):

@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from talos_stacks.clients.talos import etcd, https
 from talos_stacks.clients.talos.cluster import wait_to_join
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import Patience, until_met
+from talos_stacks.clients.talos.polling import WaitOptions, poll_until
 from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.ports import KUBERNETES_API_PORT
@@ -27,14 +27,14 @@ class MigrationGates:
         topology: Topology,
         control_planes: Sequence[Node | KubeadmNode],
         credentials: GetCredentials,
-        patience: Patience,
+        wait_options: WaitOptions,
         removed: Collection[str] = (),
     ) -> None:
         """``control_planes`` has both kinds. ``removed`` names the kubeadm nodes that the state records as removed."""
         self._topology = topology
         self._control_planes = control_planes
         self._credentials = credentials
-        self._patience = patience
+        self._wait_options = wait_options
         self._removed = [node for node in (topology.kubeadm.nodes if topology.kubeadm else ()) if node.name in removed]
         self._kubeadm_addresses = [str(node.address) for node in control_planes if not has_talos(node)]
         self._checked = Once(self._check_no_node_reverted)
@@ -54,7 +54,7 @@ class MigrationGates:
     async def wait_until_can_join(self, node: Node) -> None:
         """Call `start`. For a control plane, first wait until every etcd member is up and votes."""
         if node.is_controlplane:
-            await wait_to_join(node, self._control_planes, await self._credentials(), patience=self._patience)
+            await wait_to_join(node, self._control_planes, await self._credentials(), wait_options=self._wait_options)
         await self.start()
 
     async def wait_for_vip_release(self, node: Node) -> None:
@@ -69,24 +69,24 @@ class MigrationGates:
             holder = addresses[certificates.index(vip_certificate)]
             return Unmet(f"{holder} holds {vip}", _KEEPALIVED_HINT, f"keepalived to release {vip}")
 
-        await until_met(node, find_holder, self._patience)
+        await poll_until(node, find_holder, self._wait_options)
 
     async def wait_until_serving(self, node: Node) -> None:
         """Wait until a control plane that reused a kubeadm node's address serves like the others. Raises NotReady.
 
         One with a new address is instead compared with the node it replaces, right before that node is removed.
         """
-        from talos_stacks.lifecycle.kubeadm_removal.verify import serves_alike  # not needed in a preview
+        from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable  # not needed in a preview
 
         async def find_reference() -> Machine | Unmet:
-            views = await etcd.views(fleet, self._control_planes)
+            views = await etcd.views(client_pool, self._control_planes)
             if others := [view for view in views if view.up and view.address != str(node.address)]:
                 return Machine.of(min(others, key=has_talos))
             return Unmet("none is up", "restore etcd quorum first", "another control plane to compare the node with")
 
-        async with self._patience.fleet(await self._credentials()) as fleet:
-            reference = await until_met(node, find_reference, self._patience)
-            await serves_alike(reference, Machine.of(node), fleet, self._patience)
+        async with self._wait_options.client_pool(await self._credentials()) as client_pool:
+            reference = await poll_until(node, find_reference, self._wait_options)
+            await wait_until_interoperable(reference, Machine.of(node), client_pool, self._wait_options)
 
     async def _check_no_node_reverted(self) -> None:
         from .reverted_nodes import reject_reverted_nodes  # not needed in a preview
@@ -100,5 +100,7 @@ class MigrationGates:
         await self.check_no_node_reverted()
         kubeadm_first = [Machine.of(node) for node in sorted(self._control_planes, key=has_talos)]
         credentials = await self._credentials()
-        async with require_preflight(self._topology, kubeadm_first, credentials, self._patience):
-            await back_up_etcd(self._topology, self._control_planes, credentials, self._patience, before="migration")
+        async with require_preflight(self._topology, kubeadm_first, credentials, self._wait_options):
+            await back_up_etcd(
+                self._topology, self._control_planes, credentials, self._wait_options, before="migration"
+            )

@@ -6,13 +6,13 @@ from collections.abc import Iterator, Sequence
 import pulumi
 
 from talos_stacks.lifecycle.node.task_inputs import control_plane_inputs
-from talos_stacks.topology import KubeadmNode, Move, Node, Topology
+from talos_stacks.topology import KubeadmNode, Migration, Node, Topology
 
-from ..resources.node import Departure
+from ..resources.node import KubeadmRemoval
 from .dependencies import Dependencies
 
 
-class Takeover:
+class MigrationOrder:
     """Registers the removals of kubeadm nodes and chains all nodes. It replaces ``NodeOrder`` during a migration.
 
     A control plane waits for every node before it. A worker waits for the control planes before it, and for the worker
@@ -22,7 +22,7 @@ class Takeover:
     removals: list[pulumi.Resource]
     """The removals that are registered so far."""
 
-    def __init__(self, topology: Topology, migration: Move) -> None:
+    def __init__(self, topology: Topology, migration: Migration) -> None:
         self._topology, self._migration = topology, migration
         self._etcd_members: list[Node | KubeadmNode] = list(migration.control_planes)
         self._control_plane_steps: list[pulumi.Resource] = []  # the last step of each node so far
@@ -31,7 +31,7 @@ class Takeover:
         self._dependencies: dict[str, list[pulumi.Resource]] = {}
         self._address_freed: dict[str, asyncio.Future[pulumi.Resource]] = {}
 
-    def leaving(self, node: Node) -> Sequence[pulumi.Input[pulumi.Resource]]:
+    def machine_dependencies(self, node: Node) -> Sequence[pulumi.Input[pulumi.Resource]]:
         """Return what the node's machine depends on: the removal of a kubeadm node with the same address.
 
         The result is a future, because machines are declared before `nodes_in_order` registers the removals.
@@ -70,10 +70,10 @@ class Takeover:
 
     apply_dependencies = release_dependencies
 
-    def _register_removal(self, old: KubeadmNode, successor: Node, after: list[pulumi.Resource]) -> Departure:
+    def _register_removal(self, old: KubeadmNode, successor: Node, after: list[pulumi.Resource]) -> KubeadmRemoval:
         if old in self._etcd_members:
             self._etcd_members.remove(old)
         options = pulumi.ResourceOptions.merge(self._removal_options, pulumi.ResourceOptions(depends_on=after))
-        removal = Departure(self._topology, old, successor, control_plane_inputs(self._etcd_members), options)
+        removal = KubeadmRemoval(self._topology, old, successor, control_plane_inputs(self._etcd_members), options)
         self.removals.append(removal)
         return removal

@@ -9,34 +9,34 @@ import pulumi
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.kubernetes.kubeadm import read
 from talos_stacks.clients.talos import Credentials, https
-from talos_stacks.clients.talos.polling import Patience
-from talos_stacks.findings import FindingsError, Place
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.findings import FindingsError, Location
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.migration.kubeadm.objects import Object, from_api, shown
-from talos_stacks.migration.kubeadm.preflight import LISTS, Plan, Report, Severity, preflight
-from talos_stacks.migration.kubeadm.preflight_inputs import evidence
+from talos_stacks.migration.kubeadm.objects import Object, from_api, served_certificate
+from talos_stacks.migration.kubeadm.preflight import LISTS, MigrationTarget, Report, Severity, preflight
+from talos_stacks.migration.kubeadm.preflight_inputs import read_evidence
 from talos_stacks.migration.kubeadm.static_pods import static_pods
 from talos_stacks.topology import Topology
 
-from ..plan import PROJECT, refuse
+from ..plan import PROJECT, validation_error
 
 PASSED_ANNOTATION = "talos-stacks.dev/preflight"
 """Records on the kube-system namespace when the preflight passed. It cannot be repeated on a half-migrated cluster."""
 _KUBE_SYSTEM = "/api/v1/namespaces/kube-system"
-_WAIVERS = Place(path=("kubeadm", "waivers"))
+_WAIVERS = Location(path=("kubeadm", "waivers"))
 
 
 @contextlib.asynccontextmanager
 async def require_preflight(
-    topology: Topology, control_planes: Sequence[Machine], credentials: Credentials, patience: Patience
+    topology: Topology, control_planes: Sequence[Machine], credentials: Credentials, wait_options: WaitOptions
 ) -> AsyncIterator[None]:
     """Run the block only if the preflight passes, and record the pass once the block has succeeded.
 
     A recorded pass skips the preflight. Raises ``pulumi.RunError`` with all findings, NotReady and KubernetesError.
     """
-    async with patience.fleet(credentials) as fleet:
-        client = await ready_api(fleet, control_planes, control_planes[-1], patience)
+    async with wait_options.client_pool(credentials) as client_pool:
+        client = await ready_api(client_pool, control_planes, control_planes[-1], wait_options)
         if PASSED_ANNOTATION in ((await client.get(_KUBE_SYSTEM))["metadata"].get("annotations") or {}):
             yield
             return
@@ -47,23 +47,28 @@ async def require_preflight(
 
 
 async def _run_preflight(topology: Topology, client: Client, token: str) -> Report:
-    plan, waivers = Plan.of(topology, datetime.now(UTC), token), topology.kubeadm.waived if topology.kubeadm else {}
+    plan, waivers = (
+        MigrationTarget.of(topology, datetime.now(UTC), token),
+        topology.kubeadm.waived if topology.kubeadm else {},
+    )
     try:
-        return preflight([*await _collect_objects(client), *evidence(topology, PROJECT)], plan, waivers, _WAIVERS)
+        return preflight([*await _collect_objects(client), *read_evidence(topology, PROJECT)], plan, waivers, _WAIVERS)
     except FindingsError as error:
-        raise refuse(error.lines) from None
+        raise validation_error(error.lines) from None
 
 
 async def _collect_objects(client: Client) -> list[Object]:
     objects = [*from_api(await read(client, LISTS, pulumi.log.warn))]
     certificates = await https.certificates(pod.address for pod in static_pods(objects))
-    return [*objects, *(shown(address, certificate) for address, certificate in certificates.items())]
+    return [*objects, *(served_certificate(address, certificate) for address, certificate in certificates.items())]
 
 
 def _enforce(report: Report) -> None:
-    for warning in report.of(Severity.WARNING):
+    for warning in report.with_severity(Severity.WARNING):
         pulumi.log.warn(str(warning))
     for waived in report.waived:
         pulumi.log.info(str(waived))
     if not report.is_clean:
-        raise refuse(str(finding) for severity in (Severity.STOP, Severity.UNKNOWN) for finding in report.of(severity))
+        raise validation_error(
+            str(finding) for severity in (Severity.STOP, Severity.UNKNOWN) for finding in report.with_severity(severity)
+        )

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.conditions import in_maintenance
-from talos_stacks.clients.talos.errors import SILENT
-from talos_stacks.clients.talos.polling import Patience, label, saying
+from talos_stacks.clients.talos.errors import NO_RESPONSE
+from talos_stacks.clients.talos.polling import WaitOptions, label, report_heartbeats
 from talos_stacks.clients.talos.pulling import explain_failed_pull
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.topology import Node, Topology
@@ -17,7 +17,7 @@ class InstallerPullError(Exception):
 
 
 async def pull_installers(
-    topology: Topology, schematics: Mapping[str, str], credentials: Credentials, patience: Patience
+    topology: Topology, schematics: Mapping[str, str], credentials: Credentials, wait_options: WaitOptions
 ) -> Mapping[str, bool]:
     """Pull the installer image on every node that needs an upgrade, in parallel.
 
@@ -31,24 +31,24 @@ async def pull_installers(
         image = NodeFacts(topology, node).installer
         desired = (str(topology.talos_of(node)), schematics[node.name])
         try:
-            client = await fleet.client(node)
+            client = await client_pool.client(node)
             is_up_to_date[node.name] = ((await client.version()).tag, await client.schematic()) == desired
         except TalosError as error:
-            if error.code in SILENT or await in_maintenance(fleet, node):
+            if error.code in NO_RESPONSE or await in_maintenance(client_pool, node):
                 return ""  # The node's own gate reports it if it is still unreachable.
             return f"{label(node)}: cannot pull {image}: {error.message}"
         if is_up_to_date[node.name]:
             return ""
         progress = f"{label(node)}: still pulling {image}"
         try:
-            async with saying(patience.report, lambda waited: f"{progress} after {waited:.0f} s"):
-                await client.pull(image, timeout=patience.timeout)
+            async with report_heartbeats(wait_options.report, lambda waited: f"{progress} after {waited:.0f} s"):
+                await client.pull(image, timeout=wait_options.timeout)
         except TalosError as error:
-            failure = await explain_failed_pull(fleet, node, image, error)
+            failure = await explain_failed_pull(client_pool, node, image, error)
             return failure and f"{label(node)}: {failure}"
         return ""
 
-    async with patience.fleet(credentials) as fleet:
+    async with wait_options.client_pool(credentials) as client_pool:
         results = await asyncio.gather(*(pull(node) for node in topology.nodes if topology.installs(node)))
     if errors := [error for error in results if error]:
         hint = "check that the version and the extensions exist, and that the registry is reachable"

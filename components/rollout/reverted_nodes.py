@@ -4,14 +4,14 @@ from collections.abc import Sequence
 
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.topology import KubeadmNode, Node
 
-from ..plan import refuse
+from ..plan import validation_error
 
-_WAIT = Patience(timeout=60)
+_WAIT = WaitOptions(timeout=60)
 """The control planes share this timeout, and each share must be long enough for a slow one."""
 _HINT = (
     "run `pulumi up --refresh` to record the reverted nodes and continue from there (docs/kubeadm.md, Going back); if"
@@ -28,13 +28,13 @@ async def reject_reverted_nodes(
     """
     machines = [Machine.of(node) for node in control_planes]
     try:
-        async with _WAIT.fleet(credentials) as fleet:
-            client = await ready_api(fleet, machines, machines[0], _WAIT)
+        async with _WAIT.client_pool(credentials) as client_pool:
+            client = await ready_api(client_pool, machines, machines[0], _WAIT)
             non_talos = [node for node in await nodes.nodes(client) if node.is_foreign]
     except (NotReady, KubernetesError):
         return
     if reverted := [old for old in removed if any(node.is_at(str(old.address), old.name) for node in non_talos)]:
-        raise refuse(
+        raise validation_error(
             f"{old.name} ({old.address}) is a kubeadm node again, but the state records it as migrated: {_HINT}"
             for old in reverted
         )

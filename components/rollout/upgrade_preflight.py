@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, NotReady, etcd
-from talos_stacks.clients.talos.polling import Patience
-from talos_stacks.clients.talos.quorum import Step
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.clients.talos.quorum import MemberOperation
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -26,14 +26,14 @@ class UpgradePreflight:
         control_planes: Sequence[Node | KubeadmNode],
         schematics: Mapping[str, str],
         credentials: GetCredentials,
-        patience: Patience,
+        wait_options: WaitOptions,
     ) -> None:
         """``control_planes`` includes those that are leaving. ``schematics`` has the schematic ID of each node."""
         self._topology = topology
         self._control_planes = control_planes
         self._schematics = schematics
         self._credentials = credentials
-        self._patience = patience
+        self._wait_options = wait_options
         self._result = Once(self._run)
         self._interrupted = Once(self._find_interrupted)
 
@@ -57,7 +57,7 @@ class UpgradePreflight:
 
     async def _run(self) -> list[str]:
         topology, credentials = self._topology, await self._credentials()
-        is_up_to_date = await pull_installers(topology, self._schematics, credentials, self._patience)
+        is_up_to_date = await pull_installers(topology, self._schematics, credentials, self._wait_options)
         outdated = [node for node in topology.nodes if is_up_to_date.get(node.name) is False]
         if not outdated:
             return []
@@ -69,17 +69,22 @@ class UpgradePreflight:
         else:
             await self._wait_for_disruption_budgets([Machine.of(node) for node in outdated], credentials)
         if control_planes:
-            await back_up_etcd(topology, topology.controlplanes, credentials, self._patience, before="upgrade")
+            await back_up_etcd(topology, topology.controlplanes, credentials, self._wait_options, before="upgrade")
         return interrupted
 
     async def _wait_until_one_can_reboot(self, nodes: Sequence[Node], credentials: Credentials) -> None:
         """Wait until any of the control planes passes the quorum check. Each is checked again before its reboot."""
         accept_loss, errors = self._topology.rollout.accept_quorum_loss, []
-        members, patience = self._control_planes, self._patience
+        members, wait_options = self._control_planes, self._wait_options
         checks = [
             asyncio.create_task(
-                etcd.wait_until_it_may(
-                    Step.GOES_DOWN, node, members, credentials, patience=patience, accept_loss=accept_loss
+                etcd.wait_for_quorum_check(
+                    MemberOperation.GOES_DOWN,
+                    node,
+                    members,
+                    credentials,
+                    wait_options=wait_options,
+                    accept_loss=accept_loss,
                 )
             )
             for node in nodes
@@ -103,12 +108,12 @@ class UpgradePreflight:
         if not drain.timeout:
             return
         # not needed in a preview
-        from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_until_pods_may_go
+        from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_for_disruption_budgets
 
         control_planes = [Machine.of(node) for node in self._topology.controlplanes]
-        patience = Patience(timeout=drain.timeout, report=self._patience.report)
+        wait_options = WaitOptions(timeout=drain.timeout, report=self._wait_options.report)
         try:
-            await wait_until_pods_may_go(nodes, control_planes, credentials, patience)
+            await wait_for_disruption_budgets(nodes, control_planes, credentials, wait_options)
         except NotReady as error:
             if drain.on_timeout == "stop":
                 raise

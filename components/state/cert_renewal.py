@@ -7,8 +7,8 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.machineconfig.client_certificate import KUBERNETES, TALOS, successor
-from talos_stacks.machinery.secrets import encoded
+from talos_stacks.machineconfig.client_certificate import KUBERNETES_ADMIN, TALOS_ADMIN, renew_if_due
+from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.pulumi_state import Resource, is_secret, of_type, reveal
 
 from .previous import MACHINE_SECRETS
@@ -22,7 +22,7 @@ _Pair = tuple[str, str]
 """A certificate and its key, in PEM format."""
 
 
-class Renewal:
+class CertRenewal:
     """A state migration of ``Cluster`` that replaces client certificates that expire soon.
 
     Every resource that calls a node has the certificate among its inputs. Pulumi compares inputs with the state only
@@ -30,7 +30,7 @@ class Renewal:
     before the Talos provider would fetch a new kubeconfig.
     """
 
-    done = False
+    has_renewed = False
     """Whether a certificate was renewed."""
 
     def migrate(self, args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
@@ -38,14 +38,14 @@ class Renewal:
         replacements: dict[str, str] = {}
         for old, ca, subject in _client_certificates(args.old_state):
             try:
-                new = successor(old[0], *ca, subject=subject)
+                new = renew_if_due(old[0], *ca, subject=subject)
             except ValueError:  # The resources that use the certificate report the problem.
                 continue
             replacements |= dict(zip(old, new, strict=True)) if new else {}
         if not replacements:
             return None
-        self.done = True
-        replacements |= {encoded(before): encoded(after) for before, after in replacements.items()}
+        self.has_renewed = True
+        replacements |= {encode_pem(before): encode_pem(after) for before, after in replacements.items()}
         for outputs in _outputs(args.old_state, _KUBECONFIG):
             replacements[outputs["kubeconfigRaw"]] = _replace_substrings(outputs["kubeconfigRaw"], replacements)
         state = [
@@ -59,13 +59,13 @@ def _client_certificates(state: Sequence[Resource]) -> Iterator[tuple[_Pair, _Pa
     """Yield each client certificate in the state, with its CA and its subject."""
     for secrets in _outputs(state, MACHINE_SECRETS):
         cas = secrets["machineSecrets"]["certs"]
-        yield _client_pair(secrets["clientConfiguration"]), _ca_pair(cas["os"]), TALOS
+        yield _client_pair(secrets["clientConfiguration"]), _ca_pair(cas["os"]), TALOS_ADMIN
         for kubeconfig in _outputs(state, _KUBECONFIG):
             client = kubeconfig["kubernetesClientConfiguration"]
             if client["caCertificate"] == cas["k8s"]["cert"]:  # Otherwise the nodes have a different CA by now.
-                yield _client_pair(client), _ca_pair(cas["k8s"]), KUBERNETES
+                yield _client_pair(client), _ca_pair(cas["k8s"]), KUBERNETES_ADMIN
     for rotated in _outputs(state, _ROTATED_SECRETS):
-        for kind, subject in (("talos", TALOS), ("kubernetes", KUBERNETES)):
+        for kind, subject in (("talos", TALOS_ADMIN), ("kubernetes", KUBERNETES_ADMIN)):
             if client := rotated.get(f"{kind}Client"):
                 ca = rotated[f"{kind}Pairs"][-1]
                 yield (client["crt"], client["key"]), (ca["crt"], ca["key"]), subject

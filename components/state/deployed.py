@@ -12,7 +12,7 @@ from talos_stacks.lifecycle.kubeadm_removal.spec import BACK
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machinery import Configuration, parse_configuration
-from talos_stacks.machinery.secrets import encoded
+from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.pulumi_state import resource_kind, reveal, urn_name
 from talos_stacks.topology import Node
 
@@ -96,7 +96,7 @@ class AppliedConfig:
     @property
     def ca_certificates(self) -> frozenset[str]:
         """The base64-encoded Talos and Kubernetes CA certificates."""
-        return frozenset(encoded(self.configuration.key_pair(part, "ca").crt) for part in ("machine", "cluster"))
+        return frozenset(encode_pem(self.configuration.key_pair(part, "ca").crt) for part in ("machine", "cluster"))
 
     @property
     def images(self) -> ConfigImages:
@@ -123,7 +123,7 @@ class InstalledTalos:
 
 
 @dataclass
-class Record:
+class DeployedState:
     """The cluster as the last update or refresh left it. It is empty for a new cluster.
 
     `read` fills it from the state of ``BringUp`` and its children. Node names are the keys of all mappings and sets,
@@ -139,11 +139,11 @@ class Record:
     """The nodes with a Membership, which are drained and reset when they are removed."""
     reset_nodes: set[str] = field(default_factory=set)
     """The nodes that a refresh found reset or reverted to kubeadm. They rejoin as new machines."""
-    departures: set[str] = field(default_factory=set)
+    removed_kubeadm_nodes: set[str] = field(default_factory=set)
     """The kubeadm nodes that were removed, and that no refresh found back in the cluster."""
     kubeadm_control_planes: set[str] = field(default_factory=set)
     """The kubeadm control planes that the last update knew of, including those that were removed."""
-    lives: bool = False
+    is_bootstrapped: bool = False
     """Whether etcd was bootstrapped. ``BringUp`` records this too, because the bootstrap node may be retired."""
     is_migrated: bool = False
     """Whether the cluster was created by kubeadm, so that this program never bootstrapped it."""
@@ -159,10 +159,10 @@ class Record:
     """The address of the node on which etcd was bootstrapped."""
     kubeconfig: tuple[str, str] | None = None
     """The URN of the kubeconfig resource, and the API server URL in it."""
-    rotations: dict[str, int] = field(default_factory=dict)
-    """For each key of ``secrets.rotations``, how many new secrets were generated."""
-    rotated: dict[str, int] = field(default_factory=dict)
-    """For each key of ``secrets.rotations``, how many new secrets have reached all nodes."""
+    started_rotations: dict[str, int] = field(default_factory=dict)
+    """For each key of ``secrets.started_rotations``, how many new secrets were generated."""
+    completed_rotations: dict[str, int] = field(default_factory=dict)
+    """For each key of ``secrets.started_rotations``, how many new secrets have reached all nodes."""
 
     def read(self, args: pulumi.StateMigrationArgs) -> None:
         """Read the state. This is a state migration that changes nothing."""
@@ -187,7 +187,7 @@ class Record:
                         self.memberships.add(name)
                         self.reset_nodes |= {name} if outputs.get("stage") else set()
                     elif not outputs.get(BACK):
-                        self.departures.add(name)
+                        self.removed_kubeadm_nodes.add(name)
                     control_planes = inputs.get("controlPlanes") or ()
                     self.kubeadm_control_planes |= {node["node"] for node in control_planes if node.get("kubeadm")}
                 case kind:
@@ -199,17 +199,17 @@ class Record:
         match kind:
             case "BringUp":
                 self.contract = outputs.get("contract", "")
-                self.lives |= "bootstrap" in outputs
+                self.is_bootstrapped |= "bootstrap" in outputs
                 self.is_migrated = outputs.get("bootstrap") == MIGRATED
                 self.recover_from = outputs.get("recoverFrom", "")
                 self.import_from = outputs.get("importFrom", "")
                 self.architecture = outputs.get("architecture", "")
             case "RotatedSecrets":
-                self.rotations = _rotation_counts(inputs)
+                self.started_rotations = _rotation_counts(inputs)
             case "Rotation":
-                self.rotated = _rotation_counts(outputs)
+                self.completed_rotations = _rotation_counts(outputs)
             case "Bootstrap":
-                self.lives = True
+                self.is_bootstrapped = True
                 self.bootstrap_address = _string(inputs.get("node"))
             case "Kubeconfig":
                 client = reveal(outputs.get("kubernetesClientConfiguration")) or {}

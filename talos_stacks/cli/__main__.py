@@ -19,7 +19,7 @@ def _load() -> entrypoint.Command:
     gc.set_threshold(1_000_000)
     from talos_stacks.cli import main
 
-    main.load(sys.argv[1:])
+    main.import_commands(sys.argv[1:])
     return main.main
 
 

@@ -10,13 +10,21 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from talos_stacks.cli import audit, state
-from talos_stacks.cli.cluster_context import topology_of
+from talos_stacks.cli.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, node_option, one, output_option, stack_option
-from talos_stacks.cli.terminal import say, say_json
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    add_command,
+    add_node_option,
+    add_output_option,
+    add_stack_option,
+    selected_stack,
+)
+from talos_stacks.cli.terminal import print_json, print_result
 from talos_stacks.clients.talos import address_map
 from talos_stacks.machinery import talosconfig
-from talos_stacks.machinery.identity import ROLES, Identity, identity
+from talos_stacks.machinery.identity import ROLES, ClientIdentity, issue_identity
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import Topology
 
@@ -41,7 +49,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers,
         "access",
         run,
@@ -49,8 +57,8 @@ def add(parsers: Parsers) -> None:
         about=_ABOUT,
         epilog=_EPILOG,
     )
-    stack_option(parser, SINGLE_STACK)
-    node_option(parser)
+    add_stack_option(parser, SINGLE_STACK)
+    add_node_option(parser)
     parser.add_argument("--role", choices=ROLES, default="os:reader", help="the Talos role (default: os:reader)")
     parser.add_argument(
         "--lifetime",
@@ -64,13 +72,13 @@ def add(parsers: Parsers) -> None:
         "--out", metavar="FILE", default=STDOUT, help="write to a new file that only you can read (default: stdout)"
     )
     parser.add_argument("--force", action="store_true", help="overwrite FILE if it exists")
-    output_option(parser)
+    add_output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Sign the certificate, log it, and only then hand it out."""
-    stack = one(options)
-    topology = topology_of(stack)
+    stack = selected_stack(options)
+    topology = load_topology(stack)
     nodes = _addresses(topology, options.node)
     account = _user_name()
     if not (options.user or account):
@@ -84,24 +92,24 @@ def run(options: argparse.Namespace) -> int:
         )
     ca = stack_state.bundle.os
     try:
-        issued = identity(ca, options.role, options.lifetime)
+        issued = issue_identity(ca, options.role, options.lifetime)
     except ValueError as error:
         raise CliError(f"{stack.name}: {error}") from None
     context = f"{options.role.removeprefix('os:').replace(':', '-')}@{topology.name}"
     endpoints = [
-        address_map.known(str(address), TALOS_API_PORT) or str(address) for address in topology.talosconfig_endpoints
+        address_map.lookup(str(address), TALOS_API_PORT) or str(address) for address in topology.talosconfig_endpoints
     ]
     entry = _audit_entry(options, stack.name, topology, issued, account)
-    audit_log = audit.note(entry)
+    audit_log = audit.append_entry(entry)
     text = talosconfig(context, ca.crt, issued.pair, endpoints, nodes)
     if options.out != STDOUT:
         _write(text, Path(options.out), force=options.force)
     if options.output == "json":
-        say_json({**entry, "audit": str(audit_log), "talosconfig": text if options.out == STDOUT else options.out})
+        print_json({**entry, "audit": str(audit_log), "talosconfig": text if options.out == STDOUT else options.out})
     elif options.out == STDOUT:
-        say(text.removesuffix("\n"))
+        print_result(text.removesuffix("\n"))
     sys.stderr.write(
-        f"{options.role} of {topology.name} until {issued.until:%Y-%m-%d %H:%M} UTC, logged in {audit_log}\n"
+        f"{options.role} of {topology.name} until {issued.expires_at:%Y-%m-%d %H:%M} UTC, logged in {audit_log}\n"
     )
     return 0
 
@@ -129,7 +137,7 @@ def _addresses(topology: Topology, names: Sequence[str]) -> list[str]:
 
 
 def _audit_entry(
-    options: argparse.Namespace, stack: str, topology: Topology, issued: Identity, account: str
+    options: argparse.Namespace, stack: str, topology: Topology, issued: ClientIdentity, account: str
 ) -> dict[str, object]:
     return {
         "time": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}",
@@ -140,7 +148,7 @@ def _audit_entry(
         "role": options.role,
         "nodes": options.node or "all",
         "lifetime": int(options.lifetime.total_seconds()),
-        "until": f"{issued.until:%Y-%m-%dT%H:%M:%SZ}",
+        "until": f"{issued.expires_at:%Y-%m-%dT%H:%M:%SZ}",
         "serial": issued.serial,
         "sha256": issued.fingerprint,
     }

@@ -5,10 +5,10 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import combinations
 from pathlib import Path
 
-from talos_stacks.findings import NOTHING, Finding, Place, join_names, path_of
+from talos_stacks.findings import NOTHING, Finding, Location, join_names, parse_path
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.layers import check_copies, check_names, files, levels
-from talos_stacks.machineconfig.model import in_patches
+from talos_stacks.machineconfig.layers import check_copied_nodes, check_folder_names, layer_folders, patch_files_in
+from talos_stacks.machineconfig.model import project_path
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 
@@ -18,30 +18,30 @@ _TARGETS_NODES = re.compile(
 """Matches a template that reads user data or compares a name. Other templates are empty when an option is unset."""
 
 
-def shared(findings_by_stack: Iterable[Iterable[Finding]]) -> tuple[Finding, ...]:
+def shared_findings(findings_by_stack: Iterable[Iterable[Finding]]) -> tuple[Finding, ...]:
     """Return the findings about files in patches/ that several stacks report and that concern no single node."""
     count: dict[Finding, int] = {}
     for findings in findings_by_stack:
         for finding in findings:
-            if finding.place.file.startswith(in_patches("")) and not finding.place.nodes:
+            if finding.location.file.startswith(project_path("")) and not finding.location.nodes:
                 count[finding] = count.get(finding, 0) + 1
     return tuple(finding for finding, stacks in count.items() if stacks > 1)
 
 
-def of_no_stack(plans: Mapping[str, Plan | None], root: Path) -> Iterator[Finding]:
+def orphaned_patches(plans: Mapping[str, Plan | None], root: Path) -> Iterator[Finding]:
     """Report patches for nodes and zones that no stack has. Skipped if any stack is invalid."""
     topologies = [plan.topology for plan in plans.values() if plan is not None]
     if len(topologies) == len(plans):
-        yield from check_names(root, topologies)
+        yield from check_folder_names(root, topologies)
 
 
-def doubts(plans: Mapping[str, Plan | None], root: Path) -> Iterator[Finding]:
+def cross_stack_warnings(plans: Mapping[str, Plan | None], root: Path) -> Iterator[Finding]:
     """Report warnings across stacks. Invalid stacks have no plan and are left out."""
     valid = {name: plan for name, plan in plans.items() if plan is not None}
     topologies = {name: plan.topology for name, plan in valid.items()}
     yield from _duplicate_claims(topologies)
     for topology in topologies.values():
-        yield from check_copies(root, topology, topologies.values())
+        yield from check_copied_nodes(root, topology, topologies.values())
     if len(valid) == len(plans):
         yield from _always_empty_patches(valid.values(), root)
 
@@ -66,22 +66,24 @@ def _always_empty_patches(plans: Collection[Plan], root: Path) -> Iterator[Findi
     if not all(plan.is_complete for plan in plans):
         return
     used = {patch.source for plan in plans for patches in plan.patches.values() for patch in patches}
-    folders = {folder for plan in plans for node in plan.topology.nodes for folder in levels(plan.topology, node)}
+    folders = {
+        folder for plan in plans for node in plan.topology.nodes for folder in layer_folders(plan.topology, node)
+    }
     for folder in sorted(folders):
-        for path in files(root, folder):
+        for path in patch_files_in(root, folder):
             source = path.relative_to(root).as_posix()
             if source not in used and _should_have_output(path):
-                cure = "correct its condition, add the data to a stack file, or remove the patch"
-                yield Finding(Place(in_patches(source)), "is empty for every node of every stack", cure)
+                hint = "correct its condition, add the data to a stack file, or remove the patch"
+                yield Finding(Location(project_path(source)), "is empty for every node of every stack", hint)
 
 
 def _should_have_output(path: Path) -> bool:
     return path.suffix != ".j2" or _TARGETS_NODES.search(path.read_text(encoding="utf-8-sig")) is not None
 
 
-def _overlap(path: str, message: str, cure: str, ours: Sequence[str], theirs: Sequence[str]) -> Iterator[Finding]:
+def _overlap(path: str, message: str, hint: str, ours: Sequence[str], theirs: Sequence[str]) -> Iterator[Finding]:
     if common := [value for value in ours if value in theirs]:
-        yield Finding.at(path_of(path), NOTHING, f"{join_names(common, limit=1)} {message}", cure)
+        yield Finding.at(parse_path(path), NOTHING, f"{join_names(common, limit=1)} {message}", hint)
 
 
 def _addresses(topology: Topology) -> list[str]:

@@ -10,19 +10,19 @@ from talos_stacks.cli.errors import CliError
 _NO_FOLLOW: int = getattr(os, "O_NOFOLLOW", 0)  # not available on Windows
 
 
-def file() -> Path:
+def log_path() -> Path:
     """Return the path of the log, in the user's state directory and so outside any project."""
     base = os.environ.get("XDG_STATE_HOME") or ""
     state = Path(base) if Path(base).is_absolute() else Path.home() / ".local" / "state"
     return state / "talos-stacks" / "audit.jsonl"
 
 
-def note(entry: Mapping[str, object]) -> Path:
+def append_entry(entry: Mapping[str, object]) -> Path:
     """Append an entry and return the log's path. Raises CliError on failure, so that nothing is issued unlogged.
 
     Each entry is a single write in append mode, so concurrent commands cannot interleave theirs.
     """
-    path = file()
+    path = log_path()
     line = (json.dumps(entry, ensure_ascii=True) + "\n").encode()
     try:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)

@@ -12,12 +12,12 @@ from typing import Any
 
 from talos_stacks.cli import labs
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.stack import Stack
-from talos_stacks.cli.terminal import tell
+from talos_stacks.cli.stack import StackRef
+from talos_stacks.cli.terminal import print_progress
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli import stack_errors
 from talos_stacks.pulumi_cli.stack import PulumiStack, Result, parse_json, run_pulumi
-from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, binary, installed
+from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool, find_tool
 from talos_stacks.pulumi_state import Resource
 
 Resources = Sequence[Resource]
@@ -36,17 +36,17 @@ _KNOWN_ERRORS = {
 """For each known Pulumi error, the message that follows the stack's name."""
 
 
-def resources(stack: Stack) -> Resources:
+def resources(stack: StackRef) -> Resources:
     """Return the resources in the state, with their secrets encrypted."""
-    return _resources_in(_run_json(engine(), stack, "stack", "export"))
+    return _resources_in(_run_json(pulumi_executable(), stack, "stack", "export"))
 
 
-def revealed(stack: Stack) -> Resources:
+def decrypted_resources(stack: StackRef) -> Resources:
     """Return the resources in the state, with their secrets in plaintext."""
     return _resources_in(_run_decrypting(stack, "stack", "export", "--show-secrets"))
 
 
-def config(stack: Stack) -> dict[str, str]:
+def secret_config(stack: StackRef) -> dict[str, str]:
     """Return the secret values in a stack's config, by key without the project prefix."""
     entries = _run_decrypting(stack, "config", "--show-secrets", "--json")
     return {
@@ -56,32 +56,32 @@ def config(stack: Stack) -> dict[str, str]:
     }
 
 
-def create(stack: Stack) -> None:
+def create_stack(stack: StackRef) -> None:
     """Create a stack in the backend, unless it exists."""
-    _run(engine(), stack, "stack", "select", "--create")
+    _run(pulumi_executable(), stack, "stack", "select", "--create")
 
 
-def set_secret(stack: Stack, key: str, value: str) -> None:
+def set_secret(stack: StackRef, key: str, value: str) -> None:
     """Set a secret in a stack's config."""
-    _run(engine(), stack, "config", "set", "--secret", f"{PROJECT}:{key}", stdin=value)
+    _run(pulumi_executable(), stack, "config", "set", "--secret", f"{PROJECT}:{key}", stdin=value)
 
 
-def set_value(stack: Stack, path: str, value: int | str) -> None:
+def set_value(stack: StackRef, path: str, value: int | str) -> None:
     """Set a value in a stack's topology. ``path`` is relative to the ``cluster`` key."""
-    _run(engine(), stack, "config", "set", "--path", f"{PROJECT}:cluster.{path}", str(value))
+    _run(pulumi_executable(), stack, "config", "set", "--path", f"{PROJECT}:cluster.{path}", str(value))
 
 
-def engine() -> Path:
+def pulumi_executable() -> Path:
     """Return the path of the Pulumi CLI, and build it first if necessary."""
     try:
-        return binary(PULUMI, tell)
+        return ensure_tool(PULUMI, print_progress)
     except ToolError as error:
         raise CliError(str(error)) from None
 
 
-def ask(folder: Path, *arguments: str) -> Result:
+def run_in_project(folder: Path, *arguments: str) -> Result:
     """Run a Pulumi command in a project, whatever its exit code. This never builds Pulumi."""
-    executable = installed(PULUMI)
+    executable = find_tool(PULUMI)
     if executable is None:
         raise CliError("pulumi is not installed")
     return run_pulumi(executable, *arguments, folder=folder, timeout=60)
@@ -91,18 +91,18 @@ def _resources_in(export: dict[str, Any]) -> Resources:
     return (export.get("deployment") or {}).get("resources") or ()
 
 
-def _run_decrypting(stack: Stack, *arguments: str) -> dict[str, Any]:
+def _run_decrypting(stack: StackRef, *arguments: str) -> dict[str, Any]:
     """Try the Pulumi on PATH, and spend time on its version check only if it fails. All versions decrypt alike."""
-    unchecked = Path(shutil.which(PULUMI.name) or engine()).resolve()
+    unchecked = Path(shutil.which(PULUMI.name) or pulumi_executable()).resolve()
     try:
         return _run_json(unchecked, stack, *arguments)
     except CliError:
-        if (supported := engine().resolve()) == unchecked:
+        if (supported := pulumi_executable().resolve()) == unchecked:
             raise
     return _run_json(supported, stack, *arguments)
 
 
-def _run_json(executable: Path, stack: Stack, *arguments: str) -> dict[str, Any]:
+def _run_json(executable: Path, stack: StackRef, *arguments: str) -> dict[str, Any]:
     output = _run(executable, stack, *arguments)
     try:
         return parse_json(output)
@@ -110,7 +110,7 @@ def _run_json(executable: Path, stack: Stack, *arguments: str) -> dict[str, Any]
         raise CliError(f"`pulumi {arguments[0]} {arguments[1]}` printed no JSON for stack {stack.name}") from None
 
 
-def _run(executable: Path, stack: Stack, *arguments: str, stdin: str = "") -> str:
+def _run(executable: Path, stack: StackRef, *arguments: str, stdin: str = "") -> str:
     environment = {"GOGC": "400", **os.environ}  # these short commands would spend a sixth of their time in Go's GC
     try:
         result = PulumiStack(executable, stack.name, stack.folder).run(
@@ -119,7 +119,7 @@ def _run(executable: Path, stack: Stack, *arguments: str, stdin: str = "") -> st
     except (OSError, subprocess.TimeoutExpired) as error:
         raise CliError(f"cannot run pulumi for stack {stack.name}: {type(error).__name__}") from None
     if result.returncode:  # stdout may contain secrets, so only stderr is shown
-        raise CliError(_explain(stack.name, result.stderr) + labs.hint(stack))
+        raise CliError(_explain(stack.name, result.stderr) + labs.running_lab_hint(stack))
     return result.stdout
 
 

@@ -6,17 +6,24 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.all_stacks import doubts, of_no_stack, shared
-from talos_stacks.cli.foundations import faults_of, unfounded
-from talos_stacks.cli.keys import key_faults, key_warnings, missing_secrets
-from talos_stacks.cli.options import Parsers, command, names, output_option, project, stack_option
+from talos_stacks.cli.all_stacks import cross_stack_warnings, orphaned_patches, shared_findings
+from talos_stacks.cli.foundations import check_cluster_foundation, foundation_errors
+from talos_stacks.cli.keys import key_errors, key_warnings, missing_secrets
+from talos_stacks.cli.options import (
+    Parsers,
+    add_command,
+    add_output_option,
+    add_stack_option,
+    resolve_project,
+    selected_stack_names,
+)
 from talos_stacks.cli.stackfile import StackFile, read
-from talos_stacks.cli.terminal import paint, say, say_json, warn
-from talos_stacks.findings import Finding, plural, written
-from talos_stacks.lifecycle.snapshots.settings import not_recipients
+from talos_stacks.cli.terminal import colorize, print_json, print_result, warn
+from talos_stacks.findings import Finding, format_path, plural
+from talos_stacks.lifecycle.snapshots.settings import check_recipients
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.checks import CHECKS
-from talos_stacks.migration.kubeadm.preflight_inputs import not_carried, preflight_faults
+from talos_stacks.migration.kubeadm.preflight_inputs import missing_argument_warnings, preflight_errors
 from talos_stacks.migration.secrets_source import secrets_source
 from talos_stacks.topology.stackfile import StackFileError
 
@@ -55,11 +62,11 @@ _EXIT_FINDINGS = 2
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "check", run, summary="validate stack files, patches and machine configs", about=_ABOUT, epilog=_EPILOG
     )
-    stack_option(parser)
-    output_option(parser)
+    add_stack_option(parser)
+    add_output_option(parser)
     parser.add_argument(
         "--without-secrets",
         action="store_true",
@@ -75,8 +82,8 @@ def run(options: argparse.Namespace) -> int:
         warn("--rules is deprecated; use --list")
     if options.list or options.rules:
         return _list_checks(options)
-    folder = project(options)
-    results = [_read_and_check(name, folder, options.without_secrets) for name in names(options)]
+    folder = resolve_project(options)
+    results = [_read_and_check(name, folder, options.without_secrets) for name in selected_stack_names(options)]
     project_findings, project_warnings = ((), ()) if options.stack else _check_project(results, folder / "patches")
     results = [
         replace(result, findings=tuple(finding for finding in result.findings if finding not in project_findings))
@@ -87,10 +94,10 @@ def run(options: argparse.Namespace) -> int:
         findings += [_to_json(None, finding) for finding in project_findings]
         warnings = [_to_json(result.name, warning) for result in results for warning in result.warnings]
         warnings += [_to_json(None, warning) for warning in project_warnings]
-        say_json({"stacks": [result.name for result in results], "findings": findings, "warnings": warnings})
+        print_json({"stacks": [result.name for result in results], "findings": findings, "warnings": warnings})
     else:
         for line in _format_results(results, project_findings):
-            say(line)
+            print_result(line)
     return _EXIT_FINDINGS if project_findings or any(result.findings for result in results) else 0
 
 
@@ -107,11 +114,11 @@ class _StackResult:
 
 def _list_checks(options: argparse.Namespace) -> int:
     if options.output == "json":
-        say_json([{"check": check, "rule": check, "says": description} for check, description in CHECKS.items()])
+        print_json([{"check": check, "rule": check, "says": description} for check, description in CHECKS.items()])
         return 0
     width = max(map(len, CHECKS))
     for check, description in CHECKS.items():
-        say(f"{paint(check.ljust(width), 'bold')}  {description}")
+        print_result(f"{colorize(check.ljust(width), 'bold')}  {description}")
     return 0
 
 
@@ -123,9 +130,9 @@ def _read_and_check(name: str, folder: Path, without_secrets: bool) -> _StackRes
 
 
 def _check(file: StackFile, without_secrets: bool) -> _StackResult:
-    findings = faults_of(file)
+    findings = foundation_errors(file)
     if not file.has_cluster:
-        return _finish_result(file, None, key_warnings(file, None), (*key_faults(file, None), *findings))
+        return _finish_result(file, None, key_warnings(file, None), (*key_errors(file, None), *findings))
     try:
         plan: Plan | None = make_plan(file.config["cluster"], patches=file.folder / "patches")
     except PlanError as error:
@@ -133,24 +140,24 @@ def _check(file: StackFile, without_secrets: bool) -> _StackResult:
     if plan is None:
         return _finish_result(file, None, (), findings)
     missing = tuple(missing_secrets(file, plan))
-    imported = secrets_source(plan.topology, file.folder, dict.fromkeys((*file.config, *file.set_in_the_lab)))
+    imported = secrets_source(plan.topology, file.folder, dict.fromkeys((*file.config, *file.lab_keys)))
     warnings = (
         *plan.topology.warnings,
         *plan.warned,
         *key_warnings(file, plan),
-        *not_carried(plan, file.folder),
+        *missing_argument_warnings(plan, file.folder),
         *(missing if without_secrets else ()),
         *((*imported.missing, *imported.warnings) if imported else ()),
     )
     missing_errors = () if without_secrets else missing
-    import_errors = imported.faults if imported else ()
+    import_errors = imported.errors if imported else ()
     other_errors = (
-        *not_recipients(plan.topology.backup),
-        *preflight_faults(plan.topology, file.folder),
-        *unfounded(file, plan.topology),
+        *check_recipients(plan.topology.backup),
+        *preflight_errors(plan.topology, file.folder),
+        *check_cluster_foundation(file, plan.topology),
     )
     return _finish_result(
-        file, plan, warnings, (*missing_errors, *key_faults(file, plan), *import_errors, *other_errors, *findings)
+        file, plan, warnings, (*missing_errors, *key_errors(file, plan), *import_errors, *other_errors, *findings)
     )
 
 
@@ -161,7 +168,7 @@ def _finish_result(
     all_warnings = tuple(warnings)
     for warning in all_warnings:
         warn(f"{file.path.name}: {warning}")
-    errors, located = (*file.faults, *_without_misread(file, findings)), file.located
+    errors, located = (*file.misread_values, *_without_misread(file, findings)), file.locate
     return _StackResult(
         file.name, tuple(map(located, errors)), plan, tuple(map(located, all_warnings)), file.has_cluster
     )
@@ -169,19 +176,19 @@ def _finish_result(
 
 def _without_misread(file: StackFile, findings: Iterable[Finding]) -> Iterator[Finding]:
     """Drop findings about values that Pulumi misreads, because the misreading is already reported."""
-    misread = {fault.place.path for fault in file.faults}
+    misread = {fault.location.path for fault in file.misread_values}
     return (
-        finding for finding in findings if not finding.place.is_in_a_stack_file or finding.place.path not in misread
+        finding for finding in findings if not finding.location.is_in_stack_file or finding.location.path not in misread
     )
 
 
 def _check_project(results: list[_StackResult], patches: Path) -> tuple[tuple[Finding, ...], tuple[Finding, ...]]:
     """Return the findings and warnings that belong to the project as a whole, and print the warnings."""
     plans = {result.name: result.plan for result in results if result.has_cluster}
-    warnings = tuple(doubts(plans, patches))
+    warnings = tuple(cross_stack_warnings(plans, patches))
     for warning in warnings:
         warn(f"no stack: {warning}")
-    return (*shared(result.findings for result in results), *of_no_stack(plans, patches)), warnings
+    return (*shared_findings(result.findings for result in results), *orphaned_patches(plans, patches)), warnings
 
 
 def _format_results(results: list[_StackResult], project_findings: tuple[Finding, ...]) -> Iterator[str]:
@@ -195,23 +202,23 @@ def _format_results(results: list[_StackResult], project_findings: tuple[Finding
 
 
 def _format_count(count: int) -> str:
-    return paint(plural(count, "finding"), "red") if count else paint("no findings", "green")
+    return colorize(plural(count, "finding"), "red") if count else colorize("no findings", "green")
 
 
 def _to_json(stack: str | None, finding: Finding) -> dict[str, Any]:
     """Return a finding as JSON. `nodes` is empty if the finding is not specific to a node."""
-    place = finding.place
+    place = finding.location
     return {
         "stack": stack,
         "check": finding.check or None,
         "nodes": list(place.nodes),
         "file": place.file or None,
         "line": place.line,
-        "path": written(place.path) if place.is_in_a_stack_file else None,
+        "path": format_path(place.path) if place.is_in_stack_file else None,
         "value": finding.value or None,
         "message": finding.message,
-        "cure": finding.cure,
+        "cure": finding.hint,
         # Deprecated names of `check` and `cure`.
         "rule": finding.check or None,
-        "remedy": finding.cure,
+        "remedy": finding.hint,
     }

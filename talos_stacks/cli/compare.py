@@ -4,65 +4,73 @@ from dataclasses import dataclass, field
 
 from talos_stacks.cli.difference import Cause, NodeDifference
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.rendered_configs import Prepared
-from talos_stacks.machineconfig.diff import Change, alike, compare, documents
-from talos_stacks.machineconfig.immutable_fields import read_once
+from talos_stacks.cli.rendered_configs import PreparedStack
+from talos_stacks.machineconfig.diff import Change, compare, normalize_configs, parse_documents
+from talos_stacks.machineconfig.immutable_fields import immutable_changes
 from talos_stacks.machineconfig.paths import Documents
-from talos_stacks.machineconfig.redaction import Place, Redacted, general, kind_of, of_files, of_machine, secret_places
+from talos_stacks.machineconfig.redaction import (
+    DocumentPath,
+    Redacted,
+    kind_of,
+    redact_live,
+    redact_rendered,
+    secret_paths,
+    without_indexes,
+)
 from talos_stacks.machinery import ConfigError
 from talos_stacks.topology import Node
 
 
 @dataclass(frozen=True)
-class Compared:
+class ComparableConfig:
     """One side of a comparison."""
 
     documents: Documents = field(repr=False)
-    shown: Documents = field(repr=False)
+    redacted: Documents = field(repr=False)
     """The documents with their secrets redacted."""
-    secret: frozenset[Place] = frozenset()
+    secret_paths: frozenset[DocumentPath] = frozenset()
     """The locations of values that derive from a secret of the stack."""
 
 
-def ours(prepared: Prepared, node: Node, text: str) -> Compared:
+def rendered_side(prepared: PreparedStack, node: Node, text: str) -> ComparableConfig:
     """Prepare `text`, the machine config that was rendered for a node."""
-    rendered = documents(text)
-    if prepared.is_open:
-        return from_places(rendered, secret_places(rendered, rendered))
+    rendered = parse_documents(text)
+    if prepared.uses_placeholders:
+        return with_secret_paths(rendered, secret_paths(rendered, rendered))
     with_placeholders = prepared.without_secrets(node)
-    return from_places(
-        rendered, secret_places(rendered, None if with_placeholders is None else documents(with_placeholders))
+    return with_secret_paths(
+        rendered, secret_paths(rendered, None if with_placeholders is None else parse_documents(with_placeholders))
     )
 
 
-def from_places(rendered: Documents, places: frozenset[Place]) -> Compared:
+def with_secret_paths(rendered: Documents, places: frozenset[DocumentPath]) -> ComparableConfig:
     """Prepare a rendered machine config, given the locations of its secrets."""
-    return Compared(rendered, of_files(rendered, places), places)
+    return ComparableConfig(rendered, redact_rendered(rendered, places), places)
 
 
-def against(prepared: Prepared, node: Node, text: str) -> tuple[Compared, Compared]:
+def running_and_rendered(prepared: PreparedStack, node: Node, text: str) -> tuple[ComparableConfig, ComparableConfig]:
     """Prepare `text`, a node's running config, and the node's rendered config, in that order. Raises CliError."""
     with_placeholders = prepared.without_secrets(node)
     texts = [text, prepared.final(node), *([] if with_placeholders is None else [with_placeholders])]
     try:
-        live, rendered, *others = alike(texts, str(prepared.plan.topology.talos_of(node)))
+        live, rendered, *others = normalize_configs(texts, str(prepared.plan.topology.talos_of(node)))
     except ConfigError:
         raise CliError(f"{node.name}: cannot parse its running machine config") from None
-    new = from_places(rendered, secret_places(rendered, others[0] if others else None))
-    return Compared(live, of_machine(live, new.shown, prepared.known)), new
+    new = with_secret_paths(rendered, secret_paths(rendered, others[0] if others else None))
+    return ComparableConfig(live, redact_live(live, new.redacted, prepared.secret_values)), new
 
 
-def difference(stack: str, node: str, old: Compared, new: Compared, cause: Cause) -> NodeDifference:
+def diff_node(stack: str, node: str, old: ComparableConfig, new: ComparableConfig, cause: Cause) -> NodeDifference:
     """Compare two machine configs of a node."""
-    fields = read_once(old.documents, new.documents)
-    return NodeDifference(stack, node, compare(old.shown, new.shown), fields=fields, cause=cause)
+    fields = immutable_changes(old.documents, new.documents)
+    return NodeDifference(stack, node, compare(old.redacted, new.redacted), fields=fields, cause=cause)
 
 
-def compares_no_secret(change: Change, side: Compared) -> bool:
+def is_real_change(change: Change, side: ComparableConfig) -> bool:
     """Return whether a change is real, rather than a secret that differs from its placeholder in `side`."""
     if isinstance(change.new, Redacted):
-        title = dict(zip(side.shown, side.documents, strict=True))[change.document]
-        return (title, change.path) not in side.secret
-    secret_patterns = {(title if path else kind_of(title), general(path)) for title, path in side.secret}
-    place = (change.document if change.path else kind_of(change.document), general(change.path))
+        title = dict(zip(side.redacted, side.documents, strict=True))[change.document]
+        return (title, change.path) not in side.secret_paths
+    secret_patterns = {(title if path else kind_of(title), without_indexes(path)) for title, path in side.secret_paths}
+    place = (change.document if change.path else kind_of(change.document), without_indexes(change.path))
     return not (isinstance(change.old, Redacted) and place in secret_patterns)

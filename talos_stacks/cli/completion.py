@@ -7,8 +7,8 @@ from pathlib import Path
 import shtab
 
 from talos_stacks.cli import main
-from talos_stacks.cli.options import Parsers, command
-from talos_stacks.cli.terminal import say
+from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.terminal import print_result
 
 _STACK_COMPLETERS = {"bash": "_talos_stacks_names", "zsh": "_talos_stacks_names"}
 _SHELL_FUNCTIONS = {
@@ -32,7 +32,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "completion", run, summary="print a shell completion script", about=_ABOUT, epilog=_EPILOG
     )
     parser.add_argument(
@@ -48,7 +48,7 @@ def run(options: argparse.Namespace) -> int:
             action.complete = _STACK_COMPLETERS  # type: ignore[attr-defined]
         elif action.type is Path:
             action.complete = shtab.DIR if action.metavar == "DIR" else shtab.FILE  # type: ignore[attr-defined]
-    say(shtab.complete(parser, shell=options.shell, preamble=_SHELL_FUNCTIONS.get(options.shell, "")).rstrip())
+    print_result(shtab.complete(parser, shell=options.shell, preamble=_SHELL_FUNCTIONS.get(options.shell, "")).rstrip())
     return 0
 
 

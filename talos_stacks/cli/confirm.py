@@ -4,17 +4,17 @@ import argparse
 import sys
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.terminal import tell
+from talos_stacks.cli.terminal import print_progress
 
 
-def yes_option(parser: argparse.ArgumentParser) -> None:
+def add_yes_option(parser: argparse.ArgumentParser) -> None:
     """Add --yes."""
     parser.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
 
 
 def confirm(options: argparse.Namespace, description: str, name: str) -> None:
     """Print `description`, then require --yes or that the user types `name`. Raises CliError otherwise."""
-    tell(description)
+    print_progress(description)
     if options.yes:
         return
     if not sys.stdin.isatty():

@@ -4,10 +4,10 @@ import argparse
 from collections.abc import Iterator
 
 from talos_stacks.cli import pulumi, state
-from talos_stacks.cli.cluster_context import topology_of
-from talos_stacks.cli.confirm import confirm, yes_option
+from talos_stacks.cli.cluster_context import load_topology
+from talos_stacks.cli.confirm import add_yes_option, confirm
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, one, stack_option
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.lifecycle.node_removal.run import DESTROY
 from talos_stacks.topology import Topology
@@ -35,19 +35,19 @@ _SHARED_ETCD = (
 def add(parsers: Parsers) -> None:
     """Register the command."""
     summary = "destroy a cluster or a foundation"
-    parser = command(parsers, "destroy", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser, SINGLE_STACK)
-    yes_option(parser)
+    parser = add_command(parsers, "destroy", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser, SINGLE_STACK)
+    add_yes_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Unprotect everything but a foundation's data, then run `pulumi destroy` and tell the provider it is intended."""
-    stack = one(options)
-    topology = topology_of(stack) if stack.has_cluster else None
+    stack = selected_stack(options)
+    topology = load_topology(stack) if stack.has_cluster else None
     if topology and topology.kubeadm:
         raise CliError(_SHARED_ETCD)
     confirm(options, "\n".join(_describe_effects(stack, topology)), stack.name)
-    if protected := state.protected(stack):
+    if protected := state.protected_urns(stack):
         pulumi.run(stack, "state", "unprotect", "--yes", *protected)
     arguments = ("destroy", "--exclude-protected", "--yes", "--skip-preview", "--non-interactive")
     pulumi.run(stack, *arguments, environment={DESTROY: stack.name})

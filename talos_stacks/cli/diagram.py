@@ -7,7 +7,7 @@ from typing import Any
 from talos_stacks.topology import Node, Role, Topology
 from talos_stacks.topology.quorum import Loss
 
-CROWD = 16
+MAX_BOXES = 16
 """The most nodes of one role and zone that get their own boxes. More share one box, to stay readable."""
 _STYLES = (
     "classDef controlplane fill:#dbeafe,stroke:#1d4ed8,color:#111827",
@@ -41,7 +41,7 @@ class ZoneBox:
 
 
 @dataclass(frozen=True)
-class Picture:
+class Diagram:
     """The diagram of one topology."""
 
     topology: Topology
@@ -84,7 +84,7 @@ class Picture:
         losses = [f"{zone.name} {loss.words(voters)}" for zone in self.zones for voters, loss in zone.losses]
         return "\n".join([self.title, api, "", *_table([head, *rows]), *([""] if losses else []), *losses]) + "\n"
 
-    def value(self) -> dict[str, Any]:
+    def to_json(self) -> dict[str, Any]:
         """Return the diagram as JSON data."""
         versions = self.topology.versions
         return {
@@ -96,7 +96,7 @@ class Picture:
         }
 
 
-def picture(topology: Topology) -> Picture:
+def build_diagram(topology: Topology) -> Diagram:
     """Return the diagram of a topology."""
     quorums = (("control planes", topology.losses), ("storage zones", topology.storage_losses))
     zones = [
@@ -111,7 +111,7 @@ def picture(topology: Topology) -> Picture:
     unzoned = tuple(node for node in topology.nodes if node.zone not in topology.zones)
     if unzoned:
         zones.append(ZoneBox("", tuple(map(str, topology.network.nodes)), unzoned, ()))
-    return Picture(topology, _api_endpoint(topology), tuple(zones))
+    return Diagram(topology, _api_endpoint(topology), tuple(zones))
 
 
 def _api_endpoint(topology: Topology) -> ApiEndpoint:
@@ -153,7 +153,7 @@ def _boxes(zone: ZoneBox, number: int, roles: Iterable[Role]) -> list[str]:
     boxes = []
     for role in roles:
         nodes, style = zone.nodes_with_role(role.name), role.machine_type
-        if len(nodes) > CROWD:
+        if len(nodes) > MAX_BOXES:
             label = _label(f"{len(nodes)} {role.many}", f"{nodes[0].name} to {nodes[-1].name}")
             boxes.append(f"{role.name}{number}[{label}]:::{style}")
         else:

@@ -8,29 +8,29 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli import revisions, running_configs, state
-from talos_stacks.cli.cluster_context import taken
-from talos_stacks.cli.compare import against, compares_no_secret, difference, ours
-from talos_stacks.cli.difference import Cause, NodeDifference, Table, cause_of, one_sided
+from talos_stacks.cli.cluster_context import accepted_credentials
+from talos_stacks.cli.compare import diff_node, is_real_change, rendered_side, running_and_rendered
+from talos_stacks.cli.difference import Cause, NodeDifference, OriginsTable, cause_finder, one_sided_nodes
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
-    command,
-    node_option,
-    one,
-    output_option,
-    project,
-    stack_option,
-    talosconfig_option,
+    add_command,
+    add_node_option,
+    add_output_option,
+    add_stack_option,
+    add_talosconfig_option,
+    resolve_project,
+    selected_stack,
 )
 from talos_stacks.cli.render import origins_table
-from talos_stacks.cli.render_input import Folder, RenderedNode
+from talos_stacks.cli.render_input import RenderedNode, RenderedStack
 from talos_stacks.cli.render_input import read as read_folders
-from talos_stacks.cli.rendered_configs import Prepared, prepare
-from talos_stacks.cli.running_configs import Answer
+from talos_stacks.cli.rendered_configs import PreparedStack, prepare
+from talos_stacks.cli.running_configs import RunningConfig
 from talos_stacks.cli.stackfile import StackFile, read
 from talos_stacks.cli.state import State
-from talos_stacks.cli.terminal import paint, say, say_json, warn
+from talos_stacks.cli.terminal import colorize, print_json, print_result, warn
 from talos_stacks.clients.talos import address_map
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.topology import Node, port_forwards, stackfile
@@ -64,17 +64,17 @@ exit codes:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "diff", run, summary="compare running and rendered machine configs", about=_ABOUT, epilog=_EPILOG
     )
-    stack_option(parser, f"all stacks; for running nodes, {SINGLE_STACK}")
-    node_option(parser)
-    talosconfig_option(parser)
+    add_stack_option(parser, f"all stacks; for running nodes, {SINGLE_STACK}")
+    add_node_option(parser)
+    add_talosconfig_option(parser)
     parser.add_argument("--from", type=Path, metavar="DIR", dest="old", help="the old directory, written by `render`")
     parser.add_argument("--to", type=Path, metavar="DIR", dest="new", help="the new directory, written by `render`")
     parser.add_argument("--from-rev", metavar="REV", help="the old Git revision")
     parser.add_argument("--to-rev", metavar="REV", help="the new Git revision (default: the working tree)")
-    output_option(parser)
+    add_output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -104,24 +104,24 @@ def _compare_folders(options: argparse.Namespace) -> Comparison:
             raise CliError(f"neither directory contains a rendering of stack {options.stack}")
     diffs: list[NodeDifference] = []
     for stack in sorted(old.keys() | new.keys()):
-        left, right = old.get(stack, Folder.empty()), new.get(stack, Folder.empty())
+        left, right = old.get(stack, RenderedStack.empty()), new.get(stack, RenderedStack.empty())
         if left.nodes and right.nodes and left.secrets != right.secrets:
             raise CliError(f"{stack}: only one rendering shows secrets; use --show-secrets for both or for neither")
-        diffs += one_sided(stack, left.nodes, right.nodes)
+        diffs += one_sided_nodes(stack, left.nodes, right.nodes)
         for name in sorted(left.nodes.keys() & right.nodes.keys()):
             before, after = left.nodes[name], right.nodes[name]
-            diffs.append(difference(stack, name, before.made, after.made, _cause_of_rendered(before, after)))
+            diffs.append(diff_node(stack, name, before.config, after.config, _cause_of_rendered(before, after)))
     return _filter_nodes(options, diffs), []
 
 
 def _cause_of_rendered(before: RenderedNode, after: RenderedNode) -> Cause:
     """Name no causes if either side was rendered without origins."""
     old, new = before.origins, after.origins
-    return (lambda change: "") if old is None or new is None else cause_of(lambda: new, lambda: old)
+    return (lambda change: "") if old is None or new is None else cause_finder(lambda: new, lambda: old)
 
 
 def _compare_revisions(options: argparse.Namespace) -> Comparison:
-    folder = project(options)
+    folder = resolve_project(options)
     with revisions.tree(folder, options.from_rev) as old, revisions.tree(folder, options.to_rev) as new:
         names = [options.stack] if options.stack else sorted({*stackfile.names(old), *stackfile.names(new)})
         pairs = [
@@ -136,7 +136,7 @@ def _compare_revisions(options: argparse.Namespace) -> Comparison:
         return _filter_nodes(options, [diff for pair in pairs for diff in _compare_stacks(*pair)]), []
 
 
-def _prepare_revision(name: str, folder: Path, revision: str) -> Prepared | None:
+def _prepare_revision(name: str, folder: Path, revision: str) -> PreparedStack | None:
     if name not in stackfile.names(folder):
         return None
     try:
@@ -146,29 +146,33 @@ def _prepare_revision(name: str, folder: Path, revision: str) -> Prepared | None
         raise CliError(f"{revision}: {error}") from None
 
 
-def _compare_stacks(old: Prepared | None, new: Prepared | None) -> Iterable[NodeDifference]:
+def _compare_stacks(old: PreparedStack | None, new: PreparedStack | None) -> Iterable[NodeDifference]:
     left, right = ({node.name: node for node in side.nodes([])} if side else {} for side in (old, new))
     either = old or new
     if either:
-        yield from one_sided(either.stack, left, right)
+        yield from one_sided_nodes(either.stack, left, right)
     if old and new:
         for name in (name for name in right if name in left):
-            before = ours(old, left[name], old.final(left[name]))
-            after = ours(new, right[name], new.final(right[name]))
-            cause = cause_of(_lazy_origins(new, right[name]), _lazy_origins(old, left[name]))
-            yield difference(new.stack, name, before, after, cause)
+            before = rendered_side(old, left[name], old.final(left[name]))
+            after = rendered_side(new, right[name], new.final(right[name]))
+            cause = cause_finder(_lazy_origins(new, right[name]), _lazy_origins(old, left[name]))
+            yield diff_node(new.stack, name, before, after, cause)
 
 
 def _compare_nodes(options: argparse.Namespace) -> Comparison:
-    stack = one(options)
+    stack = selected_stack(options)
     stack_state = None if options.talosconfig else state.read(stack)
     prepared = prepare(stack, state=stack_state)
-    address_map.use(port_forwards.ways(prepared.plan.topology))
+    address_map.use(port_forwards.forwarded_addresses(prepared.plan.topology))
     nodes = prepared.nodes(options.node)
-    credentials = running_configs.talosconfig(options.talosconfig) if stack_state is None else taken(nodes, stack_state)
+    credentials = (
+        running_configs.read_talosconfig(options.talosconfig)
+        if stack_state is None
+        else accepted_credentials(nodes, stack_state)
+    )
     if stack_state is None:
         warn("secrets are not compared: with --talosconfig, the Pulumi state is not read")
-    answers = running_configs.ask(nodes, credentials)
+    answers = running_configs.fetch_configs(nodes, credentials)
     diffs: list[NodeDifference] = []
     for answer in answers:
         if not answer.error:
@@ -176,24 +180,24 @@ def _compare_nodes(options: argparse.Namespace) -> Comparison:
     return diffs, [_describe_error(answer, stack, stack_state) for answer in answers if answer.error]
 
 
-def _describe_error(answer: Answer, stack: StackFile, stack_state: State | None) -> str:
+def _describe_error(answer: RunningConfig, stack: StackFile, stack_state: State | None) -> str:
     name, error = answer.node.name, answer.error
-    if answer.waits and stack_state:
+    if answer.in_maintenance and stack_state:
         was_configured = name in stack_state.applied
         fix = f"pulumi up --refresh --stack {stack.name}" if was_configured else f"make up STACK={stack.name}"
         error += f"; run `{fix}` to configure it (docs/operations.md, A machine that was reset)"
     return f"{name}: {error}"
 
 
-def _compare_node(prepared: Prepared, node: Node, text: str, *, secrets: bool) -> NodeDifference:
-    before, after = against(prepared, node, text)
-    diff = difference(prepared.stack, node.name, before, after, cause_of(_lazy_origins(prepared, node), None))
+def _compare_node(prepared: PreparedStack, node: Node, text: str, *, secrets: bool) -> NodeDifference:
+    before, after = running_and_rendered(prepared, node, text)
+    diff = diff_node(prepared.stack, node.name, before, after, cause_finder(_lazy_origins(prepared, node), None))
     if secrets:
         return diff
-    return replace(diff, changes=tuple(change for change in diff.changes if compares_no_secret(change, after)))
+    return replace(diff, changes=tuple(change for change in diff.changes if is_real_change(change, after)))
 
 
-def _lazy_origins(prepared: Prepared, node: Node) -> Callable[[], Table]:
+def _lazy_origins(prepared: PreparedStack, node: Node) -> Callable[[], OriginsTable]:
     return lambda: origins_table(prepared.origins(node))
 
 
@@ -212,17 +216,17 @@ def _filter_nodes(options: argparse.Namespace, diffs: list[NodeDifference]) -> l
 def _report(options: argparse.Namespace, diffs: list[NodeDifference], errors: list[str]) -> int:
     differing = [diff for diff in diffs if diff.differs]
     if options.output == "json":
-        say_json({"nodes": [diff.plain() for diff in diffs], "errors": errors})
+        print_json({"nodes": [diff.to_json() for diff in diffs], "errors": errors})
     else:
         has_several_stacks = len({diff.stack for diff in diffs}) > 1
         for diff in differing:
             for line in diff.lines(name_stack=has_several_stacks):
-                say(line)
+                print_result(line)
         if diffs or not errors:
             total = plural(len(diffs), "node")
-            say(f"{len(differing)} of {len(diffs)} nodes differ" if differing else f"no difference ({total})")
+            print_result(f"{len(differing)} of {len(diffs)} nodes differ" if differing else f"no difference ({total})")
     for error in errors:
-        sys.stderr.write(f"{paint('error:', 'red', sys.stderr)} {error}\n")
+        sys.stderr.write(f"{colorize('error:', 'red', sys.stderr)} {error}\n")
     if errors:
         return 1
     return 2 if differing else 0

@@ -4,11 +4,11 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from talos_stacks.cli.diagram import Picture, picture
+from talos_stacks.cli.diagram import Diagram, build_diagram
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import Parsers, command, project, selected, stack_option
+from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project, selected_stacks
 from talos_stacks.cli.stackfile import StackFile
-from talos_stacks.cli.terminal import say, say_json
+from talos_stacks.cli.terminal import print_json, print_result
 from talos_stacks.topology import TopologyError, load
 
 DOCUMENT = Path("docs", "topologies.md")
@@ -28,8 +28,8 @@ The stacks of this repository, drawn from their stack files by `make draw`.
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(parsers, "draw", run, summary="draw a stack's topology", about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser)
+    parser = add_command(parsers, "draw", run, summary="draw a stack's topology", about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser)
     parser.add_argument(
         "--output", choices=("mermaid", "text", "json"), default="mermaid", help="output format (default: mermaid)"
     )
@@ -41,21 +41,21 @@ def run(options: argparse.Namespace) -> int:
     if options.write:
         if options.stack:
             raise CliError("--write draws all stacks; omit --stack")
-        path = project(options) / DOCUMENT
+        path = resolve_project(options) / DOCUMENT
         path.parent.mkdir(exist_ok=True)
-        path.write_text(document(selected(options)), encoding="utf-8")
-        say(f"wrote {path}")
+        path.write_text(render_page(selected_stacks(options)), encoding="utf-8")
+        print_result(f"wrote {path}")
         return 0
-    diagrams = [_load_diagram(stack) for stack in selected(options)]
+    diagrams = [_load_diagram(stack) for stack in selected_stacks(options)]
     if options.output == "json":
-        say_json([diagram.value() for diagram in diagrams])
+        print_json([diagram.to_json() for diagram in diagrams])
     else:
         texts = [diagram.text() if options.output == "text" else diagram.mermaid() for diagram in diagrams]
-        say("\n".join(texts).removesuffix("\n"))
+        print_result("\n".join(texts).removesuffix("\n"))
     return 0
 
 
-def document(stacks: Sequence[StackFile]) -> str:
+def render_page(stacks: Sequence[StackFile]) -> str:
     """Return the Markdown page with the diagrams of these stacks."""
     parts = [_PAGE_HEADER]
     for stack in stacks:
@@ -64,8 +64,8 @@ def document(stacks: Sequence[StackFile]) -> str:
     return "\n".join(parts)
 
 
-def _load_diagram(stack: StackFile) -> Picture:
+def _load_diagram(stack: StackFile) -> Diagram:
     try:
-        return picture(load(stack.cluster))
+        return build_diagram(load(stack.cluster))
     except TopologyError as error:
-        raise CliError(stack.told(error.findings)) from None
+        raise CliError(stack.format_findings(error.findings)) from None

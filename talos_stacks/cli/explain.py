@@ -6,17 +6,25 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import Parsers, command, output_option, selected, stack_option
+from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, selected_stacks
 from talos_stacks.cli.rendered_configs import prepare
 from talos_stacks.cli.stackfile import StackFile
-from talos_stacks.cli.terminal import paint, say, say_json
-from talos_stacks.machineconfig.paths import Path, bare, find, leaves, near, value_at, written
-from talos_stacks.machineconfig.placeholder import all_shown
+from talos_stacks.cli.terminal import colorize, print_json, print_result
+from talos_stacks.machineconfig.paths import (
+    Path,
+    find_path,
+    format_config_path,
+    leaves,
+    normalize_path,
+    similar_paths,
+    value_at,
+)
+from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.origins import Origins
-from talos_stacks.machineconfig.provenance.trace import Step, Steps
+from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery.yaml import emit
-from talos_stacks.topology.node_ranges import in_full
+from talos_stacks.topology.node_ranges import expand_nodes
 
 _ABOUT = """Show which file and line set a value in a node's machine config, and which values it overrode, newest
 first. For a map or a list, every value in it is explained. So are values that a patch deleted.
@@ -37,13 +45,13 @@ HIDDEN = "(hidden)"
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "explain", run, summary="show where a machine config value comes from", about=_ABOUT, epilog=_EPILOG
     )
     parser.add_argument("node", metavar="NODE", help="the node's name")
     parser.add_argument("path", metavar="PATH", help="the path of the value, such as machine.install.disk")
-    stack_option(parser, "the one that has this node")
-    output_option(parser)
+    add_stack_option(parser, "the one that has this node")
+    add_output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -53,16 +61,16 @@ def run(options: argparse.Namespace) -> int:
     origins = prepared.origins(node)
     entries = _explain_path(origins, options.path.rstrip("."))
     if not entries:
-        deleted_paths = (written(title, path) for title, path, _ in origins.removed)
-        similar = near(origins.documents, options.path, deleted_paths)
+        deleted_paths = (format_config_path(title, path) for title, path, _ in origins.removed)
+        similar = similar_paths(origins.documents, options.path, deleted_paths)
         hint = f"; similar paths: {', '.join(similar)}" if similar else ""
         raise CliError(f"{node.name} has no value at {options.path}, and no patch deletes one{hint}")
     if options.output == "json":
-        say_json({"node": node.name, "stack": prepared.stack, "entries": [_to_json(entry) for entry in entries]})
+        print_json({"node": node.name, "stack": prepared.stack, "entries": [_to_json(entry) for entry in entries]})
         return 0
     for entry in entries:
         for line in _format_entry(entry):
-            say(line)
+            print_result(line)
     return 0
 
 
@@ -72,17 +80,17 @@ class Explanation:
 
     title: str
     path: Path
-    steps: Steps
+    steps: ValueEvents
 
     @property
     def place(self) -> str:
         """The document and path, in the form that the command takes."""
-        return written(self.title, self.path)
+        return format_config_path(self.title, self.path)
 
 
 def _explain_path(origins: Origins, text: str) -> list[Explanation]:
     """Return each value under a path in document order, followed by the values deleted there."""
-    location = find(origins.documents, text)
+    location = find_path(origins.documents, text)
     entries: list[Explanation] = []
     if location is not None:
         title, path = location
@@ -95,14 +103,14 @@ def _explain_path(origins: Origins, text: str) -> list[Explanation]:
 
 def _is_at(place: str, text: str) -> bool:
     """Return whether `place` is at or below the path `text`, ignoring brackets around keys."""
-    place, text = bare(place), bare(text)
+    place, text = normalize_path(place), normalize_path(text)
     rest = place.removeprefix(text)
     return place.startswith(text) and (not rest or rest[0] in ".:")
 
 
 def _select_stack(options: argparse.Namespace) -> StackFile:
     """Return the stack that --stack names, or the only one that has the node."""
-    stacks = selected(options)
+    stacks = selected_stacks(options)
     if len(stacks) == 1:
         return stacks[0]
     matches = [stack for stack in stacks if options.node in set(_node_names(stack.cluster))]
@@ -115,7 +123,7 @@ def _select_stack(options: argparse.Namespace) -> StackFile:
 
 
 def _node_names(cluster: Any) -> Iterator[str]:
-    expanded = in_full(cluster).cluster
+    expanded = expand_nodes(cluster).cluster
     nodes = expanded.get("nodes") if isinstance(expanded, dict) else None
     for node in nodes if isinstance(nodes, list) else ():
         if isinstance(node, dict):
@@ -123,31 +131,31 @@ def _node_names(cluster: Any) -> Iterator[str]:
 
 
 def _format_entry(entry: Explanation) -> Iterator[str]:
-    steps, place = entry.steps, paint(entry.place, "bold")
+    steps, place = entry.steps, colorize(entry.place, "bold")
     last = steps[-1]
     if last.deleted:
-        yield f"{place}: {paint('deleted', 'red')}"
+        yield f"{place}: {colorize('deleted', 'red')}"
     else:
         yield f"{place} = {_format_value(entry, last)}"
-    yield f"  {'deleted' if last.deleted else 'set'} by {paint(str(last.origin), 'green')}"
+    yield f"  {'deleted' if last.deleted else 'set'} by {colorize(str(last.origin), 'green')}"
     for later, step in zip(reversed(steps), reversed(steps[:-1]), strict=False):
         yield f"  {_describe_previous(entry, step, later)}"
 
 
-def _describe_previous(entry: Explanation, step: Step, later: Step) -> str:
+def _describe_previous(entry: Explanation, step: ValueEvent, later: ValueEvent) -> str:
     """Describe the value that `later` replaced."""
     if step.deleted:
         return f"after it was deleted by {step.origin}"
     return f"{'it was' if later.deleted else 'overrides'} {_format_value(entry, step)} from {step.origin}"
 
 
-def _format_value(entry: Explanation, step: Step) -> str:
+def _format_value(entry: Explanation, step: ValueEvent) -> str:
     value = _safe_value(entry, step)
-    text = HIDDEN if value == HIDDEN else emit.scalar(value, "")
+    text = HIDDEN if value == HIDDEN else emit.format_scalar(value, "")
     return text if len(text) <= _MAX_VALUE_LENGTH else f"{text[:_MAX_VALUE_LENGTH]}..."
 
 
-def _safe_value(entry: Explanation, step: Step) -> Any:
+def _safe_value(entry: Explanation, step: ValueEvent) -> Any:
     """Return a step's value with placeholders for secrets, or HIDDEN if a patch has a secret in plaintext."""
     value = _with_placeholders(step.value)
     if isinstance(value, int) and entry.path[-1:] == ("permissions",):
@@ -158,9 +166,9 @@ def _safe_value(entry: Explanation, step: Step) -> Any:
 def _with_placeholders(value: Any) -> Any:
     """Replace internal secret markers with readable placeholders, at every depth."""
     if isinstance(value, str):
-        return all_shown(value)
+        return with_all_markers(value)
     if isinstance(value, dict):
-        return {all_shown(key): _with_placeholders(item) for key, item in value.items()}
+        return {with_all_markers(key): _with_placeholders(item) for key, item in value.items()}
     return [_with_placeholders(item) for item in value] if isinstance(value, list) else value
 
 

@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from talos_stacks.cli import state
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, one, stack_option
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.render import patch_files
-from talos_stacks.cli.rendered_configs import Prepared, prepare
+from talos_stacks.cli.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.state import State
-from talos_stacks.cli.terminal import say, tell
-from talos_stacks.cli.write_files import put
+from talos_stacks.cli.terminal import print_progress, print_result
+from talos_stacks.cli.write_files import write_all
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import client_certificate, talosconfig
@@ -28,29 +28,33 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "export", run, summary="export a cluster for management with talosctl", about=_ABOUT, epilog=_EPILOG
     )
-    stack_option(parser, SINGLE_STACK)
+    add_stack_option(parser, SINGLE_STACK)
     parser.add_argument("--out", type=Path, metavar="DIR", required=True, help="the directory to write to")
     parser.add_argument("--force", action="store_true", help="overwrite existing files that differ")
 
 
 def run(options: argparse.Namespace) -> int:
     """Read the state, and write all of the files or none."""
-    stack = one(options)
+    stack = selected_stack(options)
     stack_state = state.read(stack)
     prepared = prepare(stack, stack_state)
     files = dict(_files(prepared, stack_state))
-    put(files, options.out, force=options.force, private=files)
-    say(f"wrote {plural(len(files), 'file')} to {options.out}; {options.out / README} explains how to use them")
-    if lenient := [node.name for node in prepared.plan.topology.nodes if not prepared.is_strict(node)]:
-        tell(f"some patches of {', '.join(lenient)} delete keys that do not exist; remove those, or talosctl fails")
-    tell("the files contain every secret of the cluster; keep them encrypted, or delete them")
+    write_all(files, options.out, force=options.force, private=files)
+    print_result(
+        f"wrote {plural(len(files), 'file')} to {options.out}; {options.out / README} explains how to use them"
+    )
+    if lenient := [node.name for node in prepared.plan.topology.nodes if not prepared.works_with_talosctl(node)]:
+        print_progress(
+            f"some patches of {', '.join(lenient)} delete keys that do not exist; remove those, or talosctl fails"
+        )
+    print_progress("the files contain every secret of the cluster; keep them encrypted, or delete them")
     return 0
 
 
-def _files(prepared: Prepared, stack_state: State) -> Iterator[tuple[str, str]]:
+def _files(prepared: PreparedStack, stack_state: State) -> Iterator[tuple[str, str]]:
     topology, ca = prepared.plan.topology, stack_state.bundle.os
     yield README, _readme(prepared)
     yield ".gitignore", "*\n"
@@ -63,7 +67,7 @@ def _files(prepared: Prepared, stack_state: State) -> Iterator[tuple[str, str]]:
             yield f"patches/{node.name}/{name}", patch.text
 
 
-def _readme(prepared: Prepared) -> str:
+def _readme(prepared: PreparedStack) -> str:
     """Return a README with the day-2 commands, filled in for this cluster."""
     topology = prepared.plan.topology
     node, versions = topology.controlplanes[0], topology.versions

@@ -6,10 +6,10 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import StackFile, read
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.topology import Topology
-from talos_stacks.topology.platforms.scaleway.foundation import Foundation, load_foundation, misplaced
+from talos_stacks.topology.platforms.scaleway.foundation import Foundation, foundation_mismatches, load_foundation
 
 
-def faults_of(file: StackFile) -> tuple[Finding, ...]:
+def foundation_errors(file: StackFile) -> tuple[Finding, ...]:
     """Return the validation errors of a stack file's foundation, if it has one."""
     try:
         if "foundation" in file.config:
@@ -19,22 +19,22 @@ def faults_of(file: StackFile) -> tuple[Finding, ...]:
     return ()
 
 
-def foundation_of(file: StackFile) -> Foundation | None:
+def read_foundation(file: StackFile) -> Foundation | None:
     """Return a stack file's foundation, or None. Raises CliError with all validation errors."""
-    if errors := faults_of(file):
-        raise CliError(file.told(errors))
+    if errors := foundation_errors(file):
+        raise CliError(file.format_findings(errors))
     return load_foundation(file.config["foundation"]) if "foundation" in file.config else None
 
 
-def unfounded(file: StackFile, topology: Topology) -> Iterator[Finding]:
+def check_cluster_foundation(file: StackFile, topology: Topology) -> Iterator[Finding]:
     """Report mismatches between a cluster and its foundation, if the foundation's stack file is in this project."""
     if stack := topology.platform.stands_on:
         try:
             config = read(stack, file.folder).config
             if "foundation" in config:
-                yield from misplaced(topology, load_foundation(config["foundation"]))
+                yield from foundation_mismatches(topology, load_foundation(config["foundation"]))
             else:
-                cure = "add talos-stacks:foundation to its stack file, or name another stack"
-                yield Finding.at(("platform", "foundation"), stack, "has no foundation", cure)
+                hint = "add talos-stacks:foundation to its stack file, or name another stack"
+                yield Finding.at(("platform", "foundation"), stack, "has no foundation", hint)
         except (CliError, FindingsError):
             return  # reported when that stack is checked

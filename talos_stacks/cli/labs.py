@@ -4,11 +4,11 @@ import json
 import os
 from pathlib import Path
 
-from talos_stacks.cli.stack import Stack
-from talos_stacks.pulumi_cli.processes import command_of
+from talos_stacks.cli.stack import StackRef
+from talos_stacks.pulumi_cli.processes import command_line
 
 
-def hint(stack: Stack) -> str:
+def running_lab_hint(stack: StackRef) -> str:
     """Return a hint to append to an error about the state, or "" if no lab is running or this runs inside it."""
     if os.environ.get("LAB_STACK") == stack.name or not _is_lab_running(stack):
         return ""
@@ -18,7 +18,7 @@ def hint(stack: Stack) -> str:
     )
 
 
-def _is_lab_running(stack: Stack) -> bool:
+def _is_lab_running(stack: StackRef) -> bool:
     """Return whether the process that the lab recorded in its folder is still running."""
     home = Path(os.environ.get("LAB_HOME") or stack.folder / ".lab")
     try:
@@ -27,4 +27,4 @@ def _is_lab_running(stack: Stack) -> bool:
         return False
     if not isinstance(run_info, dict) or run_info.get("ending"):
         return False
-    return isinstance(run_info.get("pid"), int) and bool(command_of(run_info["pid"]))
+    return isinstance(run_info.get("pid"), int) and bool(command_line(run_info["pid"]))

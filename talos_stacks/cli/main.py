@@ -12,7 +12,7 @@ from types import ModuleType
 from typing import Any, NoReturn
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.terminal import paint, say
+from talos_stacks.cli.terminal import colorize, print_result
 from talos_stacks.findings import FindingsError
 
 COMMAND_GROUPS = {
@@ -61,7 +61,7 @@ class _PrintVersion(argparse.Action):
     def __call__(self, parser: argparse.ArgumentParser, *_: Any, **__: Any) -> NoReturn:
         from importlib.metadata import version
 
-        say(f"{parser.prog} {version('talos-stacks')}")
+        print_result(f"{parser.prog} {version('talos-stacks')}")
         parser.exit()
 
 
@@ -84,7 +84,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return _report_error(error)
 
 
-def load(arguments: Sequence[str]) -> Sequence[str]:
+def import_commands(arguments: Sequence[str]) -> Sequence[str]:
     """Import the modules that the arguments need, and return their command names. Help and errors need them all."""
     if arguments and arguments[0] == "--version":
         return ()
@@ -101,7 +101,7 @@ def _import_command(name: str) -> ModuleType:
 
 def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     """Parse the arguments. If options precede the command, the error shows the corrected command line."""
-    root = parser(load(arguments))
+    root = parser(import_commands(arguments))
     position = next((index for index, word in enumerate(arguments) if word in COMMANDS), 0)
     if position and arguments[0].startswith("--") and arguments[0] not in ("--help", "--version"):
         corrected = shlex.join([root.prog, arguments[position], *arguments[:position], *arguments[position + 1 :]])
@@ -128,7 +128,7 @@ def parser(commands: Sequence[str] = COMMANDS) -> argparse.ArgumentParser:
 def _report_error(error: Exception) -> int:
     message = str(error) if isinstance(error, CliError | FindingsError) else _describe_unexpected(error)
     lines = message.splitlines() or [type(error).__name__]
-    sys.stderr.write(f"{paint('error:', 'red', sys.stderr)} {lines[0]}\n")
+    sys.stderr.write(f"{colorize('error:', 'red', sys.stderr)} {lines[0]}\n")
     for line in lines[1:]:
         sys.stderr.write(f"  {line}\n")
     return 1

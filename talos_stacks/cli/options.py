@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.stack import Stack
+from talos_stacks.cli.stack import StackRef
 from talos_stacks.project import find_project, is_project
 
 if TYPE_CHECKING:  # the YAML modules are imported late, so that `status` can start Pulumi first
@@ -19,7 +19,7 @@ SINGLE_STACK = "$PULUMI_STACK, or lab"
 Parsers: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
 
 
-def command(
+def add_command(
     parsers: Parsers,
     name: str,
     run: Callable[[argparse.Namespace], int],
@@ -46,7 +46,9 @@ def command(
     return parser
 
 
-def group(parsers: Parsers, name: str, modules: Iterable[Any], *, summary: str, about: str, epilog: str) -> None:
+def add_command_group(
+    parsers: Parsers, name: str, modules: Iterable[Any], *, summary: str, about: str, epilog: str
+) -> None:
     """Register a command with subcommands, which the `add` function of each module provides."""
     subparsers = _add_parser(parsers, name, summary, about, epilog).add_subparsers(
         metavar="COMMAND", dest=name, required=True
@@ -66,7 +68,7 @@ def _add_parser(parsers: Parsers, name: str, summary: str, about: str, epilog: s
     )
 
 
-def stack_option(parser: argparse.ArgumentParser, default: str = "all stacks") -> None:
+def add_stack_option(parser: argparse.ArgumentParser, default: str = "all stacks") -> None:
     """Add --stack. `default` describes the default in the help."""
     parser.add_argument(
         "--stack", metavar="NAME", action=_StoreOnce, help=f"the stack defined in Pulumi.NAME.yaml (default: {default})"
@@ -86,26 +88,26 @@ class _StoreOnce(argparse.Action):
         setattr(namespace, self.dest, values)
 
 
-def node_option(parser: argparse.ArgumentParser) -> None:
+def add_node_option(parser: argparse.ArgumentParser) -> None:
     """Add the repeatable --node."""
     parser.add_argument("--node", metavar="NAME", action="append", default=[], help="limit to this node; repeatable")
 
 
-def talosconfig_option(parser: argparse.ArgumentParser) -> None:
+def add_talosconfig_option(parser: argparse.ArgumentParser) -> None:
     """Add --talosconfig."""
     parser.add_argument(
         "--talosconfig", type=Path, metavar="FILE", help="use these credentials instead of those in the Pulumi state"
     )
 
 
-def output_option(parser: argparse.ArgumentParser, *extra_formats: str) -> None:
+def add_output_option(parser: argparse.ArgumentParser, *extra_formats: str) -> None:
     """Add --output, with text, JSON and any extra formats."""
     parser.add_argument(
         "--output", choices=("text", "json", *extra_formats), default="text", help="output format (default: text)"
     )
 
 
-def project(options: argparse.Namespace) -> Path:
+def resolve_project(options: argparse.Namespace) -> Path:
     """Return the project folder: --project, or the nearest project upward, or the checkout of this program.
 
     Raises CliError if that is not a project, or if its Pulumi.yaml is invalid.
@@ -133,36 +135,36 @@ def _nearest_project() -> Path:
         raise CliError("the current directory no longer exists; change to another one") from None
 
 
-def selected(options: argparse.Namespace, *, clusters: bool = True) -> tuple["StackFile", ...]:
+def selected_stacks(options: argparse.Namespace, *, clusters: bool = True) -> tuple["StackFile", ...]:
     """Read the stack that --stack names, or else all stacks. With ``clusters``, "all" skips those without a cluster."""
     from talos_stacks.cli.stackfile import read
 
-    folder = project(options)
-    files = (read(name, folder) for name in names(options))
+    folder = resolve_project(options)
+    files = (read(name, folder) for name in selected_stack_names(options))
     return tuple(file for file in files if options.stack or file.has_cluster or not clusters)
 
 
-def names(options: argparse.Namespace) -> tuple[str, ...]:
+def selected_stack_names(options: argparse.Namespace) -> tuple[str, ...]:
     """Return the name given with --stack, or the names of all stacks."""
     from talos_stacks.topology import stackfile
 
     if options.stack:
         return (options.stack,)
-    folder = project(options)
+    folder = resolve_project(options)
     stack_names = stackfile.names(folder)
     if not stack_names:
         raise CliError(f"there is no stack file in {folder}; create Pulumi.NAME.yaml from one of the examples")
     return stack_names
 
 
-def named(options: argparse.Namespace) -> Stack:
+def selected_stack_ref(options: argparse.Namespace) -> StackRef:
     """Return the stack that --stack or PULUMI_STACK names, or else `lab`, without reading its file."""
     name = options.stack or os.environ.get("PULUMI_STACK") or "lab"
-    return Stack(name, _project_folder(options).resolve() / f"Pulumi.{name}.yaml")
+    return StackRef(name, _project_folder(options).resolve() / f"Pulumi.{name}.yaml")
 
 
-def one(options: argparse.Namespace) -> "StackFile":
+def selected_stack(options: argparse.Namespace) -> "StackFile":
     """Read the stack that --stack or PULUMI_STACK names, or else `lab`."""
     from talos_stacks.cli.stackfile import read
 
-    return read(named(options).name, project(options))
+    return read(selected_stack_ref(options).name, resolve_project(options))

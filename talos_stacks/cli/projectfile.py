@@ -4,9 +4,9 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.findings import Place
+from talos_stacks.findings import Location
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.yaml.entries import Entry, roots
+from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
 from talos_stacks.topology.stackfile.values import keys_of
 
@@ -20,7 +20,7 @@ def check(folder: Path) -> None:
         keys = _read_keys(folder / FILE)
     except ConfigError as error:
         (problem,) = error.problems
-        raise CliError(f"{Place(FILE, problem.line)}: is not valid YAML: {problem.message}") from None
+        raise CliError(f"{Location(FILE, problem.line)}: is not valid YAML: {problem.message}") from None
     except UnicodeDecodeError:
         raise CliError(f"{FILE}: is not UTF-8 text") from None
     except OSError as error:
@@ -30,7 +30,7 @@ def check(folder: Path) -> None:
 
 
 def _read_keys(path: Path) -> Mapping[str, Entry]:
-    root = next(iter(roots(path.read_text(encoding="utf-8-sig"))), None)
+    root = next(iter(parse_entries(path.read_text(encoding="utf-8-sig"))), None)
     if root is None or not isinstance(root.node, MappingNode):
         raise CliError(f"{FILE}: must be a map with the keys name and runtime")
     return {name: entry for name, (entry, _) in keys_of(root, root.node).items()}
@@ -47,4 +47,4 @@ def _find_problems(keys: Mapping[str, Entry]) -> Iterator[str]:
 
 
 def _location(entry: Entry | None) -> str:
-    return str(Place(FILE, entry.line if entry else None))
+    return str(Location(FILE, entry.line if entry else None))

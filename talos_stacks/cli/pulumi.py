@@ -4,10 +4,10 @@ import os
 import subprocess
 from collections.abc import Mapping
 
-from talos_stacks.cli.backend import engine
+from talos_stacks.cli.backend import pulumi_executable
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import StackFile
-from talos_stacks.cli.terminal import tell
+from talos_stacks.cli.terminal import print_progress
 from talos_stacks.pulumi_cli import migrations, port_forwards
 from talos_stacks.pulumi_cli.command import NODE_COMMANDS
 from talos_stacks.pulumi_cli.shims import with_language_host
@@ -18,7 +18,7 @@ _NO_VARIABLES: Mapping[str, str] = {}
 
 def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_VARIABLES) -> None:
     """Run a Pulumi command on a stack, with additional environment variables. Raises CliError if it fails."""
-    executable, command = engine(), [*arguments, "--stack", stack.name]
+    executable, command = pulumi_executable(), [*arguments, "--stack", stack.name]
     variables = with_language_host(os.environ | dict(environment))
     code = None
     if arguments[0] in NODE_COMMANDS:
@@ -33,9 +33,9 @@ def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_
 
 def migrate_state(stack: StackFile) -> None:
     """Run any state migration that is due, as Pulumi rejects one in a run with --replace. Raises CliError."""
-    target = PulumiStack(engine(), stack.name, stack.folder)
+    target = PulumiStack(pulumi_executable(), stack.name, stack.folder)
     if migrations.pending_changes(target):
-        tell("==> running the state migrations first; no node is changed")
+        print_progress("==> running the state migrations first; no node is changed")
         try:
             migrations.migrate(target)
         except PulumiError as error:

@@ -6,19 +6,27 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.compare import ours
+from talos_stacks.cli.compare import rendered_side
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import Parsers, command, node_option, output_option, project, selected, stack_option
+from talos_stacks.cli.options import (
+    Parsers,
+    add_command,
+    add_node_option,
+    add_output_option,
+    add_stack_option,
+    resolve_project,
+    selected_stacks,
+)
 from talos_stacks.cli.render_output import MANIFEST, Rendering, write
-from talos_stacks.cli.rendered_configs import Prepared, prepare
+from talos_stacks.cli.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.stackfile import StackFile
-from talos_stacks.cli.terminal import say, say_json, warn
+from talos_stacks.cli.terminal import print_json, print_result, warn
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.paths import written
-from talos_stacks.machineconfig.placeholder import all_shown
+from talos_stacks.machineconfig.paths import format_config_path
+from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.origins import Origins
-from talos_stacks.machineconfig.provenance.trace import Steps
+from talos_stacks.machineconfig.provenance.trace import ValueEvents
 from talos_stacks.topology import Node
 
 FINAL = "final.yaml"
@@ -46,11 +54,11 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "render", run, summary="write rendered patches and machine configs", about=_ABOUT, epilog=_EPILOG
     )
-    stack_option(parser)
-    node_option(parser)
+    add_stack_option(parser)
+    add_node_option(parser)
     parser.add_argument(
         "--out",
         type=Path,
@@ -66,12 +74,12 @@ def add(parsers: Parsers) -> None:
         default=True,
         help="write origins.json, which lets `diff` name the patch behind a change; --no-origins is faster",
     )
-    output_option(parser)
+    add_output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Render the selected stacks, either all or none."""
-    stacks = selected(options)
+    stacks = selected_stacks(options)
     if options.node and len(stacks) > 1:
         raise CliError("--node needs --stack, because node names are specific to a stack")
     prepared_stacks = [_prepare_stack(stack, options) for stack in stacks]
@@ -83,18 +91,18 @@ def run(options: argparse.Namespace) -> int:
         nodes = prepared.nodes(options.node)
         folder = _output_folder(options, prepared.stack)
         files = _render_files(prepared, nodes, options)
-        renderings.append(Rendering(folder, files, is_part=bool(options.node)))
+        renderings.append(Rendering(folder, files, is_partial=bool(options.node)))
         summaries.append({"stack": prepared.stack, "folder": str(folder), "nodes": [node.name for node in nodes]})
     write(renderings, secret=options.show_secrets)
     if options.output == "json":
-        say_json(summaries)
+        print_json(summaries)
         return 0
     for summary, result in zip(summaries, renderings, strict=True):
-        say(f"{summary['stack']}: {plural(len(summary['nodes']), 'node')} in {_display_path(result.folder)}")
+        print_result(f"{summary['stack']}: {plural(len(summary['nodes']), 'node')} in {_display_path(result.folder)}")
     return 0
 
 
-def _prepare_stack(stack: StackFile, options: argparse.Namespace) -> Prepared:
+def _prepare_stack(stack: StackFile, options: argparse.Namespace) -> PreparedStack:
     if not options.show_secrets:
         return prepare(stack)
     from talos_stacks.cli import state  # imports the Talos client, which is slow
@@ -102,9 +110,9 @@ def _prepare_stack(stack: StackFile, options: argparse.Namespace) -> Prepared:
     return prepare(stack, state=state.read(stack))
 
 
-def _render_files(prepared: Prepared, nodes: tuple[Node, ...], options: argparse.Namespace) -> dict[str, str]:
+def _render_files(prepared: PreparedStack, nodes: tuple[Node, ...], options: argparse.Namespace) -> dict[str, str]:
     """Return the content of each file of a rendering, by relative path."""
-    hide = (lambda text: text) if options.show_secrets else all_shown
+    hide = (lambda text: text) if options.show_secrets else with_all_markers
     manifest = {
         "stack": prepared.stack,
         "secrets": "shown" if options.show_secrets else "redacted",
@@ -118,7 +126,9 @@ def _render_files(prepared: Prepared, nodes: tuple[Node, ...], options: argparse
         files[f"{node.name}/{FINAL}"] = hide(final)
         if not (options.show_secrets or options.origins):
             continue
-        secret_paths = sorted(hide(written(*place)) for place in ours(prepared, node, final).secret)
+        secret_paths = sorted(
+            hide(format_config_path(*place)) for place in rendered_side(prepared, node, final).secret_paths
+        )
         if options.show_secrets:
             files[f"{node.name}/{SECRETS}"] = _json(secret_paths)
         if options.origins:
@@ -135,14 +145,14 @@ def patch_files(patches: tuple[Patch, ...]) -> Iterator[tuple[str, Patch]]:
 def origins_table(origins: Origins) -> dict[str, Mapping[str, list[str]]]:
     """Return each path's origins, the effective one first. The table contains no values."""
     return {
-        "set": {written(title, path): _newest_first(steps) for title, path, _, steps in origins.all()},
-        "removed": {written(title, path): _newest_first(steps) for title, path, steps in origins.removed},
+        "set": {format_config_path(title, path): _newest_first(steps) for title, path, _, steps in origins.all()},
+        "removed": {format_config_path(title, path): _newest_first(steps) for title, path, steps in origins.removed},
     }
 
 
 def _output_folder(options: argparse.Namespace, stack: str) -> Path:
     if options.out is None:
-        return project(options) / "out" / stack
+        return resolve_project(options) / "out" / stack
     out = Path(options.out.absolute())
     return out if options.stack else out / stack
 
@@ -152,7 +162,7 @@ def _display_path(folder: Path) -> str:
     return str(folder.relative_to(cwd)) if folder.is_relative_to(cwd) else str(folder)
 
 
-def _newest_first(steps: Steps) -> list[str]:
+def _newest_first(steps: ValueEvents) -> list[str]:
     return [f"{step.origin}{' (deletes it)' if step.deleted else ''}" for step in reversed(steps)]
 
 

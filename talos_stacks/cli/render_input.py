@@ -6,13 +6,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.compare import Compared, from_places
+from talos_stacks.cli.compare import ComparableConfig, with_secret_paths
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.render import FINAL, ORIGINS, SECRETS
 from talos_stacks.cli.render_output import MANIFEST
-from talos_stacks.machineconfig.diff import documents
-from talos_stacks.machineconfig.paths import Documents, places, written
-from talos_stacks.machineconfig.redaction import Place, marked_places
+from talos_stacks.machineconfig.diff import parse_documents
+from talos_stacks.machineconfig.paths import Documents, all_paths, format_config_path
+from talos_stacks.machineconfig.redaction import DocumentPath, marked_paths
 from talos_stacks.machinery import ConfigError
 
 
@@ -20,24 +20,24 @@ from talos_stacks.machinery import ConfigError
 class RenderedNode:
     """One node's final machine config, and its origins if they were written."""
 
-    made: Compared
+    config: ComparableConfig
     origins: Mapping[str, Any] | None
 
 
 @dataclass(frozen=True)
-class Folder:
+class RenderedStack:
     """The rendering of one stack. `secrets` is `redacted` or `shown`."""
 
     secrets: str
     nodes: Mapping[str, RenderedNode]
 
     @classmethod
-    def empty(cls) -> "Folder":
+    def empty(cls) -> "RenderedStack":
         """Return the rendering of a stack that does not exist."""
         return cls("redacted", {})
 
 
-def read(folder: Path) -> dict[str, Folder]:
+def read(folder: Path) -> dict[str, RenderedStack]:
     """Return the renderings in a directory or its subdirectories, by stack. Raises CliError if there are none."""
     folders = (
         [folder] if (folder / MANIFEST).is_file() else sorted(path.parent for path in folder.glob(f"*/{MANIFEST}"))
@@ -47,7 +47,7 @@ def read(folder: Path) -> dict[str, Folder]:
     return dict(map(_read_rendering, folders))
 
 
-def _read_rendering(folder: Path) -> tuple[str, Folder]:
+def _read_rendering(folder: Path) -> tuple[str, RenderedStack]:
     try:
         manifest = json.loads((folder / MANIFEST).read_text(encoding="utf-8"))
         # Format 1 calls redacted secrets "masked", and always has origins.
@@ -57,19 +57,19 @@ def _read_rendering(folder: Path) -> tuple[str, Folder]:
             path.parent.name: _read_node(path.parent, secrets == "shown", has_origins)
             for path in sorted(folder.glob(f"*/{FINAL}"))
         }
-        return str(manifest["stack"]), Folder(secrets, nodes)
+        return str(manifest["stack"]), RenderedStack(secrets, nodes)
     except (OSError, ValueError, LookupError, TypeError, ConfigError):
         raise CliError(f"the rendering in {folder} cannot be read; render it again") from None
 
 
 def _read_node(folder: Path, shows_secrets: bool, has_origins: bool) -> RenderedNode:
-    config = documents((folder / FINAL).read_text(encoding="utf-8"))
-    places = _secret_places(config, folder) if shows_secrets else marked_places(config)
-    return RenderedNode(from_places(config, places), _read_json(folder / ORIGINS) if has_origins else None)
+    config = parse_documents((folder / FINAL).read_text(encoding="utf-8"))
+    places = _secret_places(config, folder) if shows_secrets else marked_paths(config)
+    return RenderedNode(with_secret_paths(config, places), _read_json(folder / ORIGINS) if has_origins else None)
 
 
-def _secret_places(config: Documents, folder: Path) -> frozenset[Place]:
-    by_text = {written(*place): place for place in places(config)}
+def _secret_places(config: Documents, folder: Path) -> frozenset[DocumentPath]:
+    by_text = {format_config_path(*place): place for place in all_paths(config)}
     # Format 1 lists the paths of secrets in origins.json only.
     paths = _read_json(folder / SECRETS) if (folder / SECRETS).exists() else _read_json(folder / ORIGINS)["secret"]
     return frozenset(by_text[path] for path in paths)

@@ -17,11 +17,11 @@ MANIFEST = "rendering.json"
 
 @dataclass(frozen=True)
 class Rendering:
-    """The files of one rendering, by relative path. ``is_part`` means that it covers only some nodes."""
+    """The files of one rendering, by relative path. ``is_partial`` means that it covers only some nodes."""
 
     folder: Path
     files: Mapping[str, str] = field(repr=False)
-    is_part: bool = False
+    is_partial: bool = False
 
     def check(self) -> None:
         """Raise CliError if the directory is not a rendering, or is incompatible with this partial one."""
@@ -32,7 +32,7 @@ class Rendering:
             raise CliError(
                 f"{self.folder} contains something that is not a rendering; choose another directory with --out"
             )
-        if self.is_part and manifest.is_file() and manifest.read_text(encoding="utf-8") != self.files[MANIFEST]:
+        if self.is_partial and manifest.is_file() and manifest.read_text(encoding="utf-8") != self.files[MANIFEST]:
             raise CliError(
                 f"{self.folder} contains a rendering of another stack, or one with different --show-secrets or"
                 " --origins options; omit --node, or choose another directory with --out"
@@ -67,7 +67,9 @@ class Rendering:
         """The existing files of nodes that a partial rendering does not cover."""
         own_nodes = {name.partition("/")[0] for name in self.files}
         return tuple(
-            name for name in self._existing if self.is_part and "/" in name and name.partition("/")[0] not in own_nodes
+            name
+            for name in self._existing
+            if self.is_partial and "/" in name and name.partition("/")[0] not in own_nodes
         )
 
     def _is_unchanged(self, name: str, mode: int) -> bool:

@@ -9,10 +9,16 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig import Patch, Plan, PlanError, make_plan
-from talos_stacks.machineconfig.generation import arguments, given
-from talos_stacks.machineconfig.model import withheld
-from talos_stacks.machineconfig.placeholder import all_shown, filled, like, machine_secrets, placeholder_bundle
-from talos_stacks.machineconfig.provenance.origins import Origins, origins
+from talos_stacks.machineconfig.generation import argument_sources, generate_args
+from talos_stacks.machineconfig.model import redact_finding
+from talos_stacks.machineconfig.placeholder import (
+    machine_secrets,
+    placeholder_bundle,
+    placeholders_like,
+    resolve_patch_secrets,
+    with_all_markers,
+)
+from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
 from talos_stacks.machineconfig.provenance.trace import Origin
 from talos_stacks.machinery import Bundle, ConfigError, GenerateArgs, generate_configuration
 from talos_stacks.topology import Node
@@ -22,7 +28,7 @@ if TYPE_CHECKING:  # the state module imports the Talos client, which is slow
 
 
 @dataclass(frozen=True)
-class Prepared:
+class PreparedStack:
     """A validated stack, with either placeholder secrets or the real ones from its state."""
 
     file: StackFile
@@ -30,7 +36,7 @@ class Prepared:
     bundle: Bundle = field(repr=False)
     values: Mapping[str, str] | None = field(default=None, repr=False)
     """The real secret values, by name. If None, the bundle contains placeholders too."""
-    known: tuple[str, ...] = field(default=(), repr=False)
+    secret_values: tuple[str, ...] = field(default=(), repr=False)
     """All real secret values, including those that no patch uses any more but a node may still have."""
 
     @property
@@ -52,21 +58,21 @@ class Prepared:
         return tuple(node for node in self.plan.topology.nodes if not selected or node.name in selected)
 
     @property
-    def is_open(self) -> bool:
+    def uses_placeholders(self) -> bool:
         """Whether all secrets are placeholders."""
         return self.values is None
 
-    def with_secrets(self, state: "State") -> "Prepared":
+    def with_secrets(self, state: "State") -> "PreparedStack":
         """Return a copy with the real secrets. Raises CliError if one is missing or makes a config invalid."""
         if errors := tuple(_secret_errors(self.plan, state)):
             raise _stack_error(self.file, errors)
         known = (*state.config.values(), *(value for value, _ in machine_secrets(state.bundle)))
-        return replace(self, bundle=state.bundle, values=state.config, known=known)
+        return replace(self, bundle=state.bundle, values=state.config, secret_values=known)
 
     def patches(self, node: Node) -> tuple[Patch, ...]:
         """Return a node's rendered patches, in the order in which they apply."""
         patches = self.plan.patches[node.name]
-        return patches if self.values is None else tuple(filled(patch, self.values) for patch in patches)
+        return patches if self.values is None else tuple(resolve_patch_secrets(patch, self.values) for patch in patches)
 
     def final(self, node: Node) -> str:
         """Return a node's final machine config. Raises CliError."""
@@ -79,7 +85,7 @@ class Prepared:
         """Return the final machine configs of all nodes, by name."""
         return {node.name: self.final(node) for node in self.plan.topology.nodes}
 
-    def is_strict(self, node: Node) -> bool:
+    def works_with_talosctl(self, node: Node) -> bool:
         """Return whether talosctl accepts a node's patches too. It rejects deleting a key that does not exist."""
         try:
             generate_configuration(replace(self._arguments(node), tolerant=False))
@@ -91,52 +97,54 @@ class Prepared:
         """Return a node's machine config with placeholders for all secrets, or None if that is invalid."""
         try:
             patches = self.plan.patches[node.name]
-            return generate_configuration(arguments(self.plan.topology, node, patches, like(self.bundle)))
+            return generate_configuration(
+                generate_args(self.plan.topology, node, patches, placeholders_like(self.bundle))
+            )
         except ConfigError:
             return None
 
     def origins(self, node: Node) -> Origins:
         """Return the origin of each value in a node's machine config. Raises CliError."""
         try:
-            return origins(self._arguments(node), self.patches(node), self._stack_file_origins(node))
+            return trace_origins(self._arguments(node), self.patches(node), self._stack_file_origins(node))
         except ConfigError as error:
             raise self._config_error(node, error) from None
 
     def _config_error(self, node: Node, error: ConfigError) -> CliError:
-        has_real_secrets = not self.is_open and any(patch.is_secret for patch in self.patches(node))
+        has_real_secrets = not self.uses_placeholders and any(patch.is_secret for patch in self.patches(node))
         message = "the config is invalid with the real secret values; the reason is hidden, as it could contain one"
         return CliError(f"{node.name}: {message if has_real_secrets else self._mask_machine_secrets(str(error))}")
 
     def _mask_machine_secrets(self, text: str) -> str:
         for value, name in machine_secrets(self.bundle):
             text = text.replace(value, name)
-        return all_shown(text)
+        return with_all_markers(text)
 
     def _stack_file_origins(self, node: Node) -> dict[tuple[str | int, ...], Origin]:
         """Return the stack file lines behind the values that Talos generates from the topology."""
         name, lines = self.file.path.name, self.file.lines
         by_path = {}
-        for path, keys in given(self.plan.topology, node).items():
+        for path, keys in argument_sources(self.plan.topology, node).items():
             key = next((key for key in keys if key in lines), keys[-1])
             by_path[path] = Origin(name, self.file.line_of(key), folder="")
         return by_path
 
     def _arguments(self, node: Node) -> GenerateArgs:
-        return arguments(self.plan.topology, node, self.patches(node), self.bundle)
+        return generate_args(self.plan.topology, node, self.patches(node), self.bundle)
 
 
-def prepare(stack: StackFile, state: "State | None" = None) -> Prepared:
+def prepare(stack: StackFile, state: "State | None" = None) -> PreparedStack:
     """Render and validate a stack. Without `state`, secrets are placeholders. Raises CliError with all errors."""
-    return prepare_by(lambda: make_plan(stack.cluster, patches=stack.patches), stack, state)
+    return prepare_with(lambda: make_plan(stack.cluster, patches=stack.patches), stack, state)
 
 
-def prepare_by(planning: Callable[[], Plan], stack: StackFile, state: "State | None") -> Prepared:
+def prepare_with(planning: Callable[[], Plan], stack: StackFile, state: "State | None") -> PreparedStack:
     """Prepare a stack from ``planning``, which returns the validated plan or raises PlanError."""
     try:
         plan = planning()
     except PlanError as error:
         raise _stack_error(stack, error.lines) from None
-    prepared = Prepared(stack, plan, placeholder_bundle())
+    prepared = PreparedStack(stack, plan, placeholder_bundle())
     return prepared.with_secrets(state) if state else prepared
 
 
@@ -148,10 +156,10 @@ def _secret_errors(plan: Plan, state: "State") -> Iterator[str]:
     """Report secrets that are missing or make a config invalid. The reason is hidden, as it could contain the value."""
     for name, file in plan.secrets.items():
         if name not in state.config:
-            cure = f"set it with `pulumi config set --secret {name} --stack STACK`"
-            yield f"{file}: uses the secret {name}, which the stack does not have; {cure}"
+            hint = f"set it with `pulumi config set --secret {name} --stack STACK`"
+            yield f"{file}: uses the secret {name}, which the stack does not have; {hint}"
     with_secrets = {
-        name: [filled(patch, state.config) for patch in patches]
+        name: [resolve_patch_secrets(patch, state.config) for patch in patches]
         for name, patches in plan.patches.items()
         if any(patch.is_secret for patch in patches)  # the other nodes have already been validated
     }
@@ -160,7 +168,9 @@ def _secret_errors(plan: Plan, state: "State") -> Iterator[str]:
     from talos_stacks.machineconfig.checks import check_all  # slow to import, and `status` rarely needs it
 
     message = "is invalid with the real value of a secret; the reason is hidden, as it could contain the value"
-    findings = check_all(plan.topology, with_secrets, complete=False).found
+    findings = check_all(plan.topology, with_secrets, complete=False).errors
     patches = [patch for node_patches in plan.patches.values() for patch in node_patches]
-    masked = (withheld(finding, message, patches) for finding in findings if not finding.place.is_in_a_stack_file)
+    masked = (
+        redact_finding(finding, message, patches) for finding in findings if not finding.location.is_in_stack_file
+    )
     yield from dict.fromkeys(map(str, masked))

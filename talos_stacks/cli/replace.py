@@ -3,10 +3,10 @@
 import argparse
 
 from talos_stacks.cli import pulumi
-from talos_stacks.cli.confirm import yes_option
+from talos_stacks.cli.confirm import add_yes_option
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, one, stack_option
-from talos_stacks.cli.state import memberships
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.state import replacement_urns
 
 _ABOUT = """Replace a node's machine in one `pulumi up`, which shows a preview and asks for confirmation. The
 node keeps its name and address.
@@ -24,16 +24,16 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(parsers, "replace", run, summary="replace a node's machine", about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "replace", run, summary="replace a node's machine", about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
-    stack_option(parser, SINGLE_STACK)
-    yes_option(parser)
+    add_stack_option(parser, SINGLE_STACK)
+    add_yes_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Run `pulumi up --replace` on the machine's resources, or on its Membership if it has none."""
-    stack = one(options)
-    urns = memberships(stack)
+    stack = selected_stack(options)
+    urns = replacement_urns(stack)
     if options.node not in urns:
         hint = f"available nodes: {', '.join(sorted(urns))}" if urns else f"run `make up STACK={stack.name}` first"
         raise CliError(f"node {options.node} is not in the state of {stack.name}; {hint}")

@@ -2,14 +2,14 @@
 
 import argparse
 
-from talos_stacks.cli.cluster_context import answered, living
-from talos_stacks.cli.confirm import confirm, yes_option
+from talos_stacks.cli.cluster_context import load_context, run_async
+from talos_stacks.cli.confirm import add_yes_option, confirm
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, stack_option, talosconfig_option
-from talos_stacks.cli.terminal import say, tell
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
+from talos_stacks.cli.terminal import print_progress, print_result
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.task_inputs import task_fields
-from talos_stacks.lifecycle.node_removal.run import end
+from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.topology import Node, Topology
 
@@ -29,25 +29,25 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "reset", run, summary="remove a node from the cluster and reset it", about=_ABOUT, epilog=_EPILOG
     )
     parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
-    stack_option(parser, SINGLE_STACK)
-    talosconfig_option(parser)
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
     parser.add_argument(
         "--system-labels-to-wipe",
         metavar="LABEL",
         action="append",
         help="a system partition to wipe; repeatable, and STATE must be included (default: rollout.reset)",
     )
-    yes_option(parser)
+    add_yes_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Confirm, then remove and reset the node."""
-    context = living(options)
-    node = node_of(context.topology, options.node)
+    context = load_context(options)
+    node = find_node(context.topology, options.node)
     labels = tuple(options.system_labels_to_wipe or context.topology.rollout.reset.system_labels_to_wipe)
     if labels and "STATE" not in labels:
         raise CliError("without STATE, the node keeps its machine config and rejoins; add STATE")
@@ -55,13 +55,13 @@ def run(options: argparse.Namespace) -> int:
     if not labels or "EPHEMERAL" in labels:
         wiped += "\nthis erases all of /var, including local volumes (hostPath, local-path, Longhorn)"
     confirm(options, f"{node.name} ({node.address}) will leave {context.topology.name}, and {wiped}", node.name)
-    membership = membership_of(context.topology, node, labels)
-    answered(lambda: end(membership, context.credentials, tell))
-    say(f"{node.name} was reset; run `pulumi up --refresh --stack {context.stack.name}` to configure it again")
+    membership = removal_spec(context.topology, node, labels)
+    run_async(lambda: remove_node(membership, context.credentials, print_progress))
+    print_result(f"{node.name} was reset; run `pulumi up --refresh --stack {context.stack.name}` to configure it again")
     return 0
 
 
-def node_of(topology: Topology, name: str) -> Node:
+def find_node(topology: Topology, name: str) -> Node:
     """Return a node by name, including one that is retiring. Raises CliError."""
     nodes = {node.name: node for node in (*topology.nodes, *topology.retiring)}
     if name not in nodes:
@@ -69,6 +69,6 @@ def node_of(topology: Topology, name: str) -> Node:
     return nodes[name]
 
 
-def membership_of(topology: Topology, node: Node, labels: tuple[str, ...]) -> Membership:
+def removal_spec(topology: Topology, node: Node, labels: tuple[str, ...]) -> Membership:
     """Return the inputs for removing a node. ``labels`` are the system partitions to wipe."""
     return Membership(**task_fields(topology, node, topology.members), labels=labels, reboot=True)

@@ -3,11 +3,11 @@
 import argparse
 
 from talos_stacks.cli import backend, pulumi, state
-from talos_stacks.cli.cluster_context import topology_of
-from talos_stacks.cli.confirm import yes_option
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, one, stack_option
-from talos_stacks.cli.terminal import tell
-from talos_stacks.lifecycle.rotation.spec import AUTHORITIES
+from talos_stacks.cli.cluster_context import load_topology
+from talos_stacks.cli.confirm import add_yes_option
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.terminal import print_progress
+from talos_stacks.lifecycle.rotation.spec import CA_KINDS
 
 _ABOUT = """Rotate a CA of a running cluster. This increments `secrets.rotations` in the stack file and runs
 `pulumi up`, which shows a preview and asks for confirmation. You can also edit the counter yourself.
@@ -25,12 +25,12 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "rotate-ca", run, summary="rotate the Talos or Kubernetes CA", about=_ABOUT, epilog=_EPILOG
     )
-    parser.add_argument("ca", choices=AUTHORITIES, help="the CA to rotate")
-    stack_option(parser, SINGLE_STACK)
-    yes_option(parser)
+    parser.add_argument("ca", choices=CA_KINDS, help="the CA to rotate")
+    add_stack_option(parser, SINGLE_STACK)
+    add_yes_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -40,14 +40,14 @@ def run(options: argparse.Namespace) -> int:
 
 def rotate(options: argparse.Namespace, kind: str) -> int:
     """Increment a rotation counter, unless a rotation is still pending, and run `pulumi up`."""
-    stack = one(options)
-    requested = getattr(topology_of(stack).secrets.rotations, kind)
-    completed = state.rotations(stack)[kind]
+    stack = selected_stack(options)
+    requested = getattr(load_topology(stack).secrets.rotations, kind)
+    completed = state.completed_rotations(stack)[kind]
     if requested > completed:
-        tell(f"{stack.path.name} has a rotation that is not complete yet; resuming it")
+        print_progress(f"{stack.path.name} has a rotation that is not complete yet; resuming it")
     else:
         path = f"secrets.rotations.{kind}"
         backend.set_value(stack, path, completed + 1)
-        tell(f"set {path} to {completed + 1} in {stack.path.name}; commit that change")
+        print_progress(f"set {path} to {completed + 1} in {stack.path.name}; commit that change")
     pulumi.run(stack, "up", *(["--yes", "--skip-preview", "--non-interactive"] if options.yes else []))
     return 0

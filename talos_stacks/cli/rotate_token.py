@@ -2,8 +2,8 @@
 
 import argparse
 
-from talos_stacks.cli.confirm import yes_option
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, stack_option
+from talos_stacks.cli.confirm import add_yes_option
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.rotate_ca import rotate
 from talos_stacks.lifecycle.rotation.spec import TOKEN
 
@@ -21,9 +21,9 @@ _EPILOG = """examples:
 def add(parsers: Parsers) -> None:
     """Register the command."""
     summary = "rotate the bootstrap token"
-    parser = command(parsers, "rotate-token", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser, SINGLE_STACK)
-    yes_option(parser)
+    parser = add_command(parsers, "rotate-token", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser, SINGLE_STACK)
+    add_yes_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:

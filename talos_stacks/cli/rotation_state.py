@@ -6,22 +6,22 @@ from datetime import timedelta
 from typing import Any
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.lifecycle.rotation.spec import AUTHORITIES, KINDS
+from talos_stacks.lifecycle.rotation.spec import CA_KINDS, KINDS
 from talos_stacks.machinery import Bundle, KeyPair
-from talos_stacks.machinery.identity import identity
+from talos_stacks.machinery.identity import issue_identity
 
 _LIFETIME = timedelta(hours=1)
 
 
 @dataclass(frozen=True)
-class Rotated:
+class RotationState:
     """The outputs of the RotatedSecrets (``generated``) and Rotation (``applied``) resources. Either may be empty."""
 
     generated: Mapping[str, Any] = field(repr=False)
     applied: Mapping[str, Any] = field(repr=False)
 
     @property
-    def under_way(self) -> tuple[str, ...]:
+    def in_progress(self) -> tuple[str, ...]:
         """The kinds of secret whose newest value has not reached all nodes."""
         return tuple(kind for kind in KINDS if self.generated.get(kind, 0) > self.applied.get(kind, 0))
 
@@ -29,7 +29,7 @@ class Rotated:
         """Return the machine secrets with the newest CAs and bootstrap token."""
         if not self.generated:
             return original
-        talos, kubernetes = (self._pairs(kind)[-1] for kind in AUTHORITIES)
+        talos, kubernetes = (self._pairs(kind)[-1] for kind in CA_KINDS)
         token = (self.generated.get("tokens") or [original.bootstrap_token])[-1]
         return replace(original, os=talos, k8s=kubernetes, bootstrap_token=token)
 
@@ -40,13 +40,13 @@ class Rotated:
         return _credentials([self._pairs("talos")[-1]], KeyPair(**client)) if client else None
 
     @property
-    def meanwhile(self) -> tuple[Credentials, ...]:
+    def candidate_credentials(self) -> tuple[Credentials, ...]:
         """During a Talos CA rotation, credentials signed by the old and by the new CA. Each node accepts one."""
-        if "talos" not in self.under_way:
+        if "talos" not in self.in_progress:
             return ()
         pairs = self._pairs("talos")
         cas = pairs[self.applied.get("talos", 0)], pairs[-1]
-        return tuple(_credentials(pairs, identity(ca, "os:admin", _LIFETIME).pair) for ca in cas)
+        return tuple(_credentials(pairs, issue_identity(ca, "os:admin", _LIFETIME).pair) for ca in cas)
 
     def _pairs(self, kind: str) -> list[KeyPair]:
         return [KeyPair(**pair) for pair in self.generated[f"{kind}Pairs"]]

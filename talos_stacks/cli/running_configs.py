@@ -18,17 +18,17 @@ _CONCURRENCY = 16
 
 
 @dataclass(frozen=True)
-class Answer:
+class RunningConfig:
     """A node's running machine config, or the error that prevented reading it."""
 
     node: Node
     text: str = field(default="", repr=False)
     error: str = ""
-    waits: bool = False
+    in_maintenance: bool = False
     """Whether the node is in maintenance mode."""
 
 
-def ask(nodes: Sequence[Node], credentials: Credentials) -> tuple[Answer, ...]:
+def fetch_configs(nodes: Sequence[Node], credentials: Credentials) -> tuple[RunningConfig, ...]:
     """Fetch the machine configs, in the order of ``nodes``. Raises CliError for invalid credentials."""
     try:
         return asyncio.run(_fetch_all(nodes, credentials))
@@ -36,18 +36,20 @@ def ask(nodes: Sequence[Node], credentials: Credentials) -> tuple[Answer, ...]:
         raise CliError(f"the credentials cannot be used: {error}") from None
 
 
-async def _fetch_all(nodes: Sequence[Node], credentials: Credentials) -> tuple[Answer, ...]:
+async def _fetch_all(nodes: Sequence[Node], credentials: Credentials) -> tuple[RunningConfig, ...]:
     slots = asyncio.Semaphore(_CONCURRENCY)
 
-    async def fetch(node: Node) -> Answer:
+    async def fetch(node: Node) -> RunningConfig:
         async with slots, Client(str(node.address), credentials, name=node.name, attempts=2) as client:
             try:
-                return Answer(node, await client.machine_configuration())
+                return RunningConfig(node, await client.machine_configuration())
             except TalosError as error:
                 if error.code is Code.UNAUTHENTICATED and await _is_in_maintenance(node):
-                    return Answer(node, error="in maintenance mode, without a machine config", waits=True)
+                    return RunningConfig(
+                        node, error="in maintenance mode, without a machine config", in_maintenance=True
+                    )
                 message = "no machine config yet" if error.code is Code.NOT_FOUND else str(error)
-                return Answer(node, error=message.removeprefix(f"{node.name}: "))
+                return RunningConfig(node, error=message.removeprefix(f"{node.name}: "))
 
     return tuple(await asyncio.gather(*(fetch(node) for node in nodes)))
 
@@ -62,7 +64,7 @@ async def _is_in_maintenance(node: Node) -> bool:
     return True
 
 
-def talosconfig(path: Path) -> Credentials:
+def read_talosconfig(path: Path) -> Credentials:
     """Return the credentials of a talosconfig's current context. Raises CliError, which never quotes the file."""
     try:
         config = load(path.read_text(encoding="utf-8"))[0]

@@ -4,8 +4,8 @@ import argparse
 import json
 from pathlib import Path
 
-from talos_stacks.cli.options import Parsers, command, project
-from talos_stacks.cli.terminal import say
+from talos_stacks.cli.options import Parsers, add_command, resolve_project
+from talos_stacks.cli.terminal import print_result
 from talos_stacks.topology.schema import stack_schema
 
 FILE = Path("docs", "stack.schema.json")
@@ -19,7 +19,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "schema", run, summary="print the JSON schema of stack files", about=_ABOUT, epilog=_EPILOG
     )
     parser.add_argument("--write", action="store_true", help=f"write the schema to {FILE} instead")
@@ -28,15 +28,15 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Print the schema, or write it."""
     if options.write:
-        path = project(options) / FILE
+        path = resolve_project(options) / FILE
         path.parent.mkdir(exist_ok=True)
-        path.write_text(text(), encoding="utf-8")
-        say(f"wrote {path}")
+        path.write_text(schema_text(), encoding="utf-8")
+        print_result(f"wrote {path}")
     else:
-        say(text().rstrip())
+        print_result(schema_text().rstrip())
     return 0
 
 
-def text() -> str:
+def schema_text() -> str:
     """Return the content of the schema file."""
     return f"{json.dumps(stack_schema(), indent=2)}\n"

@@ -5,7 +5,7 @@ from pathlib import Path
 
 
 @dataclass(frozen=True)
-class Stack:
+class StackRef:
     """A stack's name and the path of its file, which may not have been read yet."""
 
     name: str

@@ -11,30 +11,30 @@ from typing import Any
 
 from talos_stacks import findings
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.stack import Stack
-from talos_stacks.findings import Finding, mark
+from talos_stacks.cli.stack import StackRef
+from talos_stacks.findings import Finding, secret_placeholder
 from talos_stacks.project import PROJECT
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.stackfile import KEYS, PARTS
 
-REHEARSED = "TALOS_STACKS_COPIES"
+LAB_COPIES_VARIABLE = "TALOS_STACKS_COPIES"
 """The environment variable with the folder of the stack file copies that Pulumi reads in a rehearsal."""
 
 
 @dataclass(frozen=True)
-class StackFile(Stack):
+class StackFile(StackRef):
     """A parsed stack file. `config` has the keys without the project prefix, and placeholders for encrypted values."""
 
     config: Mapping[str, Any] = field(repr=False)
-    faults: tuple[Finding, ...] = ()
+    misread_values: tuple[Finding, ...] = ()
     """Values in the cluster and foundation that Pulumi reads differently from how they are written."""
-    strange: tuple[str, ...] = ()
+    unknown_keys: tuple[str, ...] = ()
     """Top-level keys that Pulumi does not know."""
     lines: Mapping[findings.Path, int] = field(default_factory=dict, repr=False)
     """The line of each top-level key, config key and nested value, by path."""
     has_environment: bool = False
     """Whether the stack imports more config from a Pulumi ESC environment."""
-    set_in_the_lab: frozenset[str] = frozenset()
+    lab_keys: frozenset[str] = frozenset()
     """The config keys in the lab's copy of this file, during a rehearsal."""
 
     @property
@@ -45,8 +45,8 @@ class StackFile(Stack):
     @property
     def cluster(self) -> Any:
         """The raw topology. Raises CliError if there is none, or if Pulumi would misread a value."""
-        if self.faults:
-            raise CliError(self.told(self.faults))
+        if self.misread_values:
+            raise CliError(self.format_findings(self.misread_values))
         if not self.has_cluster:
             raise CliError(f"{self.path.name} has a foundation but no cluster; choose a stack with a cluster")
         return self.config["cluster"]
@@ -59,22 +59,22 @@ class StackFile(Stack):
     @property
     def may_have_secrets(self) -> bool:
         """Whether the config may have encrypted values. The cluster and the foundation never do."""
-        return self.has_environment or not {*self.config, *self.set_in_the_lab} <= PARTS.keys()
+        return self.has_environment or not {*self.config, *self.lab_keys} <= PARTS.keys()
 
-    def lacks(self, key: str) -> bool:
+    def is_missing(self, key: str) -> bool:
         """Return whether a config key is certain to be unset when the program runs."""
-        return not (self.has_environment or key in self.config or key in self.set_in_the_lab)
+        return not (self.has_environment or key in self.config or key in self.lab_keys)
 
-    def located(self, finding: Finding) -> Finding:
+    def locate(self, finding: Finding) -> Finding:
         """Return a finding with the line of its value in this file, or of the nearest parent."""
-        if not finding.place.is_in_a_stack_file or finding.place.file not in ("", self.path.name):
+        if not finding.location.is_in_stack_file or finding.location.file not in ("", self.path.name):
             return finding
-        place = replace(finding.place, file=self.path.name, line=self.line_of(finding.place.path))
-        return replace(finding, place=place)
+        place = replace(finding.location, file=self.path.name, line=self.line_of(finding.location.path))
+        return replace(finding, location=place)
 
-    def told(self, findings: Iterable[Finding]) -> str:
+    def format_findings(self, findings: Iterable[Finding]) -> str:
         """Format findings, one per line, with their line numbers."""
-        return "\n".join(str(self.located(finding)) for finding in findings)
+        return "\n".join(str(self.locate(finding)) for finding in findings)
 
     def line_of(self, path: findings.Path) -> int | None:
         """Return the line of a value, or of its nearest parent."""
@@ -93,7 +93,7 @@ def read(name: str, folder: Path) -> StackFile:
         raise CliError(str(error)) from None
     parts = [key for key in PARTS if key in parsed.config]
     if not parts:
-        raise stackfile.without_cluster(parsed)
+        raise stackfile.missing_cluster_error(parsed)
     for key in parts:
         if encrypted := next(_encrypted_paths(parsed.config[key], key), None):
             message = (
@@ -115,7 +115,7 @@ def read(name: str, folder: Path) -> StackFile:
 
 
 def _lab_config_keys(name: str) -> frozenset[str]:
-    copies = os.environ.get(REHEARSED)
+    copies = os.environ.get(LAB_COPIES_VARIABLE)
     try:
         return frozenset(stackfile.read(name, Path(copies)).config if copies else ())
     except stackfile.NoStackError:  # the rehearsal is of another stack
@@ -139,7 +139,7 @@ def _encrypted_paths(value: Any, path: str) -> Iterator[str]:
 
 def _with_placeholders(value: Any, key: str) -> Any:
     if _is_encrypted(value):
-        return mark(key)
+        return secret_placeholder(key)
     if isinstance(value, dict):
         return {name: _with_placeholders(item, key) for name, item in value.items()}
     return [_with_placeholders(item, key) for item in value] if isinstance(value, list) else value

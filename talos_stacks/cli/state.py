@@ -10,15 +10,15 @@ from typing import Any
 
 from talos_stacks.cli import backend
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.rotation_state import Rotated
+from talos_stacks.cli.rotation_state import RotationState
 from talos_stacks.cli.stackfile import StackFile
-from talos_stacks.cli.terminal import tell
+from talos_stacks.cli.terminal import print_progress
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.kubeadm import Access
+from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machinery import Bundle, ConfigError
-from talos_stacks.machinery.identity import end_of, identity
-from talos_stacks.machinery.secrets import from_properties, normalised
+from talos_stacks.machinery.identity import certificate_expiry, issue_identity
+from talos_stacks.machinery.secrets import from_properties, normalize_keys
 from talos_stacks.pulumi_cli.stack import MEMBERSHIP_TYPE
 from talos_stacks.pulumi_state import of_type, resource_name, reveal
 
@@ -47,22 +47,22 @@ class State:
     """The last applied machine configs, by node name."""
     kubeconfig: str = field(default="", repr=False)
     """The admin kubeconfig from the last update."""
-    client: bytes = field(default=b"", repr=False)
+    client_certificate: bytes = field(default=b"", repr=False)
     """The Talos client certificate in the state. ``credentials`` has a new one if this one is about to expire."""
     rotating: tuple[str, ...] = ()
     """The rotations that have not reached all nodes: `talos`, `kubernetes` or `token`."""
-    meanwhile: tuple[Credentials, ...] = field(default=(), repr=False)
+    candidate_credentials: tuple[Credentials, ...] = field(default=(), repr=False)
     """During a Talos CA rotation, the credentials that nodes may accept, the older first."""
 
 
 def read(stack: StackFile) -> State:
     """Read a stack's state. Raises CliError if it is missing or unreadable, or has no machine secrets."""
     with ThreadPoolExecutor() as executor:  # each Pulumi command is slow, so run both at once
-        config = executor.submit(backend.config, stack) if stack.may_have_secrets else None
-        return of(stack, backend.revealed(stack), config.result() if config else {})
+        config = executor.submit(backend.secret_config, stack) if stack.may_have_secrets else None
+        return from_resources(stack, backend.decrypted_resources(stack), config.result() if config else {})
 
 
-def of(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]) -> State:
+def from_resources(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]) -> State:
     """Build a State from decrypted resources. Raises CliError if they contain no machine secrets."""
     stack_outputs = _outputs(resources, _STACK)
     resources = _cluster_resources(resources)
@@ -74,11 +74,13 @@ def of(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]
         # Earlier releases have the kubeconfig only in the stack outputs.
         kubeconfig = _outputs(resources, _CLUSTER).get("kubeconfig") or stack_outputs.get("kubeconfig")
         original = from_properties(outputs["machineSecrets"])
-        stored = _decode_credentials(normalised(outputs["clientConfiguration"]))
-        rotated = Rotated(*(_outputs(resources, kind) for kind in (_ROTATED, _ROTATION)))
+        stored = _decode_credentials(normalize_keys(outputs["clientConfiguration"]))
+        rotated = RotationState(*(_outputs(resources, kind) for kind in (_ROTATED, _ROTATION)))
         bundle, stored = rotated.bundle(original), rotated.client or stored
-        if rotated.under_way:
-            tell(f"a rotation of {stack.name} is not complete ({', '.join(rotated.under_way)}); `up` will resume it")
+        if rotated.in_progress:
+            print_progress(
+                f"a rotation of {stack.name} is not complete ({', '.join(rotated.in_progress)}); `up` will resume it"
+            )
         return State(
             bundle,
             replace(_valid_credentials(stored, bundle), kubeadm=_kubeadm_access(bundle)),
@@ -87,14 +89,14 @@ def of(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]
             {name: reveal((resource.get("inputs") or {}).get(_INPUT)) or "" for name, resource in applied.items()},
             str(kubeconfig or ""),
             stored.crt,
-            rotated.under_way,
-            rotated.meanwhile,
+            rotated.in_progress,
+            rotated.candidate_credentials,
         )
     except (ConfigError, KeyError, TypeError, ValueError, binascii.Error):
         raise CliError(f"the machine secrets in the state of {stack.name} cannot be read") from None
 
 
-def rotations(stack: StackFile) -> dict[str, int]:
+def completed_rotations(stack: StackFile) -> dict[str, int]:
     """Return the number of completed rotations, by their key in the stack file. Raises CliError."""
     resources = _cluster_resources(backend.resources(stack))
     if not any(of_type(resources, _APPLIED)):
@@ -120,12 +122,12 @@ def _outputs(resources: backend.Resources, kind: str) -> dict[str, Any]:
     return reveal(next(current, {}).get("outputs")) or {}
 
 
-def _kubeadm_access(bundle: Bundle) -> Access:
+def _kubeadm_access(bundle: Bundle) -> KubeadmCredentials:
     """Return the credentials for kubeadm control planes that share these CAs."""
-    return Access.of(*(pem.encode() for pair in (bundle.etcd, bundle.k8s) for pem in (pair.crt, pair.key)))
+    return KubeadmCredentials.of(*(pem.encode() for pair in (bundle.etcd, bundle.k8s) for pem in (pair.crt, pair.key)))
 
 
-def memberships(stack: StackFile) -> dict[str, list[str]]:
+def replacement_urns(stack: StackFile) -> dict[str, list[str]]:
     """Return, by node, the URNs to replace: the machine's resources, or its Membership if it has none."""
     return {
         resource_name(resource): resource.get("replaceWith") or [resource["urn"]]
@@ -134,7 +136,7 @@ def memberships(stack: StackFile) -> dict[str, list[str]]:
     }
 
 
-def protected(stack: StackFile) -> list[str]:
+def protected_urns(stack: StackFile) -> list[str]:
     """Return the URNs that ``destroy`` may unprotect: the cluster's and the foundation network's. Raises CliError."""
     resources = backend.resources(stack)
     urns = (resource["urn"] for resource in resources if resource.get("protect") and not resource.get("delete"))
@@ -146,9 +148,9 @@ def _valid_credentials(stored: Credentials, bundle: Bundle) -> Credentials:
 
     Nodes accept any certificate from that CA, so a state that was unused for a year still gives access.
     """
-    if end_of(stored.crt.decode()) - datetime.now(UTC) > _RENEW_BEFORE:
+    if certificate_expiry(stored.crt.decode()) - datetime.now(UTC) > _RENEW_BEFORE:
         return stored
-    pair = identity(bundle.os, "os:admin", timedelta(hours=1)).pair
+    pair = issue_identity(bundle.os, "os:admin", timedelta(hours=1)).pair
     return Credentials(bundle.os.crt.encode(), pair.crt.encode(), pair.key.encode())
 
 

@@ -4,15 +4,15 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from talos_stacks.cli.terminal import paint
+from talos_stacks.cli.terminal import colorize
 
 
-def table(rows: Sequence[Mapping[str, str]]) -> Iterator[str]:
+def format_table(rows: Sequence[Mapping[str, str]]) -> Iterator[str]:
     """Yield a header line made from the rows' keys, then one line per row."""
     if not rows:
         return
     widths = {name: max(len(heading(name)), *(len(row[name]) for row in rows)) for name in rows[0]}
-    yield paint("  ".join(heading(name).ljust(width) for name, width in widths.items()).rstrip(), "bold")
+    yield colorize("  ".join(heading(name).ljust(width) for name, width in widths.items()).rstrip(), "bold")
     for row in rows:
         yield "  ".join(row[name].ljust(width) for name, width in widths.items()).rstrip()
 
@@ -22,7 +22,7 @@ def heading(name: str) -> str:
     return re.sub(r"(?=[A-Z])", " ", name).upper()
 
 
-def told(value: Any) -> str:
+def format_cell(value: Any) -> str:
     """Format a value for a table cell."""
     if value is None:
         return "unknown"

@@ -10,38 +10,38 @@ from typing import IO
 _COLORS = {"red": 31, "green": 32, "yellow": 33, "dim": 2, "bold": 1}
 
 
-def coloured(stream: IO[str]) -> bool:
+def supports_color(stream: IO[str]) -> bool:
     """Return whether a stream is a terminal, and color is not disabled by NO_COLOR or TERM=dumb."""
     return stream.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
 
 
-def paint(text: str, color: str, stream: IO[str] | None = None) -> str:
+def colorize(text: str, color: str, stream: IO[str] | None = None) -> str:
     """Return text in a color or style, if the stream (stdout by default) supports that."""
-    return f"\x1b[{_COLORS[color]}m{text}\x1b[0m" if text and coloured(stream or sys.stdout) else text
+    return f"\x1b[{_COLORS[color]}m{text}\x1b[0m" if text and supports_color(stream or sys.stdout) else text
 
 
-def say(text: str = "") -> None:
+def print_result(text: str = "") -> None:
     """Print a line to stdout."""
     sys.stdout.write(f"{text}\n")
 
 
 def warn(text: str) -> None:
     """Print a warning to stderr."""
-    sys.stderr.write(f"{paint('warning:', 'yellow', sys.stderr)} {text}\n")
+    sys.stderr.write(f"{colorize('warning:', 'yellow', sys.stderr)} {text}\n")
 
 
-def tell(text: str) -> None:
+def print_progress(text: str) -> None:
     """Print a progress line to stderr."""
     sys.stderr.write(f"{text}\n")
 
 
-def say_json(value: object) -> None:
+def print_json(value: object) -> None:
     """Print a value to stdout as indented JSON."""
-    say(json.dumps(value, indent=2, ensure_ascii=False))
+    print_result(json.dumps(value, indent=2, ensure_ascii=False))
 
 
 @contextlib.contextmanager
-def output_aside() -> Iterator[None]:
+def stdout_to_stderr() -> Iterator[None]:
     """Redirect stdout to stderr, including that of child processes, so that it does not mix with the result."""
     stdout = os.dup(1)
     os.dup2(2, 1)

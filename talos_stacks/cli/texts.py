@@ -5,7 +5,7 @@ from pathlib import Path
 from talos_stacks.cli.errors import CliError
 
 
-def text_in(path: Path) -> str:
+def read_text_file(path: Path) -> str:
     """Return a file's text without a byte order mark. Raises CliError if it is not UTF-8."""
     try:
         return path.read_text(encoding="utf-8-sig")

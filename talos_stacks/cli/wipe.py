@@ -2,11 +2,11 @@
 
 import argparse
 
-from talos_stacks.cli.cluster_context import answered, living
-from talos_stacks.cli.confirm import confirm, yes_option
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, stack_option, talosconfig_option
-from talos_stacks.cli.reset import node_of
-from talos_stacks.cli.terminal import say, tell
+from talos_stacks.cli.cluster_context import load_context, run_async
+from talos_stacks.cli.confirm import add_yes_option, confirm
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
+from talos_stacks.cli.reset import find_node
+from talos_stacks.cli.terminal import print_progress, print_result
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.node.wipe import Wipe, wipe
@@ -24,20 +24,22 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(parsers, "wipe", run, summary="wipe data disks on a running node", about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(
+        parsers, "wipe", run, summary="wipe data disks on a running node", about=_ABOUT, epilog=_EPILOG
+    )
     parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
     parser.add_argument(
         "disks", metavar="DISK", nargs="+", help="a device path such as /dev/sdb; see `talosctl get disks`"
     )
-    stack_option(parser, SINGLE_STACK)
-    talosconfig_option(parser)
-    yes_option(parser)
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
+    add_yes_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Confirm, wipe the disks, and wait until the node is healthy again."""
-    context = living(options)
-    node = node_of(context.topology, options.node)
+    context = load_context(options)
+    node = find_node(context.topology, options.node)
     disks = join_names(options.disks)
     confirm(options, f"{node.name} ({node.address}) will reboot, and {disks} will be wiped", node.name)
     spec = Wipe(
@@ -45,6 +47,6 @@ def run(options: argparse.Namespace) -> int:
         accept_quorum_loss=context.topology.rollout.accept_quorum_loss,
         disks=tuple(options.disks),
     )
-    answered(lambda: wipe(spec, context.credentials, tell))
-    say(f"{node.name}: wiped {disks}; the node is schedulable again")
+    run_async(lambda: wipe(spec, context.credentials, print_progress))
+    print_result(f"{node.name}: wiped {disks}; the node is schedulable again")
     return 0

@@ -13,7 +13,7 @@ from talos_stacks.topology.schema import CLUSTER_KEY
 from talos_stacks.topology.stackfile import StackFileError
 
 
-def write(name: str, files: Mapping[str, str], folder: Path, *, force: bool) -> None:
+def write_stack_files(name: str, files: Mapping[str, str], folder: Path, *, force: bool) -> None:
     """Write the files of stack `name`. The stack file comes last, so that it never exists without its patches.
 
     An existing stack file with the same cluster is kept, because Pulumi writes to it too. `force` overwrites files
@@ -25,10 +25,10 @@ def write(name: str, files: Mapping[str, str], folder: Path, *, force: bool) -> 
     if force and stack in files and _differs(folder / stack, files[stack]) and (others := _other_keys(name, folder)):
         message = f"nothing was written: {stack} contains more than the cluster, and this would be lost: {others}"
         raise CliError(f"{message}; write to another directory and merge the differences")
-    put({file: files[file] for file in sorted(files, key=stack.__eq__)}, folder, force=force)
+    write_all({file: files[file] for file in sorted(files, key=stack.__eq__)}, folder, force=force)
 
 
-def put(files: Mapping[str, str], folder: Path, *, force: bool, private: Container[str] = ()) -> None:
+def write_all(files: Mapping[str, str], folder: Path, *, force: bool, private: Container[str] = ()) -> None:
     """Write files in order. Only the user can read those in `private`.
 
     Raises CliError before anything is written if a file differs, unless `force` is set.

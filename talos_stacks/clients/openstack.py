@@ -67,7 +67,9 @@ class Session:
 
     async def _log_in(self) -> None:
         url = self.cloud.auth_url.rstrip("/").removesuffix("/v3")
-        response = expect(await self._request("POST", f"{url}/v3/auth/tokens", {"auth": self.cloud.auth}, {}), "log in")
+        response = require_success(
+            await self._request("POST", f"{url}/v3/auth/tokens", {"auth": self.cloud.auth}, {}), "log in"
+        )
         public_in_region = ("public", self.cloud.region)
         self._services = {
             service["type"]: endpoint["url"].rstrip("/").removesuffix("/v2.0")
@@ -90,7 +92,7 @@ class Session:
                 raise CloudError(f"OpenStack at {host}: {str(error) or type(error).__name__}") from None
 
 
-def expect(response: httpx.Response, what: str) -> httpx.Response:
+def require_success(response: httpx.Response, what: str) -> httpx.Response:
     """Return a successful response, or raise CloudError with OpenStack's message. ``what`` is the attempted action."""
     if response.is_success:
         return response

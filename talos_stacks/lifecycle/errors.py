@@ -1,5 +1,5 @@
 """The error of a failed lifecycle operation."""
 
 
-class Refused(Exception):  # noqa: N818
+class OperationError(Exception):
     """An operation was rejected or failed. The message is shown without a traceback, and contains no secrets."""

@@ -13,8 +13,8 @@ from collections.abc import Iterator, Mapping
 from functools import cache
 from pathlib import Path
 
-from talos_stacks.findings import Finding, Place, join_names
-from talos_stacks.machineconfig.model import in_patches
+from talos_stacks.findings import Finding, Location, join_names
+from talos_stacks.machineconfig.model import project_path
 from talos_stacks.project import DATA, LOCK_FILE
 from talos_stacks.project_lock import ProjectLock, digest, file_history
 
@@ -53,7 +53,7 @@ def built_in_patches() -> Mapping[str, Path]:
 @cache
 def built_in_digests() -> Mapping[str, str]:
     """Return the digest of each built-in patch by the path that a copy has in a project."""
-    return {in_patches(source): digest(path.read_bytes()) for source, path in built_in_patches().items()}
+    return {project_path(source): digest(path.read_bytes()) for source, path in built_in_patches().items()}
 
 
 @cache
@@ -92,11 +92,11 @@ def uses_built_in_patches(root: Path, lock: ProjectLock | None) -> bool:
     files = dict(_files(root))
     if files and (root.parent / "stacks.mk").exists():
         return False
-    history = {path: versions for path, versions in file_history().files.items() if path.startswith(in_patches(""))}
-    ids = {patch_id(path) for path in (*history, *map(in_patches, built_in_patches()))} - {in_patches("README.md")}
+    history = {path: versions for path, versions in file_history().files.items() if path.startswith(project_path(""))}
+    ids = {patch_id(path) for path in (*history, *map(project_path, built_in_patches()))} - {project_path("README.md")}
     digests = {version for versions in history.values() for version in versions}
     return not any(
-        patch_id(in_patches(source)) in ids or digest(_read(path)) in digests
+        patch_id(project_path(source)) in ids or digest(_read(path)) in digests
         for source, path in files.items()
         if not source.startswith("manifests/") and not source.endswith(DISABLED)
     )
@@ -106,7 +106,7 @@ def unmodified_copies(root: Path, lock: ProjectLock | None) -> Iterator[tuple[st
     """Yield the path and content of each file in ``root`` that is a built-in patch of this or an earlier release."""
     for source, path in _files(root):
         if source.endswith((".yaml", ".j2")):
-            content, name = _read(path), in_patches(source)
+            content, name = _read(path), project_path(source)
             known = (built_in_digests().get(name), lock.files.get(name) if lock else None)
             if digest(content) in known or file_history().has(name, content):
                 yield source, content
@@ -118,10 +118,10 @@ def check_release(root: Path, lock: ProjectLock | None, *, inherits: bool) -> It
         return
     if inherits and (changed := changed_since(lock)):
         message = f"built-in patches differ from the release that last updated this project: {_few(changed)}"
-        yield Finding(Place(LOCK_FILE), message, _UPDATE)
+        yield Finding(Location(LOCK_FILE), message, _UPDATE)
     copies = unmodified_copies(root, lock)
     if outdated := [source for source, content in copies if _fingerprint(content) != fingerprints().get(source)]:
-        yield Finding(Place("patches"), f"has outdated copies of built-in patches: {_few(outdated)}", _UPDATE)
+        yield Finding(Location("patches"), f"has outdated copies of built-in patches: {_few(outdated)}", _UPDATE)
 
 
 def _few(sources: list[str]) -> str:

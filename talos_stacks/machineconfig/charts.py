@@ -9,27 +9,27 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from talos_stacks.findings import Finding, Place, mark
+from talos_stacks.findings import Finding, Location, secret_placeholder
 from talos_stacks.machineconfig.layers import MANIFESTS
-from talos_stacks.machineconfig.model import in_patches
+from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.topology import Topology
-from talos_stacks.topology.manifests import ASKED
+from talos_stacks.topology.manifests import SECRET_REFERENCE
 
-UPDATE = "talos-stacks manifests update"
+UPDATE_COMMAND = "talos-stacks manifests update"
 # Existing files are recognized by this exact line, so it must not change.
-_HEADER_START = f"# Rendered by `{UPDATE}`, which replaces it: changes belong into the chart's values."
+_HEADER_START = f"# Rendered by `{UPDATE_COMMAND}`, which replaces it: changes belong into the chart's values."
 _HEADER = re.compile(r"(?:#.*\n)*# text: .*\n")
 _HEADER_FIELD = re.compile(r"^# (\w+): (.*)$", re.MULTILINE)
 _TEXT = "text"
 
 
-def file_of(topology: Topology, name: str) -> str:
+def chart_path(topology: Topology, name: str) -> str:
     """Return the path of a rendered chart, relative to ``patches/``."""
     return f"{MANIFESTS}/{topology.name}/{name}.yaml"
 
 
-def origin(topology: Topology, name: str) -> dict[str, str]:
+def render_settings(topology: Topology, name: str) -> dict[str, str]:
     """Return the settings that a rendered chart depends on, by stack file key. The values are given as a digest."""
     chart = topology.manifests.charts[name]
     return {
@@ -45,9 +45,9 @@ def origin(topology: Topology, name: str) -> dict[str, str]:
     }
 
 
-def with_head(topology: Topology, name: str, text: str) -> str:
+def with_header(topology: Topology, name: str, text: str) -> str:
     """Return a rendered chart with its header, ready to be stored."""
-    header_fields = origin(topology, name) | {_TEXT: _digest(text)}
+    header_fields = render_settings(topology, name) | {_TEXT: _digest(text)}
     return "\n".join([_HEADER_START, *(f"# {key}: {value}" for key, value in header_fields.items() if value), text])
 
 
@@ -56,41 +56,45 @@ def is_rendered(stored: str) -> bool:
     return stored.startswith(_HEADER_START)
 
 
-def without_head(stored: str) -> str:
+def without_header(stored: str) -> str:
     """Return a stored chart without its header."""
     match = _HEADER.match(stored)
     return stored[match.end() :] if match else stored
 
 
-def stale(topology: Topology, name: str, stored: str | None) -> Iterator[Finding]:
+def check_stale(topology: Topology, name: str, stored: str | None) -> Iterator[Finding]:
     """Report why a chart must be rendered again. ``stored`` is the text of its file, or None if there is no file."""
-    file, path, cure = in_patches(file_of(topology, name)), ("manifests", "charts", name), f"run `{UPDATE}`"
+    file, path, hint = (
+        project_path(chart_path(topology, name)),
+        ("manifests", "charts", name),
+        f"run `{UPDATE_COMMAND}`",
+    )
     if stored is None:
-        yield Finding(Place(path=path), f"is not rendered: {file} does not exist", cure)
+        yield Finding(Location(path=path), f"is not rendered: {file} does not exist", hint)
         return
     header = _HEADER.match(stored)
     header_fields = dict(_HEADER_FIELD.findall(header[0])) if header else {}
-    changed = [key for key, value in origin(topology, name).items() if header_fields.get(key, "") != value]
+    changed = [key for key, value in render_settings(topology, name).items() if header_fields.get(key, "") != value]
     if changed:
-        yield Finding(Place(path=path), f"{file} was rendered with different settings: {', '.join(changed)}", cure)
-    elif header_fields[_TEXT] != _digest(without_head(stored)):
+        yield Finding(Location(path=path), f"{file} was rendered with different settings: {', '.join(changed)}", hint)
+    elif header_fields[_TEXT] != _digest(without_header(stored)):
         message = "was edited after it was rendered, and rendering it again would undo the edit"
-        yield Finding(Place(file), message, f"move the change into the chart's values and {cure}")
+        yield Finding(Location(file), message, f"move the change into the chart's values and {hint}")
 
 
 def with_placeholders(values: Any) -> Any:
     """Return a chart's values for helm, with a placeholder in place of each secret reference."""
     if isinstance(values, str):
-        return ASKED.sub(lambda match: placeholder(match[1]), values)
+        return SECRET_REFERENCE.sub(lambda match: placeholder(match[1]), values)
     if isinstance(values, Mapping):
         return {key: with_placeholders(item) for key, item in values.items()}
     return [with_placeholders(item) for item in values] if isinstance(values, list) else values
 
 
-def asking(text: str, secrets: frozenset[str]) -> str:
+def markers_to_placeholders(text: str, secrets: frozenset[str]) -> str:
     """Replace the secret markers in a stored chart with placeholders. Every marker is inside a quoted string."""
     for name in secrets:
-        text = text.replace(mark(name), placeholder(name, 1))
+        text = text.replace(secret_placeholder(name), placeholder(name, 1))
     return text
 
 

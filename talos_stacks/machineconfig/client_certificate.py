@@ -2,16 +2,16 @@
 
 from datetime import UTC, datetime, timedelta
 
-from talos_stacks.machinery.identity import BACKDATED, end_of, start_of
+from talos_stacks.machinery.identity import BACKDATED, certificate_expiry, certificate_start
 from talos_stacks.machinery.pki import CLIENT_LIFETIME, client_certificate
 from talos_stacks.machinery.secrets import KeyPair
 
-TALOS, KUBERNETES = ("os:admin", ""), ("system:masters", "admin")
+TALOS_ADMIN, KUBERNETES_ADMIN = ("os:admin", ""), ("system:masters", "admin")
 """The organization and common name in an admin certificate."""
 
 
-def successor(
-    crt: str, ca_crt: str, ca_key: str, now: datetime | None = None, subject: tuple[str, str] = TALOS
+def renew_if_due(
+    crt: str, ca_crt: str, ca_key: str, now: datetime | None = None, subject: tuple[str, str] = TALOS_ADMIN
 ) -> tuple[str, str] | None:
     """Return a new certificate and key if less than a third of the old certificate's lifetime remains.
 
@@ -20,11 +20,11 @@ def successor(
     secret in the message, for an invalid certificate or CA.
     """
     moment, ca = now or datetime.now(UTC), KeyPair(ca_crt, ca_key)
-    old_lifetime = end_of(crt) - start_of(crt)
-    if end_of(crt) - moment > old_lifetime / 3:
+    old_lifetime = certificate_expiry(crt) - certificate_start(crt)
+    if certificate_expiry(crt) - moment > old_lifetime / 3:
         return None
-    lifetime = min(CLIENT_LIFETIME, old_lifetime, end_of(ca.crt) - moment - timedelta(minutes=1))
-    if moment + lifetime <= end_of(crt):
+    lifetime = min(CLIENT_LIFETIME, old_lifetime, certificate_expiry(ca.crt) - moment - timedelta(minutes=1))
+    if moment + lifetime <= certificate_expiry(crt):
         return None
     try:
         renewed = client_certificate(ca, *subject, lifetime=BACKDATED + lifetime, now=moment - BACKDATED)

@@ -6,7 +6,7 @@ from talos_stacks.machinery.yaml.entries import PATCH
 DELETE = "delete"
 
 
-def deletes_whole(document: Document) -> bool:
+def deletes_document(document: Document) -> bool:
     """Return whether a patch document deletes the whole document of its kind and name."""
     directive = document.root.get(PATCH)
     return bool(document.kind) and directive is not None and directive.text == DELETE

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from talos_stacks.machineconfig.paths import MAIN, Documents, Path, leaves, title_of, written
+from talos_stacks.machineconfig.paths import MAIN, Documents, Path, format_config_path, leaves, title_of
 from talos_stacks.machineconfig.provenance.trace import MISSING
-from talos_stacks.machineconfig.redaction import Redacted, opened
+from talos_stacks.machineconfig.redaction import Redacted, unredacted
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.machinery.yaml.load import load
 
@@ -36,12 +36,12 @@ class Change:
         return "added" if self.old is MISSING else "changed"
 
     @property
-    def place(self) -> str:
+    def display_path(self) -> str:
         """The document and path, formatted for display."""
-        return written(self.document, self.path)
+        return format_config_path(self.document, self.path)
 
 
-def documents(text: str) -> Documents:
+def parse_documents(text: str) -> Documents:
     """Parse a config into plain values by document title. Raise ConfigError if it is invalid."""
     by_title: dict[str, Any] = {}
     for values in load(text):
@@ -53,13 +53,13 @@ def documents(text: str) -> Documents:
     return by_title
 
 
-def alike(texts: Sequence[str], version: str) -> list[Documents]:
+def normalize_configs(texts: Sequence[str], version: str) -> list[Documents]:
     """Normalize configs to the form that one Talos release writes. If it cannot decode all, return them unchanged."""
     try:
         parsed = [parse_configuration(text, version) for text in texts]
     except ConfigError:
-        return [documents(text) for text in texts]
-    sides = [[document.written(config.release) for document in config.documents] for config in parsed]
+        return [parse_documents(text) for text in texts]
+    sides = [[document.encode(config.release) for document in config.documents] for config in parsed]
     return [{title_of(values): values for values in side} for side in sides]
 
 
@@ -87,7 +87,7 @@ def _diff_values(title: str, path: Path, old: Any, new: Any) -> Iterator[Change]
             yield from _diff_values(title, (*path, key), old.get(key, MISSING), new.get(key, MISSING))
     elif isinstance(old, list) and isinstance(new, list):
         yield from _diff_lists(title, path, old, new)
-    elif opened(old) != opened(new) or type(opened(old)) is not type(opened(new)):
+    elif unredacted(old) != unredacted(new) or type(unredacted(old)) is not type(unredacted(new)):
         if any(isinstance(side, Redacted) and isinstance(side.value, dict | list) for side in (old, new)):
             yield Change(title, path, _redacted(old), _redacted(new))
         elif not _is_same_shape(old, new):
@@ -115,7 +115,7 @@ def _diff_lists(title: str, path: Path, old: list[Any], new: list[Any]) -> Itera
 
 def _is_same_shape(old: Any, new: Any) -> bool:
     """Return whether two values can be diffed in place, rather than reported as a removal and an addition."""
-    kinds = [next((kind for kind in (dict, list) if isinstance(opened(side), kind)), None) for side in (old, new)]
+    kinds = [next((kind for kind in (dict, list) if isinstance(unredacted(side), kind)), None) for side in (old, new)]
     return kinds[0] is kinds[1]
 
 
@@ -151,9 +151,9 @@ def _pair_by_content(old: list[Any], new: list[Any]) -> Iterator[tuple[int | Non
 def _comparable(value: Any) -> str:
     """Serialize a value for comparison, whether or not it is redacted."""
     return json.dumps(
-        opened(value),
+        unredacted(value),
         sort_keys=True,
-        default=lambda nested: opened(nested) if isinstance(nested, Redacted) else str(nested),
+        default=lambda nested: unredacted(nested) if isinstance(nested, Redacted) else str(nested),
     )
 
 

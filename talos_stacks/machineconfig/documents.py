@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import cached_property, lru_cache
 
 from talos_stacks.machinery.documents import V1ALPHA1_KIND
-from talos_stacks.machinery.yaml.entries import Entry, roots
+from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
 
 
@@ -51,7 +51,7 @@ class Document:
 @lru_cache(maxsize=512)
 def parse(text: str) -> tuple[Document, ...]:
     """Return the non-empty documents in a text. Raise ConfigError with one problem if it is not valid YAML."""
-    return tuple(map(_document, roots(text)))
+    return tuple(map(_document, parse_entries(text)))
 
 
 def _duplicate_keys(entries: Iterable[Entry]) -> Iterator[tuple[Entry, int]]:

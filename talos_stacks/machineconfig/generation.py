@@ -10,7 +10,7 @@ from talos_stacks.topology import Node, Topology
 _COMPONENTS = ("apiServer", "controllerManager", "scheduler", "proxy")
 
 
-def arguments(
+def generate_args(
     topology: Topology, node: Node, patches: Sequence[Patch], bundle: Bundle, *, lenient: bool = False
 ) -> GenerateArgs:
     """Return the generation arguments for a node. The Pulumi program never sets ``lenient``."""
@@ -29,7 +29,7 @@ def arguments(
     )
 
 
-def given(topology: Topology, node: Node) -> dict[Path, tuple[Path, ...]]:
+def argument_sources(topology: Topology, node: Node) -> dict[Path, tuple[Path, ...]]:
     """Map each config path that an argument sets to the stack file keys behind it, most relevant first."""
     node_path = topology.place_of(node)
     images = (("machine", "kubelet"), *(("cluster", part) for part in _COMPONENTS))

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.machineconfig.paths import MAIN, Documents, in_fields, placed, written
-from talos_stacks.machineconfig.placeholder import holds_placeholder
+from talos_stacks.machineconfig.paths import MAIN, Documents, as_v1alpha1, format_config_path, locate_field
+from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
 from talos_stacks.machinery.values import get
 
@@ -55,7 +55,7 @@ _KEYS = "Talos unlocks the volume with an existing key before it adds new ones, 
 
 
 @dataclass(frozen=True)
-class ReadOnce:
+class ImmutableChange:
     """A changed field that Talos does not read again, and the consequence of that."""
 
     path: str
@@ -63,7 +63,7 @@ class ReadOnce:
     locks_out: bool = False
     """Whether the node can no longer unlock the volume after its next boot."""
 
-    def holds(self, place: str) -> bool:
+    def contains(self, place: str) -> bool:
         """Return whether ``place`` is this field or is inside it."""
         return place == self.path or place.startswith((f"{self.path}.", f"{self.path}["))
 
@@ -72,13 +72,13 @@ class ReadOnce:
         return f"{self.path} has changed: {self.consequence}"
 
 
-def changed_bootstrap_fields(old_text: str, new_text: str) -> tuple[ReadOnce, ...]:
+def changed_bootstrap_fields(old_text: str, new_text: str) -> tuple[ImmutableChange, ...]:
     """Return the changed read-once fields between two configs of one node."""
-    sides = both(old_text, new_text)
-    return read_once(*sides) if sides else ()
+    sides = parse_pair(old_text, new_text)
+    return immutable_changes(*sides) if sides else ()
 
 
-def both(old_text: str, new_text: str) -> tuple[Documents, Documents] | None:
+def parse_pair(old_text: str, new_text: str) -> tuple[Documents, Documents] | None:
     """Parse two configs. Return None if either is invalid, which other code reports in more detail."""
     try:
         old, new = parse_configuration(old_text), parse_configuration(new_text)
@@ -87,7 +87,7 @@ def both(old_text: str, new_text: str) -> tuple[Documents, Documents] | None:
     return _values(old), _values(new)
 
 
-def read_once(old: Documents, new: Documents) -> tuple[ReadOnce, ...]:
+def immutable_changes(old: Documents, new: Documents) -> tuple[ImmutableChange, ...]:
     """Return the changed read-once fields between two parsed configs."""
     return (*_fields(old, new), *_volumes(old, new))
 
@@ -96,27 +96,27 @@ def _values(configuration: Configuration) -> Documents:
     return {document.title: document.values for document in configuration.documents}
 
 
-def _fields(old: Documents, new: Documents) -> Iterator[ReadOnce]:
-    left, right = in_fields(old), in_fields(new)
+def _fields(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
+    left, right = as_v1alpha1(old), as_v1alpha1(new)
     for path, consequence in _FIELDS.items():
         before = get(left, *path)
         if before != get(right, *path) and (before or path[-1] not in ENCRYPTION_KEYS):
-            yield ReadOnce(written(*placed(path, new)), consequence)
+            yield ImmutableChange(format_config_path(*locate_field(path, new)), consequence)
     taints = ("machine", "nodeTaints")
     if get(right, "machine", "type") == "worker" and get(left, *taints) != get(right, *taints):
-        yield ReadOnce(written(*placed(taints, new)), _REGISTERED)
+        yield ImmutableChange(format_config_path(*locate_field(taints, new)), _REGISTERED)
 
 
-def _volumes(old: Documents, new: Documents) -> Iterator[ReadOnce]:
+def _volumes(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
     for title in dict.fromkeys((*old, *new)):
         kind, _, name = title.partition("/")
-        always_exists = kind == _SYSTEM and (name != "IMAGECACHE" or get(in_fields(old), *_CACHE))
+        always_exists = kind == _SYSTEM and (name != "IMAGECACHE" or get(as_v1alpha1(old), *_CACHE))
         # A new non-system volume is created as described, and one that is removed from the config stays on disk.
         if kind in _VOLUMES and (always_exists or (title in old and title in new)):
             before, after = old.get(title) or {}, new.get(title) or {}
             for key in ("provisioning", "filesystem"):
                 if _fixed_settings(before.get(key)) != _fixed_settings(after.get(key)):
-                    yield ReadOnce(f"{title}:{key}", _VOLUME)
+                    yield ImmutableChange(f"{title}:{key}", _VOLUME)
             if kind != _SYSTEM or name not in _PARTITIONS:
                 yield from _encryption_changes(
                     f"{title}:encryption", name, before.get("encryption"), after.get("encryption")
@@ -135,19 +135,19 @@ def _partition_encryption(documents: Documents, name: str) -> tuple[str, Any]:
     return (".".join(old), encryption) if encryption else ("", None)
 
 
-def _encryption_changes(place: str, name: str, before: Any, after: Any) -> Iterator[ReadOnce]:
+def _encryption_changes(place: str, name: str, before: Any, after: Any) -> Iterator[ImmutableChange]:
     """Report a change in a volume's encryption. Only the keys of an existing volume can be changed."""
     before, after = before or {}, after or {}
     if _without_keys(before) != _without_keys(after):
         label = f" --system-labels-to-wipe {name}" if name in _PARTITIONS else ""
-        yield ReadOnce(place, f"{_ENCRYPTED}{label}", locks_out=True)
+        yield ImmutableChange(place, f"{_ENCRYPTED}{label}", locks_out=True)
     elif before.get("keys") != after.get("keys"):
-        yield ReadOnce(f"{place}.keys", _KEYS, locks_out=not _keeps_a_key(before["keys"], after["keys"]))
+        yield ImmutableChange(f"{place}.keys", _KEYS, locks_out=not _keeps_a_key(before["keys"], after["keys"]))
 
 
 def _keeps_a_key(before: Any, after: Any) -> bool:
     """Return whether one of the old keys is still present. A secret placeholder may be an old key, so it counts."""
-    return any(key in before or holds_placeholder(str(key)) for key in after)
+    return any(key in before or has_placeholder(str(key)) for key in after)
 
 
 def _without_keys(encryption: Any) -> dict[str, Any]:

@@ -7,10 +7,10 @@ from itertools import takewhile
 
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.diff import Change, compare
-from talos_stacks.machineconfig.immutable_fields import ENCRYPTION_KEYS, both, read_once
-from talos_stacks.machineconfig.paths import MAIN, Documents, written
-from talos_stacks.machinery.fields import field_of
-from talos_stacks.machinery.go_formats import bytes_of
+from talos_stacks.machineconfig.immutable_fields import ENCRYPTION_KEYS, immutable_changes, parse_pair
+from talos_stacks.machineconfig.paths import MAIN, Documents, format_config_path
+from talos_stacks.machinery.fields import v1alpha1_field_of
+from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.values import get
 
 _NO_AUTO_REBOOT_SINCE = 14
@@ -124,7 +124,7 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
 
     Pass ``upgrades`` if the node is also upgraded to its installer image. A config change alone does not upgrade it.
     """
-    immutable = read_once(old, new)
+    immutable = immutable_changes(old, new)
     table = {**_MAIN, **(_SINCE_1_14 if minor >= _NO_AUTO_REBOOT_SINCE else _BEFORE_1_14)}
     # Talos loads added modules at once, but never unloads one or changes its parameters.
     modules = Impact.LIVE if all(module in _modules(new) for module in _modules(old)) else Impact.REBOOT
@@ -132,10 +132,12 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
     kinds = {**_KINDS, "KernelModuleConfig": modules}
 
     def impact(change: Change) -> Impact:
-        if change.path[-1] in ENCRYPTION_KEYS and not any(candidate.holds(change.place) for candidate in immutable):
+        if change.path[-1] in ENCRYPTION_KEYS and not any(
+            candidate.contains(change.display_path) for candidate in immutable
+        ):
             return Impact.SERVICE  # the key is new, or has moved to a document
         kind = change.document.partition("/")[0]
-        place = change.path if change.document == MAIN else field_of(kind, change.path)
+        place = change.path if change.document == MAIN else v1alpha1_field_of(kind, change.path)
         if upgrades and place == _INSTALLER and _release(change.old) != _release(change.new):
             return Impact.UPGRADE
         if _is_registry_credential(change):
@@ -143,7 +145,7 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
             return Impact.SERVICE if minor >= _NO_AUTO_REBOOT_SINCE else Impact.REBOOT
         if change.document == MAIN:
             return _lookup(table, change.path)
-        if field := next((candidate for candidate in immutable if candidate.holds(change.place)), None):
+        if field := next((candidate for candidate in immutable if candidate.contains(change.display_path)), None):
             return Impact.REBOOT if field.path.endswith(".keys") else Impact.REINSTALL
         if change.path in _SIZE_LIMITS and (kind == "VolumeConfig" or change.document in old.keys() & new.keys()):
             return Impact.REBOOT if _volume_grows(change.document, old, new) else Impact.NOTHING
@@ -161,12 +163,16 @@ def _display_path(change: Change, old: Documents, new: Documents) -> str:
     """Return the path to show for a change. A new or removed document is reported as a whole."""
     if change.document not in new:
         return f"{change.document} is removed"
-    return written(change.document, _truncate(change.path)) if change.document in old else f"{change.document} is new"
+    return (
+        format_config_path(change.document, _truncate(change.path))
+        if change.document in old
+        else f"{change.document} is new"
+    )
 
 
-def effects_of(old_text: str, new_text: str, minor: int) -> tuple[Effect, ...]:
+def effects_of_texts(old_text: str, new_text: str, minor: int) -> tuple[Effect, ...]:
     """Return the effects of the changes between two config texts."""
-    sides = both(old_text, new_text)
+    sides = parse_pair(old_text, new_text)
     return effects(*sides, minor) if sides else ()
 
 
@@ -214,6 +220,6 @@ def _volume_grows(title: str, old: Documents, new: Documents) -> bool:
     if not old_limit:
         return False
     try:
-        return bytes_of(str(new_limit)) > bytes_of(str(old_limit))
+        return parse_byte_size(str(new_limit)) > parse_byte_size(str(old_limit))
     except ValueError:
         return True  # a percentage or a negative size depends on the disk

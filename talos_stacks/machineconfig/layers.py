@@ -8,9 +8,9 @@ from collections.abc import Collection, Iterable, Iterator
 from itertools import product
 from pathlib import Path
 
-from talos_stacks.findings import Finding, Place, nearest
+from talos_stacks.findings import Finding, Location, nearest
 from talos_stacks.machineconfig.built_in import DISABLED, VERSION_GUARD
-from talos_stacks.machineconfig.model import in_patches
+from talos_stacks.machineconfig.model import project_path
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import DEFAULT_IMAGE
@@ -24,14 +24,14 @@ _MANIFEST_NAME = re.compile(r"[a-z0-9][a-z0-9-]*\.yaml(?:\.j2)?")
 _MANIFEST_NAME_HINT = "name it name.yaml or name.yaml.j2"
 
 
-def levels(topology: Topology, node: Node) -> tuple[str, ...]:
+def layer_folders(topology: Topology, node: Node) -> tuple[str, ...]:
     """Return the folders that apply to a node, from general to specific. A later patch wins."""
     zone = (f"zone/{node.zone}",) if node.zone else ()
     specific = (f"platform/{topology.platform.kind}", f"node/{node.name}")
     return ("all", node.machine_type, f"role/{node.role}", *zone, *specific)
 
 
-def files(root: Path, folder: str) -> tuple[Path, ...]:
+def patch_files_in(root: Path, folder: str) -> tuple[Path, ...]:
     """Return the patches in one folder, sorted by name and so by their number. A missing folder has none.
 
     Manifests have no numbers, because they are applied to Kubernetes in a different order.
@@ -73,7 +73,7 @@ def check_root(root: Path) -> Iterator[Finding]:
                 yield Finding(place, f"unknown folder {path.name}", _rename_hint(path.name, known))
 
 
-def check_names(root: Path, topologies: Collection[Topology]) -> Iterator[Finding]:
+def check_folder_names(root: Path, topologies: Collection[Topology]) -> Iterator[Finding]:
     """Report folders for a role, zone or node that none of the clusters has, as after a rename or a typo."""
     roles = {role.name for topology in topologies for role in topology.known_roles}
     zones = {name for topology in topologies for name in topology.zones}
@@ -86,7 +86,7 @@ def check_names(root: Path, topologies: Collection[Topology]) -> Iterator[Findin
                 yield Finding(_place(root, path), f"no stack has a {folder} called {path.name}", hint)
 
 
-def check_copies(root: Path, topology: Topology, others: Iterable[Topology]) -> Iterator[Finding]:
+def check_copied_nodes(root: Path, topology: Topology, others: Iterable[Topology]) -> Iterator[Finding]:
     """Report nodes that look like renamed copies of another cluster's nodes, but lack their patches.
 
     Ordinary nodes look the same in every cluster, so the only evidence is a custom image that a single node uses.
@@ -95,10 +95,10 @@ def check_copies(root: Path, topology: Topology, others: Iterable[Topology]) -> 
         for node, original in product(_nodes_with_unique_image(topology), _nodes_with_unique_image(other)):
             ours, theirs = f"node/{node.name}", f"node/{original.name}"
             same_image = node.image == original.image and topology.image_of(node) == other.image_of(original)
-            if same_image and files(root, theirs) and not (root / ours).exists():
+            if same_image and patch_files_in(root, theirs) and not (root / ours).exists():
                 message = f"does not apply to {node.name} of {topology.name}, which has the same image {node.image}"
-                hint = f"copy it to {in_patches(ours)}, or put only a .gitkeep there if that node needs none of it"
-                yield Finding(Place(in_patches(theirs)), message, hint)
+                hint = f"copy it to {project_path(ours)}, or put only a .gitkeep there if that node needs none of it"
+                yield Finding(Location(project_path(theirs)), message, hint)
 
 
 def _nodes_with_unique_image(topology: Topology) -> list[Node]:
@@ -110,8 +110,8 @@ def _name_pattern(folder: str) -> re.Pattern[str]:
     return _MANIFEST_NAME if folder.startswith(f"{MANIFESTS}/") else _PATCH_NAME
 
 
-def _place(root: Path, path: Path) -> Place:
-    return Place(in_patches(path.relative_to(root).as_posix()))
+def _place(root: Path, path: Path) -> Location:
+    return Location(project_path(path.relative_to(root).as_posix()))
 
 
 def _rename_hint(name: str, known: Iterable[str]) -> str:

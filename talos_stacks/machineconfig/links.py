@@ -14,7 +14,7 @@ _SELECTORS = {"mac": "hardwareAddr", "bus_path": "busPath", "driver": "driver"}
 _CEL_FIELDS = {"mac": "mac(link.hardware_addr)", "bus_path": "link.bus_path", "driver": "link.driver"}
 
 
-def ports_of(bond: Bond, prefix: str = "port") -> list[dict[str, str]]:
+def bond_members(bond: Bond, prefix: str = "port") -> list[dict[str, str]]:
     """Return a generated name and a CEL selector for each member of a bond."""
     return [
         {"name": f"{prefix}{number}", "selector": f"link.bus_path == {json.dumps(port)}"}
@@ -22,7 +22,7 @@ def ports_of(bond: Bond, prefix: str = "port") -> list[dict[str, str]]:
     ]
 
 
-def options_of(bond: Bond, ports: list[dict[str, str]] | None = None) -> dict[str, object]:
+def bond_settings(bond: Bond, ports: list[dict[str, str]] | None = None) -> dict[str, object]:
     """Return a bond's options under Talos's names. With ``ports``, use the BondConfig document format."""
     options: dict[str, object] = bond.model_dump(by_alias=True, exclude_none=True, exclude={"members"})
     if ports is None:
@@ -32,7 +32,7 @@ def options_of(bond: Bond, ports: list[dict[str, str]] | None = None) -> dict[st
     return {"links": [port["name"] for port in ports], "bondMode": mode, **options, **defaults}
 
 
-def interfaces(node: Node) -> list[dict[str, Any]]:
+def as_interfaces(node: Node) -> list[dict[str, Any]]:
     """Return a node's additional links as machine.network.interfaces entries."""
     return [_interface(name, link) for name, link in node.other_links.items()]
 
@@ -52,7 +52,7 @@ def _interface(name: str, link: OtherLink) -> dict[str, Any]:
 
 
 def _with_selectors(bond: Bond) -> dict[str, object]:
-    return {"deviceSelectors": [{"busPath": port} for port in bond.members], **options_of(bond)}
+    return {"deviceSelectors": [{"busPath": port} for port in bond.members], **bond_settings(bond)}
 
 
 def _fields(link: Addressed) -> dict[str, Any]:
@@ -67,7 +67,7 @@ def _fields(link: Addressed) -> dict[str, Any]:
     }
 
 
-def documents(node: Node, primary: str | None) -> Iterator[dict[str, Any]]:
+def as_documents(node: Node, primary: str | None) -> Iterator[dict[str, Any]]:
     """Yield the documents for a node's additional links. For the ``primary`` link, yield only its extra VLANs."""
     for name, link in node.other_links.items():
         if link.port:
@@ -75,7 +75,7 @@ def documents(node: Node, primary: str | None) -> Iterator[dict[str, Any]]:
                 f"{_CEL_FIELDS[key]} == {json.dumps(value)}" for key, value in _selector_terms(link.port)
             )
             yield _alias(name, match)
-        ports = ports_of(link.bond, f"{name}-port") if link.bond else []
+        ports = bond_members(link.bond, f"{name}-port") if link.bond else []
         yield from (_alias(port["name"], port["selector"]) for port in ports)
         if name != primary:
             kind, options = _kind(link, ports)
@@ -91,7 +91,7 @@ def _alias(name: str, match: str) -> dict[str, Any]:
 
 def _kind(link: OtherLink, ports: list[dict[str, str]]) -> tuple[str, dict[str, Any]]:
     if link.bond:
-        return "BondConfig", options_of(link.bond, ports)
+        return "BondConfig", bond_settings(link.bond, ports)
     if link.bridge:
         return "BridgeConfig", {"links": [*link.bridge.ports], "stp": {"enabled": link.bridge.stp}}
     return "DummyLinkConfig" if link.dummy else "LinkConfig", {}

@@ -5,13 +5,13 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from talos_stacks.findings import Finding, Place, nearest
-from talos_stacks.machineconfig.charts import asking, file_of, stale, without_head
+from talos_stacks.findings import Finding, Location, nearest
+from talos_stacks.machineconfig.charts import chart_path, check_stale, markers_to_placeholders, without_header
 from talos_stacks.machineconfig.layers import MANIFESTS
-from talos_stacks.machineconfig.model import Patch, in_patches
+from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.render import TemplateFile
 from talos_stacks.machineconfig.sources import Sources
-from talos_stacks.machineconfig.templates.environment import TemplateFaultError
+from talos_stacks.machineconfig.templates.environment import TemplateRenderError
 from talos_stacks.topology import Topology
 
 _HEADER = "cluster:\n  inlineManifests:\n    - name: {name}\n      contents: |2\n"
@@ -35,22 +35,24 @@ def manifest_patches(topology: Topology, sources: Sources) -> tuple[tuple[Patch,
 def _chart_patches(topology: Topology, sources: Sources) -> Iterator[Patch | Finding]:
     renderings = sources.own_files(f"{MANIFESTS}/{topology.name}")
     for name, chart in topology.manifests.charts.items():
-        source = file_of(topology, name)
+        source = chart_path(topology, name)
         try:
             text = sources.text(renderings[source]) if source in renderings else None
-        except TemplateFaultError as error:
-            yield Finding(Place(in_patches(source), error.line), error.message, error.cure)
+        except TemplateRenderError as error:
+            yield Finding(Location(project_path(source), error.line), error.message, error.hint)
             continue
-        yield from stale(topology, name, text)
+        yield from check_stale(topology, name, text)
         if text is not None:
             for title, objects, lines in _split_off_secrets(name, text):
-                yield _as_inline_manifest(title, Patch(source, asking(objects, chart.secrets), chart.secrets, lines))
+                yield _as_inline_manifest(
+                    title, Patch(source, markers_to_placeholders(objects, chart.secrets), chart.secrets, lines)
+                )
 
 
 def _split_off_secrets(name: str, rendering: str) -> Iterator[tuple[str, str, tuple[int, ...]]]:
     """Yield the name, text and line map of a chart's manifests. Secrets get their own, so a preview shows the rest."""
     manifests: dict[str, tuple[list[str], list[int]]] = {}
-    objects = without_head(rendering)
+    objects = without_header(rendering)
     line = rendering.count("\n") - objects.count("\n") + 1
     for document in _SEPARATOR.split(objects):
         texts, lines = manifests.setdefault(f"{name}-secrets" if _SECRET.search(document) else name, ([], []))
@@ -70,10 +72,10 @@ def _folder_patches(topology: Topology, sources: Sources) -> Iterator[Patch | Fi
         for path, source in sources.files(folder):
             try:
                 patch = TemplateFile(sources, path, source).patch({"cluster": topology})
-            except TemplateFaultError as error:
+            except TemplateRenderError as error:
                 uses_node = error.message.startswith(_NODE_VARIABLE_ERRORS)
-                message, hint = _NO_NODE_VARIABLES if uses_node else (error.message, error.cure)
-                yield Finding(Place(in_patches(source), error.line), message, hint)
+                message, hint = _NO_NODE_VARIABLES if uses_node else (error.message, error.hint)
+                yield Finding(Location(project_path(source), error.line), message, hint)
             else:
                 yield _as_inline_manifest(f"{name}-{path.name.partition('.')[0]}", patch)
 
@@ -81,11 +83,11 @@ def _folder_patches(topology: Topology, sources: Sources) -> Iterator[Patch | Fi
 def _empty_folder_error(name: str, sources: Sources) -> tuple[str, str]:
     folder = f"{MANIFESTS}/{name}"
     if disabled := sources.disabled_in(folder):
-        files = ", ".join(map(in_patches, disabled.values()))
+        files = ", ".join(map(project_path, disabled.values()))
         return "has no manifests: all of them are disabled", f"delete {files}, or remove the entry"
     suggestion = nearest(name, set(sources.manifest_folders) - {name})
-    hint = f'did you mean "{suggestion}"?' if suggestion else f"add YAML files to {in_patches(folder)}/, or remove it"
-    return f"has no manifests: {in_patches(folder)}/ is empty or missing", hint
+    hint = f'did you mean "{suggestion}"?' if suggestion else f"add YAML files to {project_path(folder)}/, or remove it"
+    return f"has no manifests: {project_path(folder)}/ is empty or missing", hint
 
 
 def _as_inline_manifest(name: str, patch: Patch) -> Patch:

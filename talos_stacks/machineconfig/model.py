@@ -25,7 +25,7 @@ class Patch:
     @property
     def file(self) -> str:
         """The file's path in the project. For a built-in patch, this is the path that would override it."""
-        return in_patches(self.source)
+        return project_path(self.source)
 
     @property
     def is_secret(self) -> bool:
@@ -39,13 +39,13 @@ class Patch:
         return self.lines[min(line, len(self.lines)) - 1]
 
 
-def in_patches(source: str) -> str:
+def project_path(source: str) -> str:
     """Convert a path below patches/ to a path in the project."""
     return f"patches/{source}"
 
 
-def withheld(finding: Finding, message: str, patches: Iterable[Patch]) -> Finding:
+def redact_finding(finding: Finding, message: str, patches: Iterable[Patch]) -> Finding:
     """Replace the text of a finding that may contain a secret's real value. Its location is kept."""
-    names = {name for patch in patches if patch.file == finding.place.file for name in patch.secrets}
+    names = {name for patch in patches if patch.file == finding.location.file for name in patch.secrets}
     secret = " or ".join(sorted(names)) or "the secret"
-    return replace(finding, message=message, cure=f"set {secret} to a value in the format the patch expects", value="")
+    return replace(finding, message=message, hint=f"set {secret} to a value in the format the patch expects", value="")

@@ -4,25 +4,25 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.layers import check_copies, check_names
+from talos_stacks.machineconfig.layers import check_copied_nodes, check_folder_names
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load as load_yaml
 from talos_stacks.topology import Topology, TopologyError, load
 
 
-def strays(topology: Topology, project: Path) -> tuple[Finding, ...]:
+def find_orphaned_patches(topology: Topology, project: Path) -> tuple[Finding, ...]:
     """Return the orphaned folders while checking a single stack, or nothing if another stack file is unreadable.
 
     All stacks of a project share the patches. The other stacks are read only if this one leaves a folder unused.
     """
     patches = project / "patches"
-    if not any(check_names(patches, [topology])):
+    if not any(check_folder_names(patches, [topology])):
         return ()
     try:
         others = [load(cluster) for cluster in _clusters(project)]
     except (ConfigError, TopologyError, OSError, ValueError):
         return ()
-    return (*check_names(patches, [topology, *others]), *check_copies(patches, topology, others))
+    return (*check_folder_names(patches, [topology, *others]), *check_copied_nodes(patches, topology, others))
 
 
 def _clusters(project: Path) -> Iterator[object]:

@@ -20,7 +20,7 @@ Documents = Mapping[str, Any]
 """A parsed config: plain values by document title."""
 
 
-def written(title: str, path: Path) -> str:
+def format_config_path(title: str, path: Path) -> str:
     """Format a document title and a path for display."""
     text = ""
     for part in path:
@@ -44,39 +44,41 @@ def title_of(values: Mapping[str, Any]) -> str:
     return f"{kind}/{name}" if isinstance(name, str) and name else kind
 
 
-def placed(field: Path, titles: Iterable[str]) -> tuple[str, Path]:
+def locate_field(field: Path, titles: Iterable[str]) -> tuple[str, Path]:
     """Return the title and path that hold a v1alpha1 field, in a config that has documents with these titles."""
     kinds = {title.partition("/")[0]: title for title in titles}
-    return next(((kinds[kind], path) for kind, path in fields.places_of(field) if kind in kinds), (MAIN, field))
+    return next(((kinds[kind], path) for kind, path in fields.document_paths_of(field) if kind in kinds), (MAIN, field))
 
 
-def in_fields(documents: Documents) -> Mapping[str, Any]:
+def as_v1alpha1(documents: Documents) -> Mapping[str, Any]:
     """Return the main document, with the settings from Talos 1.14 documents mapped back to their v1alpha1 fields."""
     others = ((title.partition("/")[0], values) for title, values in documents.items() if title != MAIN)
-    return fields.in_fields(documents.get(MAIN, {}), others)
+    return fields.to_v1alpha1_fields(documents.get(MAIN, {}), others)
 
 
-def find(documents: Documents, text: str) -> tuple[str, Path] | None:
+def find_path(documents: Documents, text: str) -> tuple[str, Path] | None:
     """Return the document title and path that a text refers to, or None if the config has no such path."""
-    normalized = bare(text)
-    return next((place for place in places(documents) if bare(written(*place)) == normalized), None)
+    normalized = normalize_path(text)
+    return next(
+        (place for place in all_paths(documents) if normalize_path(format_config_path(*place)) == normalized), None
+    )
 
 
-def bare(text: str) -> str:
+def normalize_path(text: str) -> str:
     """Normalize a path's text by removing brackets and quotes, so that all spellings are equal."""
     return re.sub(r"[\[\].\"']+", ".", text.removeprefix(f"{MAIN}:")).strip(".:")
 
 
-def places(documents: Documents) -> Iterator[tuple[str, Path]]:
+def all_paths(documents: Documents) -> Iterator[tuple[str, Path]]:
     """Yield the title and path of every value, including the documents themselves."""
     for title, values in documents.items():
         yield from ((title, path) for path in _places(values, ()))
 
 
-def near(documents: Documents, text: str, also: Iterable[str] = ()) -> list[str]:
+def similar_paths(documents: Documents, text: str, also: Iterable[str] = ()) -> list[str]:
     """Return the paths that are most similar to a text, best first."""
     known = dict.fromkeys(also)
-    known |= dict.fromkeys(written(*place) for place in places(documents))
+    known |= dict.fromkeys(format_config_path(*place) for place in all_paths(documents))
     tail = text.rpartition(":")[2].rpartition(".")[2]
     same_end = [place for place in known if tail and place.endswith((f".{tail}", f":{tail}"))]
     close = difflib.get_close_matches(text, list(known), n=5, cutoff=0.6)

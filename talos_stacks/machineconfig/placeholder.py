@@ -11,10 +11,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import lru_cache
 
-from talos_stacks.findings import Finding, mark
+from talos_stacks.findings import Finding, secret_placeholder
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machinery import Bundle, generate_secrets
-from talos_stacks.machinery.secrets import PAIRS, TEXTS, encoded
+from talos_stacks.machinery.secrets import KEY_PAIR_NAMES, STRING_PATHS, encode_pem
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, ListOf, MapOf, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNode, SequenceNode, compose
 
@@ -47,7 +47,7 @@ def placeholder(name: str, quoted: int = 0) -> str:
     return f"{_PREFIX}{code}{'' if len(code) % 4 else 'zz'}L{quoted}"
 
 
-def like(bundle: Bundle) -> Bundle:
+def placeholders_like(bundle: Bundle) -> Bundle:
     """Return placeholder secrets with the same shape as ``bundle``: its empty values stay empty."""
     placeholders = placeholder_bundle()
     return replace(
@@ -57,17 +57,17 @@ def like(bundle: Bundle) -> Bundle:
     )
 
 
-def holds_placeholder(text: str) -> bool:
+def has_placeholder(text: str) -> bool:
     """Return whether a text contains a secret placeholder."""
     return _PREFIX in text
 
 
-def holds_encoded(text: str) -> bool:
+def has_encoded_placeholder(text: str) -> bool:
     """Return whether a text contains a base64-encoded placeholder at any alignment. That cannot be substituted."""
     return any(base64.b64encode(_PREFIX[offset : offset + 6].encode()).decode() in text for offset in range(3))
 
 
-def quoted_once_more(text: str) -> str:
+def increment_quote_depth(text: str) -> str:
     """Increment the quote depth of every placeholder in a text that was just encoded as JSON."""
     if _PREFIX not in text:
         return text
@@ -76,44 +76,44 @@ def quoted_once_more(text: str) -> str:
     )
 
 
-def shown(text: str) -> str:
+def with_markers(text: str) -> str:
     """Replace placeholders with readable markers, such as ``<secret registryPassword>``."""
-    return _PLACEHOLDER.sub(lambda match: mark(_secret_name(match)), text) if _PREFIX in text else text
+    return _PLACEHOLDER.sub(lambda match: secret_placeholder(_secret_name(match)), text) if _PREFIX in text else text
 
 
-def is_mark(text: str) -> bool:
+def is_marker(text: str) -> bool:
     """Return whether a text is exactly one secret marker."""
     return _MARK.fullmatch(text) is not None
 
 
-def holds_mark(text: str) -> bool:
+def has_marker(text: str) -> bool:
     """Return whether a text contains the marker of a secret or of a machine secret."""
     return "<" in text and (_MARK.search(text) is not None or any(name in text for _, name in _marks()))
 
 
 def machine_secrets(bundle: Bundle) -> Iterator[tuple[str, str]]:
     """Yield each machine secret as it appears in a config, with the marker to show instead."""
-    for attribute, name in PAIRS.items():
+    for attribute, name in KEY_PAIR_NAMES.items():
         pair = getattr(bundle, attribute)
         for part, pem in (("crt", pair.crt), ("key", pair.key)):
             if pem:
-                yield encoded(pem), f"<certs.{name}.{part}>"
-    for attribute, place in TEXTS.items():
+                yield encode_pem(pem), f"<certs.{name}.{part}>"
+    for attribute, place in STRING_PATHS.items():
         if value := str(getattr(bundle, attribute)):
             yield value, f"<{'.'.join(place)}>"
 
 
-def all_shown(text: str) -> str:
+def with_all_markers(text: str) -> str:
     """Replace the placeholders of both secrets and machine secrets with markers, such as ``<certs.os.key>``."""
     text = _PEM_BLOCK.sub(_mask_pem_block, text)
     for value, name in _marks():
         text = text.replace(value, name)
-    return shown(text)
+    return with_markers(text)
 
 
 def _mask_pem_block(match: re.Match[str]) -> str:
     indent, pem = match.groups()
-    return dict(_marks()).get(encoded(pem.replace(f"\n{indent}", "\n") + "\n"), match[0])
+    return dict(_marks()).get(encode_pem(pem.replace(f"\n{indent}", "\n") + "\n"), match[0])
 
 
 @lru_cache(maxsize=1)
@@ -121,32 +121,30 @@ def _marks() -> tuple[tuple[str, str], ...]:
     return tuple(sorted(machine_secrets(placeholder_bundle()), key=lambda pair: -len(pair[0])))
 
 
-def shown_finding(finding: Finding) -> Finding:
+def finding_with_markers(finding: Finding) -> Finding:
     """Return a finding with its placeholders replaced by markers."""
-    place = finding.place
-    if not any(
-        map(holds_placeholder, (finding.message, finding.cure, finding.value, place.document, repr(place.path)))
-    ):
+    place = finding.location
+    if not any(map(has_placeholder, (finding.message, finding.hint, finding.value, place.document, repr(place.path)))):
         return finding
     return replace(
         finding,
-        place=replace(
+        location=replace(
             place,
-            document=shown(place.document),
-            path=tuple(shown(part) if isinstance(part, str) else part for part in place.path),
+            document=with_markers(place.document),
+            path=tuple(with_markers(part) if isinstance(part, str) else part for part in place.path),
         ),
-        message=shown(finding.message),
-        cure=shown(finding.cure),
-        value=shown(finding.value),
+        message=with_markers(finding.message),
+        hint=with_markers(finding.hint),
+        value=with_markers(finding.value),
     )
 
 
-def filled(patch: Patch, values: Mapping[str, str]) -> Patch:
+def resolve_patch_secrets(patch: Patch, values: Mapping[str, str]) -> Patch:
     """Return a patch with its secrets substituted and its line numbers unchanged. ``values`` must have them all."""
-    return replace(patch, text=put_in(patch.text, values)) if patch.is_secret else patch
+    return replace(patch, text=substitute_secrets(patch.text, values)) if patch.is_secret else patch
 
 
-def put_in(text: str, values: Mapping[str, str]) -> str:
+def substitute_secrets(text: str, values: Mapping[str, str]) -> str:
     """Substitute secret values for the placeholders in YAML text. Each value is inserted as an exact string.
 
     A scalar that contains a secret is quoted, except for a number or boolean in a field of that type. Line numbers do
@@ -165,7 +163,7 @@ def put_in(text: str, values: Mapping[str, str]) -> str:
     return text
 
 
-def type_below(kind: Type | None, key: str | int) -> Type | None:
+def child_type_of(kind: Type | None, key: str | int) -> Type | None:
     """Return the Talos type at a key of a struct, map or list, or None if it is unknown."""
     if isinstance(kind, Struct):
         field = kind.by_name.get(str(key))
@@ -216,9 +214,9 @@ def _scalars(node: Node, kind: Type | None) -> Iterator[tuple[ScalarNode, Type |
         yield node, kind
     elif isinstance(node, SequenceNode):
         for index, item in enumerate(node.value):
-            yield from _scalars(item, type_below(kind, index))
+            yield from _scalars(item, child_type_of(kind, index))
     elif isinstance(node, MappingNode):
         for key, value in node.value:
             yield from _scalars(key, None)
             name = key.value if isinstance(key, ScalarNode) else ""
-            yield from _scalars(value, type_below(kind, name))
+            yield from _scalars(value, child_type_of(kind, name))

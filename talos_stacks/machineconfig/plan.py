@@ -109,6 +109,6 @@ def _check(plan: Plan, findings: tuple[Finding, ...], sources: Sources) -> Plan:
     checked = check_all(topology, plan.patches, complete=not findings, sources=sources)
     warnings = (*sources.warnings, *plan.warned, *checked.warnings, *find_unused_data(topology, sources))
     plan = replace(plan, warned=warnings)
-    if errors := (*findings, *checked.found):
+    if errors := (*findings, *checked.errors):
         raise PlanError(errors, plan)
     return plan

@@ -16,11 +16,11 @@ from itertools import pairwise
 from typing import Any
 
 from talos_stacks.machineconfig.paths import MAIN, Documents, Path, leaves
-from talos_stacks.machineconfig.placeholder import all_shown, holds_mark, type_below
+from talos_stacks.machineconfig.placeholder import child_type_of, has_marker, with_all_markers
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Scalar, Type
 
-IN_BUNDLE: dict[tuple[str, ...], str] = {
+MACHINE_SECRET_PATHS: dict[tuple[str, ...], str] = {
     ("machine", "token"): "trustdinfo.token",
     ("machine", "ca"): "certs.os",
     ("cluster", "id"): "cluster.id",
@@ -35,7 +35,7 @@ IN_BUNDLE: dict[tuple[str, ...], str] = {
 }
 """The config paths of machine secrets, with their keys in secrets.yaml. Accepted CAs are additional and not secret."""
 
-Place = tuple[str, Path]
+DocumentPath = tuple[str, Path]
 """A document title and a path. It refers to a value, or to a map or document that is redacted as a whole."""
 
 _SECRET_KEYS = frozenset(("key", "auth", "token", "secret", "psk"))
@@ -96,7 +96,7 @@ class Redacted:
     certain: bool = True
 
     def __eq__(self, other: object) -> bool:
-        return bool(self.value == opened(other))
+        return bool(self.value == unredacted(other))
 
     def __hash__(self) -> int:
         raise TypeError("a redacted value is not hashable")
@@ -106,12 +106,12 @@ class Redacted:
         return "(secret)" if self.certain else "(not shown)"
 
 
-def opened(value: Any) -> Any:
+def unredacted(value: Any) -> Any:
     """Unwrap a redacted value for comparison."""
     return value.value if isinstance(value, Redacted) else value
 
 
-def secret_places(documents: Documents, open_documents: Documents | None) -> frozenset[Place]:
+def secret_paths(documents: Documents, open_documents: Documents | None) -> frozenset[DocumentPath]:
     """Return the paths whose values come from secrets, in a config rendered from files.
 
     ``open_documents`` is the same config with placeholders for all secrets, and may be ``documents`` itself. If it is
@@ -119,11 +119,11 @@ def secret_places(documents: Documents, open_documents: Documents | None) -> fro
     """
     if open_documents is None:
         return frozenset((title, ()) for title in documents)
-    return _places(documents, open_documents, lambda text: all_shown(text) != text)
+    return _places(documents, open_documents, lambda text: with_all_markers(text) != text)
 
 
-def _places(documents: Documents, others: Documents, is_secret: Callable[[str], bool]) -> frozenset[Place]:
-    places: set[Place] = set()
+def _places(documents: Documents, others: Documents, is_secret: Callable[[str], bool]) -> frozenset[DocumentPath]:
+    places: set[DocumentPath] = set()
     for title, values in documents.items():
         if is_secret(title):
             places.add((title, ()))
@@ -132,25 +132,25 @@ def _places(documents: Documents, others: Documents, is_secret: Callable[[str], 
     return frozenset(places)
 
 
-def marked_places(documents: Documents) -> frozenset[Place]:
+def marked_paths(documents: Documents) -> frozenset[DocumentPath]:
     """Return the paths of the secrets in a config that has a marker in place of each one."""
-    return _places(documents, documents, holds_mark)
+    return _places(documents, documents, has_marker)
 
 
-def of_files(documents: Documents, places: Collection[Place]) -> Documents:
+def redact_rendered(documents: Documents, places: Collection[DocumentPath]) -> Documents:
     """Redact a config rendered from files. ``places`` holds the paths of its secrets."""
     plaintext = ((title, path) for title, path, value in _all_values(documents) if looks_secret(path, value))
     return _redacted(documents, dict.fromkeys((*places, *plaintext), True))
 
 
-def of_machine(live: Documents, ours: Documents, known: Iterable[str] = ()) -> Documents:
+def redact_live(live: Documents, ours: Documents, known: Iterable[str] = ()) -> Documents:
     """Redact a config read from a node. ``ours`` is the redacted desired config, and ``known`` the stack's secrets.
 
     Where the desired config has a secret, the node's value is hidden too, at any index of the same list.
     """
     matches_secret = _SecretMatcher(known)
     classifier = _LiveClassifier(ours, matches_secret)
-    places: dict[Place, bool] = {}
+    places: dict[DocumentPath, bool] = {}
     for title, path, value in _all_values(live):
         verdict = classifier.classify(title, path, value)
         if verdict is not None:
@@ -176,31 +176,31 @@ class _LiveClassifier:
     def __init__(self, ours: Documents, matches_secret: Callable[[object], bool]) -> None:
         self._matches_secret = matches_secret
         everything = [*_all_values(ours)]
-        secret = {(title, general(path)) for title, path, value in everything if isinstance(value, Redacted)}
+        secret = {(title, without_indexes(path)) for title, path, value in everything if isinstance(value, Redacted)}
         self._secret = secret
         self._secret_parents = {(title, path[:length]) for title, path in secret for length in range(len(path) + 1)}
         self._desired_strings = {value for _, _, value in everything if isinstance(value, str)}
         self._places = {
-            (title, general(path[:depth])) for title, path, _ in everything for depth in range(len(path) + 1)
+            (title, without_indexes(path[:depth])) for title, path, _ in everything for depth in range(len(path) + 1)
         }
         self._kinds = {kind_of(title) for title, values in ours.items() if isinstance(values, Redacted)}
 
-    def classify(self, title: str, path: Path, value: Any) -> tuple[Place, bool] | None:
+    def classify(self, title: str, path: Path, value: Any) -> tuple[DocumentPath, bool] | None:
         """Return the path to redact and whether it is known to be secret, or None if the value may be shown."""
         kind, _, name = title.partition("/")
         if (title, ()) not in self._places and (kind in self._kinds or self._matches_secret(name)):
             return (title, ()), True
         for depth, part in enumerate(path):
-            is_new = isinstance(part, str) and (title, general(path[: depth + 1])) not in self._places
+            is_new = isinstance(part, str) and (title, without_indexes(path[: depth + 1])) not in self._places
             if is_new and self._matches_secret(part):  # the key itself is a secret, so redact the whole map
                 return (title, path[:depth]), True
-        if self._overlaps_a_secret(title, general(path)) or looks_secret(path, value):
+        if self._overlaps_a_secret(title, without_indexes(path)) or looks_secret(path, value):
             return (title, path), True
         if not isinstance(value, str | int | float) or isinstance(value, bool) or value in self._desired_strings:
             return None
         if self._matches_secret(value):
             return (title, path), True
-        return None if is_public(title, general(path)) else ((title, path), False)
+        return None if is_public(title, without_indexes(path)) else ((title, path), False)
 
     def _overlaps_a_secret(self, title: str, place: Path) -> bool:
         return (title, place) in self._secret_parents or any(
@@ -216,7 +216,7 @@ def is_public(title: str, path: Path) -> bool:
         return True
     kind: Type | None = V1ALPHA1 if main else DOCUMENTS.get(kind_of(title))
     for part in path:
-        kind = type_below(kind, part)
+        kind = child_type_of(kind, part)
     return isinstance(kind, Scalar) and kind.name not in _FREE_TEXT_TYPES
 
 
@@ -225,7 +225,7 @@ def looks_secret(path: Path, value: object) -> bool:
     keys = [part for part in path if isinstance(part, str)]
     last = keys[-1] if keys else ""
     if (
-        is_machines(path)
+        is_machine_secret(path)
         or last in _SECRET_KEYS
         or _SENSITIVE_KEY.search(last)
         or _SECRET_SECTIONS & set(keys)
@@ -239,14 +239,14 @@ def looks_secret(path: Path, value: object) -> bool:
     return isinstance(value, str) and _has_secret_format(value)
 
 
-def looks_secret_in_a_manifest(text: str) -> bool:
+def manifest_looks_secret(text: str) -> bool:
     """Return whether a Kubernetes manifest seems to contain a secret. Mere references to Secrets do not count."""
     return _has_secret_format(_REFERENCE.sub("", text))
 
 
-def is_machines(path: Path) -> bool:
+def is_machine_secret(path: Path) -> bool:
     """Return whether a path in the main document is at or inside a machine secret."""
-    return any(path[: len(place)] == place for place in IN_BUNDLE)
+    return any(path[: len(place)] == place for place in MACHINE_SECRET_PATHS)
 
 
 def is_named_secret(path: Path) -> bool:
@@ -261,7 +261,7 @@ def kind_of(title: str) -> str:
     return title.partition("/")[0]
 
 
-def general(path: Path) -> Path:
+def without_indexes(path: Path) -> Path:
     """Replace the list indexes in a path with ``*``, because entries can move."""
     return tuple("*" if isinstance(part, int) else part for part in path)
 
@@ -287,7 +287,7 @@ def _secret_paths(path: Path, value: Any, other: Any, is_secret: Callable[[str],
         yield path
 
 
-def _redacted(documents: Documents, places: Mapping[Place, bool]) -> Documents:
+def _redacted(documents: Documents, places: Mapping[DocumentPath, bool]) -> Documents:
     """Return the documents with the values at ``places`` redacted. A fully redacted document also loses its name."""
     shown: dict[str, Any] = {}
     for title, values in documents.items():

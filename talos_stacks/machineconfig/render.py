@@ -4,15 +4,15 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from talos_stacks.findings import Finding, Place, said_once
-from talos_stacks.machineconfig.layers import levels
-from talos_stacks.machineconfig.model import Patch, in_patches
+from talos_stacks.findings import Finding, Location, merge_by_node
+from talos_stacks.machineconfig.layers import layer_folders
+from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates.context import context
 from talos_stacks.machineconfig.templates.deprecated import Format1Facts, deprecation_warnings, record_use
-from talos_stacks.machineconfig.templates.environment import TemplateFaultError, render
-from talos_stacks.machineconfig.templates.limits import RefusedError
+from talos_stacks.machineconfig.templates.environment import TemplateRenderError, render
+from talos_stacks.machineconfig.templates.limits import TemplateRejectedError
 from talos_stacks.topology import Node, Topology
 
 _SECRET_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
@@ -35,7 +35,7 @@ def render_nodes(
         warnings += rendered.warnings
         if not rendered.template_errors:
             patches[node.name] = rendered.patches
-    return patches, said_once(findings), tuple(dict.fromkeys(warnings))
+    return patches, merge_by_node(findings), tuple(dict.fromkeys(warnings))
 
 
 @dataclass(frozen=True)
@@ -64,16 +64,16 @@ def render_node(topology: Topology, node: Node, sources: Sources) -> RenderedNod
     patches: list[Patch] = []
     variables = context(topology, node)
     own_variables = {**variables, "facts": Format1Facts(topology, node)} if sources.is_format_1 else variables
-    for folder in levels(topology, node):
+    for folder in layer_folders(topology, node):
         layout_errors.extend(sources.findings_in(folder))
         for path, source in sources.files(folder):
             try:
                 file = TemplateFile(sources, path, source)
                 patches.append(file.patch(variables if sources.is_built_in(path) else own_variables))
-            except TemplateFaultError as error:
+            except TemplateRenderError as error:
                 sources.remember_error(path, error)
-                place = Place(in_patches(source), error.line, nodes=(node.name,))
-                template_errors.append(Finding(place, error.message, error.cure))
+                place = Location(project_path(source), error.line, nodes=(node.name,))
+                template_errors.append(Finding(place, error.message, error.hint))
     non_empty = tuple(patch for patch in patches if _has_content(patch.text))
     warnings = tuple(warning for patch in patches for warning in patch.deprecations)
     return RenderedNode(non_empty, tuple(layout_errors), tuple(template_errors), warnings)
@@ -96,7 +96,7 @@ class TemplateFile:
             self._sources.raise_known_error(self._path)
             with record_use() as used:
                 rendered, lines = render(text, self._source, {**variables, **functions})
-            deprecations = deprecation_warnings(used, in_patches(self._source), text)
+            deprecations = deprecation_warnings(used, project_path(self._source), text)
             text = rendered
         # Talos treats a single word without a trailing newline as a file name.
         text = text if text.endswith("\n") else f"{text}\n"
@@ -106,10 +106,10 @@ class TemplateFile:
     def secret(self, name: str) -> str:
         """Return a placeholder for a secret, and record its name."""
         if not isinstance(name, str) or not name:
-            raise RefusedError("calls secret() without a name", 'write secret("name")')
+            raise TemplateRejectedError("calls secret() without a name", 'write secret("name")')
         if not _SECRET_NAME.fullmatch(name):
             hint = "use letters, digits, - and _, and start with a letter"
-            raise RefusedError(f"uses the secret {name!r}, which is not a valid config key", hint)
+            raise TemplateRejectedError(f"uses the secret {name!r}, which is not a valid config key", hint)
         self._secrets.add(name)
         return placeholder(name)
 

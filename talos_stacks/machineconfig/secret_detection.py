@@ -6,16 +6,16 @@ Only definite secrets are reported, because false positives teach users to ignor
 import re
 from collections.abc import Iterator
 
-from talos_stacks.findings import LOGIN
+from talos_stacks.findings import URL_CREDENTIALS
 from talos_stacks.machineconfig.documents import Document, parse
-from talos_stacks.machineconfig.placeholder import holds_placeholder
-from talos_stacks.machineconfig.redaction import is_machines, is_named_secret
+from talos_stacks.machineconfig.placeholder import has_placeholder
+from talos_stacks.machineconfig.redaction import is_machine_secret, is_named_secret
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry
 
 _PATTERNS = (
     re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-|AGE-SECRET-KEY-1"),
-    re.compile(LOGIN),
+    re.compile(URL_CREDENTIALS),
 )
 """A private key, and credentials in a URL."""
 _ASSIGNED = re.compile(
@@ -32,20 +32,20 @@ _MANIFESTS = ("contents", "manifest")
 _SECRET_DATA_KEYS = ("stringData", "data")
 
 
-def in_clear(document: Document) -> Iterator[Entry]:
+def find_plaintext_secrets(document: Document) -> Iterator[Entry]:
     """Yield the plaintext secrets in a document. The machine-secrets check covers machine secrets."""
     for entry in document.entries:
         name, value = entry.get("name"), entry.get("value")
         if name and value and _is_assigned(f"{name.text}={value.text}"):
             yield value
-        elif entry.text and not is_machines(entry.path) and _is_secret(entry):
+        elif entry.text and not is_machine_secret(entry.path) and _is_secret(entry):
             yield entry
 
 
 def _is_secret(entry: Entry) -> bool:
     if entry.path[-1:] and entry.path[-1] in _MANIFESTS:
         return _has_plaintext_secret(entry.text)
-    if holds_placeholder(entry.text):
+    if has_placeholder(entry.text):
         return False
     keys = [part for part in entry.path if isinstance(part, str)]
     if len(keys) > 1 and keys[-2] in _VARIABLES and _is_assigned(f"{keys[-1]}={entry.text}"):
@@ -55,7 +55,7 @@ def _is_secret(entry: Entry) -> bool:
 
 
 def _is_assigned(text: str) -> bool:
-    return not holds_placeholder(text) and bool(_ASSIGNED.search(text))
+    return not has_placeholder(text) and bool(_ASSIGNED.search(text))
 
 
 def _has_plaintext_secret(manifest: str) -> bool:
@@ -69,6 +69,6 @@ def _has_plaintext_secret(manifest: str) -> bool:
         values = [
             value.text for key in _SECRET_DATA_KEYS if (data := root.get(key)) for value in data.keys if value.text
         ]
-        if kind and kind.text == "Secret" and values and not any(map(holds_placeholder, values)):
+        if kind and kind.text == "Secret" and values and not any(map(has_placeholder, values)):
             return True
     return False

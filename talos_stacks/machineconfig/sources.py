@@ -5,17 +5,17 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import cache, cached_property
 from pathlib import Path
 
-from talos_stacks.findings import Finding, FindingsError, Place, nearest
+from talos_stacks.findings import Finding, FindingsError, Location, nearest
 from talos_stacks.machineconfig.built_in import (
     built_in_patches,
     check_release,
     patch_id,
     uses_built_in_patches,
 )
-from talos_stacks.machineconfig.layers import MANIFESTS, check_folder, check_root, disabling_files, files
-from talos_stacks.machineconfig.model import in_patches
-from talos_stacks.machineconfig.templates.environment import TemplateFaultError
-from talos_stacks.machineconfig.templates.limits import LARGEST, RefusedError
+from talos_stacks.machineconfig.layers import MANIFESTS, check_folder, check_root, disabling_files, patch_files_in
+from talos_stacks.machineconfig.model import project_path
+from talos_stacks.machineconfig.templates.environment import TemplateRenderError
+from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, TemplateRejectedError
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project_lock import ProjectLock, read_lock
 
@@ -58,7 +58,7 @@ class Sources:
         self._built_in = built_in_patches() if self.inherits else {}
         self._obsolete = frozenset(self._lock.obsolete_patches if self._lock else ())
         self._assumed_disabled = disabled
-        self._template_errors: dict[Path, TemplateFaultError] = {}
+        self._template_errors: dict[Path, TemplateRenderError] = {}
         self.findings_in = cache(lambda folder: (*check_folder(root, folder), *self._check_disabled(folder)))
         self.own_files = cache(self._own_files)
         self.files = cache(self._merged_files)
@@ -77,7 +77,7 @@ class Sources:
         path = self.own_files("all").get("all/20-network.yaml.j2")
         try:
             return path is not None and "facts.interface and not facts.link" in self.text(path)
-        except TemplateFaultError:  # reported when the file is rendered
+        except TemplateRenderError:  # reported when the file is rendered
             return False
 
     @property
@@ -97,7 +97,7 @@ class Sources:
         return sorted({path.name for path in (*(self.root / MANIFESTS).glob("*/"), *built_in)})
 
     def is_built_in(self, path: Path) -> bool:
-        """Return whether a file that ``files`` returned comes from the package."""
+        """Return whether a file that ``patch_files_in`` returned comes from the package."""
         return path in self._built_in_paths
 
     def is_replaced(self, source: str) -> bool:
@@ -112,7 +112,7 @@ class Sources:
         lock = ProjectLock(uses_built_in_patches=self.inherits, obsolete_patches=sorted(self._obsolete))
         (root.parent / LOCK_FILE).write_text(lock.text(), encoding="utf-8")
 
-    def remember_error(self, path: Path, error: TemplateFaultError) -> None:
+    def remember_error(self, path: Path, error: TemplateRenderError) -> None:
         """Remember a template's error if it does not depend on the node."""
         if error.always:
             self._template_errors[path] = error
@@ -130,7 +130,7 @@ class Sources:
         return path.relative_to(self.root).as_posix()
 
     def _own_files(self, folder: str) -> dict[str, Path]:
-        sources = {self._source(path): path for path in files(self.root, folder)}
+        sources = {self._source(path): path for path in patch_files_in(self.root, folder)}
         return {source: path for source, path in sources.items() if source not in self._obsolete}
 
     def _merged_files(self, folder: str) -> tuple[tuple[Path, str], ...]:
@@ -150,32 +150,36 @@ class Sources:
         built_in = {patch_id(source): source for source in built_in_patches()}
         own = {patch_id(source): source for source in self.own_files(folder)} if self.inherits else {}
         for name, source in disabled.items():
-            place = Place(in_patches(source))
+            place = Location(project_path(source))
             if name not in built_in:
                 suggestion = nearest(name, built_in, cutoff=0.8)
                 hint = f'did you mean "{built_in[suggestion]}.disabled"?' if suggestion else "remove this file"
                 yield Finding(place, "there is no built-in patch with this path", hint)
             elif name in own:
-                message = f"disables the built-in patch that {in_patches(own[name])} overrides"
+                message = f"disables the built-in patch that {project_path(own[name])} overrides"
                 yield Finding(place, message, "remove one of the two files")
 
     def _include(self, name: str) -> str:
         root = self.root.resolve()
         if Path(name).is_absolute():
-            raise RefusedError(f"includes a file by an absolute path: {name}", "use a path relative to patches/")
+            raise TemplateRejectedError(
+                f"includes a file by an absolute path: {name}", "use a path relative to patches/"
+            )
         try:
             path = (root / name).resolve()
         except (OSError, RuntimeError, ValueError):  # a symlink loop, or an invalid file name
-            raise RefusedError(f"includes a file that cannot be found: {name}", "correct the name") from None
+            raise TemplateRejectedError(f"includes a file that cannot be found: {name}", "correct the name") from None
         if not path.is_relative_to(root):
-            raise RefusedError(f"includes a file outside patches/: {name}", "move the file to patches/manifests/")
+            raise TemplateRejectedError(
+                f"includes a file outside patches/: {name}", "move the file to patches/manifests/"
+            )
         source = path.relative_to(root).as_posix()
         if source in self._built_in and (source in self._obsolete or not path.exists()):
             path = self._built_in[source]
         if not path.is_file():
             siblings = _siblings(root, path)
             hint = f"that folder has {', '.join(siblings)}" if siblings else "use a path relative to patches/"
-            raise RefusedError(f"includes a file that does not exist: {name}", hint)
+            raise TemplateRejectedError(f"includes a file that does not exist: {name}", hint)
         return _read(path).rstrip("\n")
 
 
@@ -185,13 +189,13 @@ def _folder_of(source: str) -> str:
 
 def _read(path: Path) -> str:
     try:
-        if path.stat().st_size > LARGEST:
-            raise TemplateFaultError(None, f"is larger than {LARGEST} bytes", "make it smaller", always=True)
+        if path.stat().st_size > MAX_OUTPUT_LENGTH:
+            raise TemplateRenderError(None, f"is larger than {MAX_OUTPUT_LENGTH} bytes", "make it smaller", always=True)
         return path.read_text(encoding="utf-8-sig")
     except UnicodeDecodeError:
-        raise TemplateFaultError(None, "is not UTF-8 text", "save it as UTF-8") from None
+        raise TemplateRenderError(None, "is not UTF-8 text", "save it as UTF-8") from None
     except OSError as error:
-        raise TemplateFaultError(None, f"cannot be read: {error.strerror}", "make it readable") from None
+        raise TemplateRenderError(None, f"cannot be read: {error.strerror}", "make it readable") from None
 
 
 def _siblings(root: Path, missing: Path) -> list[str]:

@@ -3,7 +3,7 @@
 from talos_stacks.machinery.structure import Release
 
 _KUBECONFIGS = frozenset({"authentication-kubeconfig", "authorization-kubeconfig"})
-OWN = {
+MANAGED_ARGUMENTS = {
     "apiServer": frozenset(
         (
             *("authorization-config", "client-ca-file", "encryption-provider-config", "etcd-cafile"),
@@ -37,6 +37,6 @@ _ADDED_IN_1_14 = {
 }
 
 
-def own_arguments(component: str, release: Release) -> frozenset[str]:
+def managed_arguments(component: str, release: Release) -> frozenset[str]:
     """Return the arguments that a Talos release manages for a component."""
-    return OWN[component] - (_ADDED_IN_1_14.get(component, set()) if release < _TALOS_1_14 else set())
+    return MANAGED_ARGUMENTS[component] - (_ADDED_IN_1_14.get(component, set()) if release < _TALOS_1_14 else set())

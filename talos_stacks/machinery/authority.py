@@ -15,7 +15,7 @@ _EXPIRY_WARNING_PERIOD = timedelta(days=365)
 """A CA that expires within this period gets a warning, because a rotation needs planning."""
 
 
-def authority_problems(pair: KeyPair, now: datetime | None = None) -> Iterator[tuple[str, str]]:
+def ca_problems(pair: KeyPair, now: datetime | None = None) -> Iterator[tuple[str, str]]:
     """Yield a message and a hint for each problem of a CA. The pair is in Talos's PEM format; its key may be empty."""
     moment = now or datetime.now(UTC)
     certificate = x509.load_pem_x509_certificate(pair.crt.encode())
@@ -39,20 +39,20 @@ def authority_problems(pair: KeyPair, now: datetime | None = None) -> Iterator[t
         yield f"{subject} is not valid before {start}", "wait until then, or check this computer's clock"
 
 
-def ends_soon(pair: KeyPair, now: datetime | None = None) -> datetime | None:
+def upcoming_expiry(pair: KeyPair, now: datetime | None = None) -> datetime | None:
     """Return the expiry time of a CA that expires within a year, otherwise None."""
     moment = now or datetime.now(UTC)
     end = x509.load_pem_x509_certificate(pair.crt.encode()).not_valid_after_utc
     return end if moment < end < moment + _EXPIRY_WARNING_PERIOD else None
 
 
-def are_the_same(one: KeyPair, other: KeyPair) -> bool:
+def is_same_ca(one: KeyPair, other: KeyPair) -> bool:
     """Return whether two CAs have the same subject and key, even if one of them was renewed."""
     first, second = (x509.load_pem_x509_certificate(pair.crt.encode()) for pair in (one, other))
     return _has_issued(first, second) and _has_issued(second, first)
 
 
-def described(certificate: str) -> str:
+def describe_ca(certificate: str) -> str:
     """Return the subject and expiry date of a CA certificate, for display."""
     parsed = x509.load_pem_x509_certificate(certificate.encode())
     return f"{_subject(parsed)}, expires {parsed.not_valid_after_utc:%Y-%m-%d}"

@@ -5,19 +5,19 @@ Up to contract 1.13, nearly all settings are in the v1alpha1 document. From 1.14
 
 from typing import Any
 
-from talos_stacks.machinery.base_in_documents import (
+from talos_stacks.machinery.base_multidoc import (
     AUDIT_POLICY,
     POD_SECURITY,
-    image,
-    of_control_plane,
-    of_machine,
-    of_node,
+    control_plane_documents,
+    image_field,
+    machine_documents,
+    node_documents,
 )
 from talos_stacks.machinery.contract import Contract
 from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, document
-from talos_stacks.machinery.secrets import Bundle, KeyPair, encoded
+from talos_stacks.machinery.secrets import Bundle, KeyPair, encode_pem
 from talos_stacks.machinery.structure import V1ALPHA1
-from talos_stacks.machinery.urls import go_url
+from talos_stacks.machinery.urls import parse_go_url
 
 INSTALLER = "ghcr.io/siderolabs/installer:v1.13.0"
 _DISK = "/dev/sda"
@@ -36,9 +36,9 @@ def base_documents(
         }
         return [
             _v1alpha1_document(machine, cluster),
-            *of_machine(INSTALLER, _DISK, bundle),
-            *of_node(machine_type, cluster_name, endpoint, kubernetes, bundle),
-            *(of_control_plane(endpoint, kubernetes, bundle) if controlplane else ()),
+            *machine_documents(INSTALLER, _DISK, bundle),
+            *node_documents(machine_type, cluster_name, endpoint, kubernetes, bundle),
+            *(control_plane_documents(endpoint, kubernetes, bundle) if controlplane else ()),
         ]
     machine = _machine(machine_type, kubernetes, bundle, contract)
     cluster = _cluster(cluster_name, endpoint, bundle)
@@ -75,7 +75,7 @@ def _machine(machine_type: str, kubernetes: str, bundle: Bundle, contract: Contr
     return {
         **_identity(machine_type, bundle),
         "kubelet": {
-            **image("ghcr.io/siderolabs/kubelet", kubernetes),
+            **image_field("ghcr.io/siderolabs/kubelet", kubernetes),
             "defaultRuntimeSeccompProfileEnabled": True,
             "disableManifestsDirectory": True,
         },
@@ -89,7 +89,7 @@ def _cluster(cluster_name: str, endpoint: str, bundle: Bundle) -> dict[str, Any]
     return {
         "id": bundle.cluster_id,
         "secret": bundle.cluster_secret,
-        "controlPlane": {"endpoint": go_url(endpoint).text},
+        "controlPlane": {"endpoint": parse_go_url(endpoint).text},
         "clusterName": cluster_name,
         "network": {"dnsDomain": "cluster.local", "podSubnets": ["10.244.0.0/16"], "serviceSubnets": ["10.96.0.0/12"]},
         "token": bundle.bootstrap_token,
@@ -100,26 +100,26 @@ def _cluster(cluster_name: str, endpoint: str, bundle: Bundle) -> dict[str, Any]
 
 def _control_plane(endpoint: str, kubernetes: str, bundle: Bundle, contract: Contract) -> dict[str, Any]:
     api_server: dict[str, Any] = {
-        **image("registry.k8s.io/kube-apiserver", kubernetes),
+        **image_field("registry.k8s.io/kube-apiserver", kubernetes),
         "admissionControl": [{"name": "PodSecurity", "configuration": POD_SECURITY}],
         "auditPolicy": AUDIT_POLICY,
     }
     if not contract.after(11):
-        api_server |= {"certSANs": [go_url(endpoint).hostname], "disablePodSecurityPolicy": True}
+        api_server |= {"certSANs": [parse_go_url(endpoint).hostname], "disablePodSecurityPolicy": True}
     secretbox = bundle.secretbox_encryption_secret
     return {
         **({"secretboxEncryptionSecret": secretbox} if secretbox else {}),
         "ca": _encode_pair(bundle.k8s),
         "aggregatorCA": _encode_pair(bundle.k8s_aggregator),
-        "serviceAccount": {"key": encoded(bundle.k8s_service_account.key)},
+        "serviceAccount": {"key": encode_pem(bundle.k8s_service_account.key)},
         "apiServer": api_server,
-        "controllerManager": image("registry.k8s.io/kube-controller-manager", kubernetes),
-        "proxy": image("registry.k8s.io/kube-proxy", kubernetes),
-        "scheduler": image("registry.k8s.io/kube-scheduler", kubernetes),
+        "controllerManager": image_field("registry.k8s.io/kube-controller-manager", kubernetes),
+        "proxy": image_field("registry.k8s.io/kube-proxy", kubernetes),
+        "scheduler": image_field("registry.k8s.io/kube-scheduler", kubernetes),
         "etcd": {"ca": _encode_pair(bundle.etcd)},
     }
 
 
 def _encode_pair(pair: KeyPair, with_key: bool = True) -> dict[str, str]:
-    crt = {"crt": encoded(pair.crt)}
-    return crt | {"key": encoded(pair.key)} if with_key else crt
+    crt = {"crt": encode_pem(pair.crt)}
+    return crt | {"key": encode_pem(pair.key)} if with_key else crt

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 
 from talos_stacks.machinery.pki import client_certificate
-from talos_stacks.machinery.secrets import Bundle, KeyPair, encoded
+from talos_stacks.machinery.secrets import Bundle, KeyPair, encode_pem
 from talos_stacks.machinery.yaml.emit import dump
 
 
@@ -15,9 +15,9 @@ def talosconfig(
     context = {
         "endpoints": list(endpoints),
         **({"nodes": list(nodes)} if nodes else {}),
-        "ca": encoded(ca_crt),
-        "crt": encoded(client.crt),
-        "key": encoded(client.key),
+        "ca": encode_pem(ca_crt),
+        "crt": encode_pem(client.crt),
+        "key": encode_pem(client.key),
     }
     return dump([{"context": cluster_name, "contexts": {cluster_name: context}}])
 
@@ -31,8 +31,8 @@ def kubeconfig(cluster_name: str, endpoint: str, bundle: Bundle, lifetime: timed
 def kubeconfig_of(cluster_name: str, endpoint: str, ca_crt: str, client: KeyPair) -> str:
     """Return a kubeconfig for an API server URL, its CA and an existing client certificate."""
     user = f"admin@{cluster_name}"
-    cluster = {"server": endpoint, "certificate-authority-data": encoded(ca_crt)}
-    credentials = {"client-certificate-data": encoded(client.crt), "client-key-data": encoded(client.key)}
+    cluster = {"server": endpoint, "certificate-authority-data": encode_pem(ca_crt)}
+    credentials = {"client-certificate-data": encode_pem(client.crt), "client-key-data": encode_pem(client.key)}
     return dump(
         [
             {

@@ -8,9 +8,9 @@ from types import MappingProxyType
 from typing import Any
 
 from talos_stacks.machinery.contract import NEWEST, release_of
-from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, check_together, read_documents, write_documents
+from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, check_compatible, read_documents, write_documents
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.fields import in_fields
+from talos_stacks.machinery.fields import to_v1alpha1_fields
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.values import get
@@ -34,7 +34,7 @@ class Configuration:
     @cached_property
     def fields(self) -> Mapping[str, Any]:
         """The v1alpha1 values, with the settings of Talos 1.14 documents mapped back to their v1alpha1 fields."""
-        return in_fields(self.v1alpha1, ((document.kind, document.values) for document in self.documents))
+        return to_v1alpha1_fields(self.v1alpha1, ((document.kind, document.values) for document in self.documents))
 
     def find(self, *path: str) -> Any:
         """Return a v1alpha1 field from whichever document sets it, or None: ``find("cluster", "clusterName")``."""
@@ -105,5 +105,5 @@ def parse_configuration(text: str, talos_version: str = "", *, lenient: bool = F
     documents = read_documents(compose(text), release, lenient=lenient)
     if not documents:
         raise ConfigError("the machine config is empty")
-    check_together(documents)
+    check_compatible(documents)
     return Configuration(tuple(documents), release)

@@ -26,7 +26,7 @@ def release_of(version: str) -> Release:
     return contract.major, contract.minor, int(patch[1]) if patch else 999
 
 
-def maker_of(contract: Contract, runs: str) -> Release:
+def generator_release(contract: Contract, runs: str) -> Release:
     """Return the Talos library release whose rules apply when reading patches and writing the config.
 
     This is the release that the node runs, but no older than the contract or than 1.13. The generated config therefore

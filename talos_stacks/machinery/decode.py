@@ -8,17 +8,17 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from talos_stacks.findings import Path, written
+from talos_stacks.findings import Path, format_path
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import Problem
 from talos_stacks.machinery.strictness import (
-    LISTS_IN_ARGS,
-    NO_MERGE_KEYS,
-    NO_NULL_ITEMS,
-    takes_alias_as_text,
-    wanted_by,
+    ARG_LISTS_SINCE,
+    MERGE_KEYS_REJECTED_SINCE,
+    NULL_ITEMS_REJECTED_SINCE,
+    allows_aliased_text,
+    expected_by_release,
 )
-from talos_stacks.machinery.structure import Anything, ListOf, MapOf, Release, Scalar, Struct, Type
+from talos_stacks.machinery.structure import AnyMap, ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.machinery.values import is_uncopyable
 from talos_stacks.machinery.yaml.load import (
     MappingNode,
@@ -40,7 +40,7 @@ _NOT_COPIED = frozenset(("baseRuntimeSpecOverrides", "webhook"))
 
 
 @dataclass
-class Reading:
+class DecodeState:
     """The state of decoding one document.
 
     Attributes:
@@ -53,40 +53,40 @@ class Reading:
     """
 
     release: Release
-    aliased: int = 0
+    alias_depth: int = 0
     uncopyable: bool = False
-    twice: list[Problem] = field(default_factory=list)
-    wrong: list[Problem] = field(default_factory=list)
-    unknown: list[Problem] = field(default_factory=list)
+    duplicates: list[Problem] = field(default_factory=list)
+    type_errors: list[Problem] = field(default_factory=list)
+    unknown_keys: list[Problem] = field(default_factory=list)
 
-    def is_wrong(self, node: Node, path: Path, message: str) -> Any:
+    def record_error(self, node: Node, path: Path, message: str) -> Any:
         """Record a value that cannot be decoded, and return UNSET as its replacement."""
-        self.wrong.append(Problem(message, path, line(node)))
+        self.type_errors.append(Problem(message, path, line(node)))
         return UNSET
 
-    def finish(self) -> None:
+    def raise_problems(self) -> None:
         """Raise ConfigError for duplicate keys and wrong types or, if there are none, for unknown keys."""
-        if problems := [*self.twice, *self.wrong] or self.unknown:
+        if problems := [*self.duplicates, *self.type_errors] or self.unknown_keys:
             raise ConfigError(*problems)
 
 
-def decode(kind: Type, node: Node, path: Path, reading: Reading) -> Any:
+def decode(kind: Type, node: Node, path: Path, reading: DecodeState) -> Any:
     """Decode a node, dropping invalid parts, or return UNSET. Problems are recorded in ``reading``."""
     alias = alias_of(node)
-    if alias and isinstance(kind, Scalar) and kind.kind.as_text and not takes_alias_as_text(reading.release):
+    if alias and isinstance(kind, Scalar) and kind.kind.as_text and not allows_aliased_text(reading.release):
         return _type_error(node, path, f"a literal value: the alias *{alias} is not allowed here", reading)
     if isinstance(node, ScalarNode) and is_null(node):
         return UNSET
-    reading.aliased += bool(alias)
+    reading.alias_depth += bool(alias)
     try:
         return _decode(kind, node, path, reading)
     except ConfigError as error:  # a value that does not match its tag
         return _record_error(error, path, reading)
     finally:
-        reading.aliased -= bool(alias)
+        reading.alias_depth -= bool(alias)
 
 
-def _decode(kind: Type, node: Node, path: Path, reading: Reading) -> Any:
+def _decode(kind: Type, node: Node, path: Path, reading: DecodeState) -> Any:
     if isinstance(kind, Struct):
         return _decode_struct(kind, node, path, reading)
     if isinstance(kind, Scalar):
@@ -98,7 +98,7 @@ def _decode(kind: Type, node: Node, path: Path, reading: Reading) -> Any:
     return _decode_any(node, path, reading)
 
 
-def _decode_struct(kind: Struct, node: Node, path: Path, reading: Reading) -> Any:
+def _decode_struct(kind: Struct, node: Node, path: Path, reading: DecodeState) -> Any:
     if not isinstance(node, MappingNode):
         return _type_error(node, path, "a map", reading)
     fields = kind.at(reading.release)
@@ -106,8 +106,8 @@ def _decode_struct(kind: Struct, node: Node, path: Path, reading: Reading) -> An
     for key, item in _entries(node, path, reading):
         name = text_of(key)
         field = fields.get(name)
-        if key.value not in fields and not reading.aliased:
-            reading.unknown.append(_unknown_key_problem(kind, key, key.value, path, reading))
+        if key.value not in fields and not reading.alias_depth:
+            reading.unknown_keys.append(_unknown_key_problem(kind, key, key.value, path, reading))
         elif field is not None:
             value = decode(field.type, item, (*path, name), reading)
             if value is not UNSET and (field.optional or not _is_zero(field.type, value)):
@@ -115,16 +115,16 @@ def _decode_struct(kind: Struct, node: Node, path: Path, reading: Reading) -> An
     return _trim_manifest(kind, result)
 
 
-def _entries(node: MappingNode, path: Path, reading: Reading) -> Iterator[tuple[ScalarNode, Node]]:
+def _entries(node: MappingNode, path: Path, reading: DecodeState) -> Iterator[tuple[ScalarNode, Node]]:
     """Yield the entries of a map. Inside an alias, also yield the entries merged with ``<<``, after the others."""
-    reading.twice.extend(duplicate_keys(node, path))
+    reading.duplicates.extend(duplicate_keys(node, path))
     merged: list[Node] = []
     for key, item in node.value:
-        if not isinstance(key, ScalarNode) or (alias_of(key) and not reading.aliased):
+        if not isinstance(key, ScalarNode) or (alias_of(key) and not reading.alias_depth):
             _type_error(key, path, "a map with string keys", reading)
-        elif is_merge(key) and reading.aliased:
+        elif is_merge(key) and reading.alias_depth:
             merged.append(item)
-        elif not (is_null(key) and reading.aliased):
+        elif not (is_null(key) and reading.alias_depth):
             yield key, item
     for item in merged:
         for part in item.value if isinstance(item, SequenceNode) and not alias_of(item) else [item]:
@@ -140,10 +140,10 @@ def _trim_manifest(kind: Struct, result: dict[str, Any]) -> dict[str, Any]:
     return result
 
 
-def _unknown_key_problem(kind: Struct, key: Node, name: str, path: Path, reading: Reading) -> Problem:
+def _unknown_key_problem(kind: Struct, key: Node, name: str, path: Path, reading: DecodeState) -> Problem:
     other = [field for field in kind.fields if field.name == name]
     key_path = (*path, name)
-    location = written(key_path)
+    location = format_path(key_path)
     if other:
         support = (
             f"requires Talos {_format_minor(other[0].since)} or later"
@@ -161,15 +161,15 @@ def _format_minor(release: Release) -> str:
 def _is_zero(kind: Type, value: Any) -> bool:
     if isinstance(kind, Scalar):
         return bool(value == kind.kind.zero and type(value) is type(kind.kind.zero))
-    return isinstance(kind, (Struct, Anything)) and not value
+    return isinstance(kind, (Struct, AnyMap)) and not value
 
 
-def _decode_scalar(kind: Scalar, node: Node, path: Path, reading: Reading) -> Any:
+def _decode_scalar(kind: Scalar, node: Node, path: Path, reading: DecodeState) -> Any:
     if kind.name == "arg" and isinstance(node, SequenceNode):
         return _decode_arg_list(node, path, reading)
     if not isinstance(node, ScalarNode):
         return _type_error(node, path, "a single value", reading)
-    if expected := wanted_by(reading.release, kind.name, node):
+    if expected := expected_by_release(reading.release, kind.name, node):
         return _type_error(node, path, expected, reading)
     try:
         return kind.kind.read(node)
@@ -177,20 +177,20 @@ def _decode_scalar(kind: Scalar, node: Node, path: Path, reading: Reading) -> An
         return _type_error(node, path, str(error), reading)
 
 
-def _record_error(error: ConfigError, path: Path, reading: Reading) -> Any:
-    reading.wrong.extend(
-        replace(problem, path=path, message=f"{written(path)}: {problem.message}") for problem in error.problems
+def _record_error(error: ConfigError, path: Path, reading: DecodeState) -> Any:
+    reading.type_errors.extend(
+        replace(problem, path=path, message=f"{format_path(path)}: {problem.message}") for problem in error.problems
     )
     return UNSET
 
 
-def _decode_arg_list(node: SequenceNode, path: Path, reading: Reading) -> Any:
-    if reading.release < LISTS_IN_ARGS:
+def _decode_arg_list(node: SequenceNode, path: Path, reading: DecodeState) -> Any:
+    if reading.release < ARG_LISTS_SINCE:
         return _type_error(node, path, "a string", reading)
     return _decode_list(ListOf(Scalar("string")), node, path, reading)
 
 
-def _decode_list(kind: ListOf, node: Node, path: Path, reading: Reading) -> Any:
+def _decode_list(kind: ListOf, node: Node, path: Path, reading: DecodeState) -> Any:
     if not isinstance(node, SequenceNode):
         return _type_error(node, path, "a list", reading)
     result = []
@@ -201,13 +201,18 @@ def _decode_list(kind: ListOf, node: Node, path: Path, reading: Reading) -> Any:
     return result
 
 
-def _decode_item(kind: ListOf | MapOf, node: Node, path: Path, reading: Reading) -> Any:
-    if kind.item_optional and reading.release >= NO_NULL_ITEMS and isinstance(node, ScalarNode) and is_null(node):
-        return reading.is_wrong(node, path, f"{written(path)} is empty")
+def _decode_item(kind: ListOf | MapOf, node: Node, path: Path, reading: DecodeState) -> Any:
+    if (
+        kind.item_optional
+        and reading.release >= NULL_ITEMS_REJECTED_SINCE
+        and isinstance(node, ScalarNode)
+        and is_null(node)
+    ):
+        return reading.record_error(node, path, f"{format_path(path)} is empty")
     return decode(kind.item, node, path, reading)
 
 
-def _decode_map(kind: MapOf, node: Node, path: Path, reading: Reading) -> Any:
+def _decode_map(kind: MapOf, node: Node, path: Path, reading: DecodeState) -> Any:
     if not isinstance(node, MappingNode):
         return _type_error(node, path, "a map", reading)
     result: dict[str, Any] = {}
@@ -216,9 +221,9 @@ def _decode_map(kind: MapOf, node: Node, path: Path, reading: Reading) -> Any:
         if is_merge(key):
             merged = _decode_merge_key(kind, key, item, path, reading)
         elif is_null(key):  # Talos drops the entry, but still checks it for unknown keys
-            dropped = Reading(reading.release)
+            dropped = DecodeState(reading.release)
             decode(kind.item, item, (*path, key.value), dropped)
-            reading.unknown.extend(dropped.unknown)
+            reading.unknown_keys.extend(dropped.unknown_keys)
         else:
             name = text_of(key)
             value = _decode_item(kind, item, (*path, name), reading)
@@ -228,31 +233,31 @@ def _decode_map(kind: MapOf, node: Node, path: Path, reading: Reading) -> Any:
     return {**merged, **result} if merged else result
 
 
-def _decode_merge_key(kind: MapOf, key: Node, item: Node, path: Path, reading: Reading) -> dict[str, Any]:
+def _decode_merge_key(kind: MapOf, key: Node, item: Node, path: Path, reading: DecodeState) -> dict[str, Any]:
     """Return the entries that ``<<`` merges into a map. Talos supports this only for an alias, and only before 1.14."""
     if not isinstance(item, MappingNode):
-        reading.is_wrong(key, path, f"{written(path)}.<< must be an alias of a map")
+        reading.record_error(key, path, f"{format_path(path)}.<< must be an alias of a map")
         return {}
     if item.value and not alias_of(item):
-        reading.is_wrong(key, path, f"{written(path)}.<< must be an alias such as *name, not an inline map")
+        reading.record_error(key, path, f"{format_path(path)}.<< must be an alias such as *name, not an inline map")
         return {}
-    if reading.release >= NO_MERGE_KEYS:
-        reading.is_wrong(key, path, f"{written(path)}.<< is not supported; list the entries explicitly")
+    if reading.release >= MERGE_KEYS_REJECTED_SINCE:
+        reading.record_error(key, path, f"{format_path(path)}.<< is not supported; list the entries explicitly")
     return decode(kind, item, path, reading) or {}
 
 
-def _decode_any(node: Node, path: Path, reading: Reading) -> Any:
+def _decode_any(node: Node, path: Path, reading: DecodeState) -> Any:
     if not isinstance(node, MappingNode):
         return _type_error(node, path, "a map", reading)
-    if not reading.aliased and any(not isinstance(key, ScalarNode) or alias_of(key) for key, _ in node.value):
+    if not reading.alias_depth and any(not isinstance(key, ScalarNode) or alias_of(key) for key, _ in node.value):
         return _type_error(node, path, "a map with string keys", reading)
     value = map_of(node)
     reading.uncopyable = reading.uncopyable or (path[-1] not in _NOT_COPIED and is_uncopyable(value))
     return value
 
 
-def _type_error(node: Node, path: Path, expected: str, reading: Reading) -> Any:
+def _type_error(node: Node, path: Path, expected: str, reading: DecodeState) -> Any:
     actual = (
         ", not a list" if isinstance(node, SequenceNode) else ", not a map" if isinstance(node, MappingNode) else ""
     )
-    return reading.is_wrong(node, path, f"{written(path)} must be {expected}{actual}")
+    return reading.record_error(node, path, f"{format_path(path)} must be {expected}{actual}")

@@ -3,8 +3,8 @@
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, top_value
-from talos_stacks.machinery.errors import AbsentError, ConfigError
+from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, top_level_value
+from talos_stacks.machinery.errors import ConfigError, NoMatchError
 from talos_stacks.machinery.problems import Problem
 from talos_stacks.machinery.scalars import Kind
 from talos_stacks.machinery.structure import ListOf, MapOf, Release, Scalar, Struct, Type
@@ -34,7 +34,7 @@ class Deletion:
         return self.kind, self.name
 
 
-def take_deletions(root: Node) -> tuple[list[Deletion], bool]:
+def extract_deletions(root: Node) -> tuple[list[Deletion], bool]:
     """Remove the deletions from a document's nodes. Return them, and whether the document is now empty."""
     deletions: list[Deletion] = []
     if not isinstance(root, MappingNode):
@@ -72,7 +72,7 @@ def _is_delete_directive(key: Any, value: Node) -> bool:
 def _parse_deletion(root: MappingNode, node: MappingNode, path: tuple[str, ...], in_list: bool) -> Deletion:
     if any(part.startswith("[") for part in (path[:-1] if in_list else path)):
         raise _directive_error(node, f"cannot delete anything inside a list item ({'.'.join(path)})")
-    kind, version = top_value(root, "kind"), top_value(root, "apiVersion")
+    kind, version = top_level_value(root, "kind"), top_level_value(root, "apiVersion")
     if not path and not (kind and version):
         raise _directive_error(node, "of a whole document requires its apiVersion and kind")
     if bool(kind) != bool(version):
@@ -84,7 +84,7 @@ def _parse_deletion(root: MappingNode, node: MappingNode, path: tuple[str, ...],
             raise _directive_error(node, "in a list requires a key that identifies the item")
         key = str(other[0].value)
         value = str(other[1].value) if isinstance(other[1], ScalarNode) else ""
-    return Deletion(kind or V1ALPHA1_KIND, version, top_value(root, "name"), path, key, value, line(node))
+    return Deletion(kind or V1ALPHA1_KIND, version, top_level_value(root, "name"), path, key, value, line(node))
 
 
 def _directive_error(node: Node, message: str) -> ConfigError:
@@ -120,19 +120,19 @@ def _step(deletion: Deletion, kind: Type, value: Any, part: str, last: bool, rel
         # Talos's certificate and key types have no YAML field names that a deletion could match.
         field = None if kind.name in _PEM else kind.at(release).get(part)
         if field is None or not isinstance(value, dict):
-            raise nothing_at(deletion)
+            raise no_match_error(deletion)
         if last:
             value.pop(part, None)
             return field.type, None
         if part not in value and field.optional:
-            raise nothing_at(deletion)
+            raise no_match_error(deletion)
         return field.type, value.get(part, {})
     if isinstance(value, dict) and part in value:
         if last:
             del value[part]
             return kind, None
         return kind.item if isinstance(kind, MapOf) else kind, value[part]
-    raise nothing_at(deletion)
+    raise no_match_error(deletion)
 
 
 def _delete_item(deletion: Deletion, kind: ListOf, items: Any) -> None:
@@ -146,15 +146,15 @@ def _delete_item(deletion: Deletion, kind: ListOf, items: Any) -> None:
             ):
                 items.remove(item)
                 return
-    raise nothing_at(deletion)
+    raise no_match_error(deletion)
 
 
 def _format_scalar(kind: Kind, value: Any) -> str:
-    return str(kind.written(value) if kind.written else value)
+    return str(kind.serialize(value) if kind.serialize else value)
 
 
-def nothing_at(deletion: Deletion) -> AbsentError:
+def no_match_error(deletion: Deletion) -> NoMatchError:
     """Return the error for a deletion that matches nothing in its document."""
     item = f" with {deletion.key} {deletion.value}" if deletion.key else ""
     message = f"$patch: delete finds no {'.'.join(deletion.path)}{item} in {deletion.kind}"
-    return AbsentError(Problem(message, line=deletion.line))
+    return NoMatchError(Problem(message, line=deletion.line))

@@ -6,12 +6,12 @@ A config has one v1alpha1 document and any number of typed documents, which are 
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from talos_stacks.machinery.decode import Reading, decode
+from talos_stacks.machinery.decode import DecodeState, decode
 from talos_stacks.machinery.encode import encode
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import Problem
 from talos_stacks.machinery.structure import CONFLICTS, DOCUMENTS, V1ALPHA1, Release, Struct, is_named
-from talos_stacks.machinery.values import copied
+from talos_stacks.machinery.values import deep_copy
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.machinery.yaml.load import MappingNode, Node, ScalarNode, alias_of, line
 
@@ -37,8 +37,8 @@ class Document:
     struct: Struct
     values: dict[str, Any] = field(repr=False)
     uncopyable: bool = False
-    leftover: tuple[str, ...] = ()
-    refusal: Problem | None = None
+    unmatched_deletion: tuple[str, ...] = ()
+    write_error: Problem | None = None
 
     @property
     def name(self) -> str:
@@ -57,12 +57,12 @@ class Document:
 
     def copy(self) -> "Document":
         """Return a deep copy."""
-        return replace(self, values=copied(self.values))
+        return replace(self, values=deep_copy(self.values))
 
-    def written(self, release: Release) -> dict[str, Any]:
+    def encode(self, release: Release) -> dict[str, Any]:
         """Return the values as a release serializes them. Raises ConfigError if Talos cannot write the document."""
-        if self.refusal:
-            raise ConfigError(self.refusal)
+        if self.write_error:
+            raise ConfigError(self.write_error)
         return encode(self.struct, self.values, release)
 
 
@@ -71,7 +71,7 @@ def document(kind: str, **values: Any) -> Document:
     return Document(kind, DOCUMENTS[kind], {"apiVersion": V1ALPHA1_KIND, "kind": kind, **values})
 
 
-def top_value(node: MappingNode, key: str) -> str:
+def top_level_value(node: MappingNode, key: str) -> str:
     """Return the scalar under a top-level key, or an empty string. For an alias, return the anchor name."""
     return alias_of(value) or _scalar_text(value) if (value := _top_level_node(node, key)) else ""
 
@@ -84,7 +84,7 @@ def _scalar_text(value: Node | None) -> str:
     return str(value.value) if isinstance(value, ScalarNode) else ""
 
 
-def is_left_out(node: Node) -> bool:
+def is_empty_document(node: Node) -> bool:
     """Return whether a YAML document is empty or null."""
     return isinstance(node, ScalarNode) and node.value in ("", "~", "null", "Null", "NULL")
 
@@ -100,11 +100,15 @@ def read_documents(
     documents: list[Document] = []
     identities: set[tuple[str, str, str]] = set()
     for node in nodes:
-        if is_left_out(node):
+        if is_empty_document(node):
             continue
         if not isinstance(node, MappingNode):
             raise ConfigError(Problem("a document must be a map", line=line(node)))
-        identity = (top_value(node, "apiVersion"), top_value(node, "kind") or V1ALPHA1_KIND, top_value(node, "name"))
+        identity = (
+            top_level_value(node, "apiVersion"),
+            top_level_value(node, "kind") or V1ALPHA1_KIND,
+            top_level_value(node, "name"),
+        )
         if identity in identities and not repeated:
             title = "/".join(filter(None, identity[1:]))
             raise ConfigError(Problem(f"duplicate document {title}", line=line(node)))
@@ -118,12 +122,12 @@ def _decode_document(node: MappingNode, release: Release, lenient: bool) -> Docu
     if any(isinstance(key, ScalarNode) and key.value in _LEGACY_KEYS for key, _ in node.value):
         version = V1ALPHA1_KIND
     struct = _find_schema(kind, version, node, release)
-    reading = Reading(release)
+    reading = DecodeState(release)
     values = decode(struct, node, (), reading)
     document = Document(kind or V1ALPHA1_KIND, struct, values, reading.uncopyable)
     try:
         if not lenient:
-            reading.finish()
+            reading.raise_problems()
     except ConfigError as error:
         raise error.under(kind or "v1alpha1 document", document.title if kind else "") from None
     return document
@@ -145,7 +149,7 @@ def _find_schema(kind: str, version: str, node: MappingNode, release: Release) -
     return struct
 
 
-def check_together(documents: list[Document]) -> None:
+def check_compatible(documents: list[Document]) -> None:
     """Raise ConfigError for duplicate or conflicting documents."""
     identities: set[tuple[str, str]] = set()
     for document in documents:
@@ -166,11 +170,11 @@ def _names(document: Document) -> tuple[str, ...]:
     return (document.name, *peers)
 
 
-def in_order(documents: list[Document]) -> list[Document]:
+def v1alpha1_first(documents: list[Document]) -> list[Document]:
     """Return the documents with the v1alpha1 one first."""
     return sorted(documents, key=lambda document: document.kind != V1ALPHA1_KIND)
 
 
 def write_documents(documents: list[Document], release: Release) -> str:
     """Serialize documents as YAML, with the v1alpha1 document first."""
-    return emit.dump([document.written(release) for document in in_order(documents)])
+    return emit.dump([document.encode(release) for document in v1alpha1_first(documents)])

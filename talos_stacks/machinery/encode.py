@@ -12,11 +12,11 @@ def encode(kind: Struct, value: dict[str, Any], release: Release) -> dict[str, A
     result: dict[str, Any] = {}
     for name, field in kind.at(release).items():
         if name not in value:
-            if field.written:
+            if field.always_written:
                 result[name] = None if field.optional else _zero_value(field.type, release)
         else:
             written = _encode_value(field.type, value[name], release)
-            if field.written or field.optional or not _is_empty(written):
+            if field.always_written or field.optional or not _is_empty(written):
                 result[name] = written
     return result
 
@@ -28,7 +28,7 @@ def _is_empty(written: Any) -> bool:
 def _zero_value(kind: Type, release: Release) -> Any:
     if isinstance(kind, Scalar):
         zero = kind.kind.zero
-        written = kind.kind.written
+        written = kind.kind.serialize
         return written(zero) if written else zero
     if isinstance(kind, ListOf):
         return []
@@ -43,7 +43,7 @@ def _encode_value(kind: Type, value: Any, release: Release) -> Any:
     if isinstance(kind, Scalar):
         if kind.name == "arg":
             return _encode_argument(value)
-        written = kind.kind.written
+        written = kind.kind.serialize
         return written(value) if written else value
     if isinstance(kind, ListOf):
         return [_encode_value(kind.item, item, release) for item in value]

@@ -11,7 +11,7 @@ from talos_stacks.machinery.secrets import Bundle
 from talos_stacks.machinery.structure import Release
 from talos_stacks.versions import Contract
 
-ENCRYPTION = "KubeEtcdEncryptionConfig"
+ENCRYPTION_KIND = "KubeEtcdEncryptionConfig"
 IDENTITY = "identity"
 """The provider that reads and writes unencrypted data."""
 _FIELDS = {"secretboxEncryptionSecret": f"secretbox {SECRETBOX_KEY}", "aescbcEncryptionSecret": "aescbc key1"}
@@ -32,12 +32,12 @@ def providers_of(bundle: Bundle) -> list[dict[str, Any]]:
     ]
 
 
-def config_of(providers: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
+def encryption_config(providers: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
     """Return the encryption config for Secrets. The first provider is used for writing."""
     return {"resources": [{"resources": ["secrets"], "providers": list(providers)}]}
 
 
-def encrypting(documents: list[Document], mode: str, bundle: Bundle, release: Release) -> list[Document]:
+def apply_encryption_mode(documents: list[Document], mode: str, bundle: Bundle, release: Release) -> list[Document]:
     """Apply an encryption-at-rest mode to the base documents of a control plane node.
 
     "none" configures no key. "reads" can decrypt Secrets but writes them unencrypted. "writes" encrypts them, and can
@@ -47,18 +47,18 @@ def encrypting(documents: list[Document], mode: str, bundle: Bundle, release: Re
     if mode == "writes" and "secretboxEncryptionSecret" in cluster:  # Talos adds the identity provider itself
         return documents
     cluster.pop("secretboxEncryptionSecret", None)
-    others = [base for base in documents if base.kind != ENCRYPTION]
+    others = [base for base in documents if base.kind != ENCRYPTION_KIND]
     if Contract(*release[:2]) < ENCRYPTION_IN_STEPS:  # no such document yet; without a key, Talos uses identity
         return others
     keys = providers_of(bundle)
     plain: dict[str, Any] = {IDENTITY: {}}
-    config = config_of({"none": [plain], "reads": [plain, *keys], "writes": [*keys, plain]}[mode])
-    return [*others, document(ENCRYPTION, config=config)]
+    config = encryption_config({"none": [plain], "reads": [plain, *keys], "writes": [*keys, plain]}[mode])
+    return [*others, document(ENCRYPTION_KIND, config=config)]
 
 
-def providers(configuration: Configuration) -> tuple[str, ...]:
+def provider_names(configuration: Configuration) -> tuple[str, ...]:
     """Return the names of the providers that read Secrets, such as "secretbox key2". The first one also writes."""
-    for encryption in configuration.of_kind(ENCRYPTION):
+    for encryption in configuration.of_kind(ENCRYPTION_KIND):
         for resource in encryption.values.get("config", {}).get("resources") or ():
             if _SECRETS.intersection(resource.get("resources") or ()):
                 return tuple(_provider_names(resource.get("providers") or ())) or (IDENTITY,)

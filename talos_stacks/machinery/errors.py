@@ -18,11 +18,11 @@ class ConfigError(Exception):
         return ConfigError(*(problem.under(context, document) for problem in self.problems))
 
 
-class AbsentError(ConfigError):
+class NoMatchError(ConfigError):
     """A ``$patch: delete`` that matches nothing."""
 
 
-class NotYamlError(ConfigError):
+class YamlSyntaxError(ConfigError):
     """A YAML syntax error. Its only problem has the parser's message, which may quote the input."""
 
     def __init__(self, message: str, line: int | None) -> None:

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
 
-from talos_stacks.machinery.secrets import encoded
-from talos_stacks.machinery.values import copied, get
+from talos_stacks.machinery.secrets import encode_pem
+from talos_stacks.machinery.values import deep_copy, get
 
 Path = tuple[str, ...]
 IndexedPath = tuple[str | int, ...]
@@ -21,21 +21,21 @@ _DISK_SELECTOR_PREFIX = 'disk.dev_path == "'
 
 
 @dataclass(frozen=True)
-class Move:
+class FieldMapping:
     """Maps a key of a document kind to the equivalent v1alpha1 field, with a function that converts the value."""
 
     kind: str
     key: Path
     field: Path
-    written: Callable[[Any], Any] = copied
+    convert: Callable[[Any], Any] = deep_copy
 
 
 def _encode_pair(pair: Mapping[str, str]) -> dict[str, str]:
-    return {"crt": encoded(pair.get("cert", "")), "key": encoded(pair.get("key", ""))}
+    return {"crt": encode_pem(pair.get("cert", "")), "key": encode_pem(pair.get("key", ""))}
 
 
 def _encode_certificates(accepted: Iterable[str]) -> list[dict[str, str]]:
-    return [{"crt": encoded(certificate)} for certificate in accepted]
+    return [{"crt": encode_pem(certificate)} for certificate in accepted]
 
 
 def _secretbox_secret(encryption: Any) -> str | None:
@@ -61,21 +61,29 @@ def _dict_items(value: Any) -> list[dict[str, Any]]:
     return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []
 
 
-def _moves() -> Iterator[Move]:
+def _moves() -> Iterator[FieldMapping]:
     for kind, keys, parent in _UNCONVERTED:
         for key in keys.split():
             name, _, field_name = key.partition("=")
-            yield Move(kind, tuple(name.split(".")), (*parent.split("."), *(field_name or name).split(".")))
-    yield Move("KubeProxyConfig", ("enabled",), ("cluster", "proxy", "disabled"), lambda enabled: not enabled)
-    yield Move("KubeCoreDNSConfig", ("enabled",), ("cluster", "coreDNS", "disabled"), lambda enabled: not enabled)
-    yield Move("KubeAPIServerCAConfig", ("issuingCA",), ("cluster", "ca"), _encode_pair)
-    yield Move("KubeAPIServerCAConfig", ("acceptedCAs",), ("cluster", "acceptedCAs"), _encode_certificates)
-    yield Move("KubeAggregatorCAConfig", ("issuingCA",), ("cluster", "aggregatorCA"), _encode_pair)
-    yield Move("KubeEtcdEncryptionConfig", ("config",), ("cluster", "secretboxEncryptionSecret"), _secretbox_secret)
-    yield Move("KubeServiceAccountConfig", ("issuer", "privateKey"), ("cluster", "serviceAccount", "key"), encoded)
-    yield Move("KubePrismConfig", ("port",), ("machine", "features", "kubePrism", "enabled"), bool)
-    yield Move("DiscoveryServiceConfig", ("endpoint",), ("cluster", "discovery", "enabled"), bool)
-    yield Move("KubeFlannelCNIConfig", ("backendType",), ("cluster", "network", "cni", "name"), lambda _: "flannel")
+            yield FieldMapping(kind, tuple(name.split(".")), (*parent.split("."), *(field_name or name).split(".")))
+    yield FieldMapping("KubeProxyConfig", ("enabled",), ("cluster", "proxy", "disabled"), lambda enabled: not enabled)
+    yield FieldMapping(
+        "KubeCoreDNSConfig", ("enabled",), ("cluster", "coreDNS", "disabled"), lambda enabled: not enabled
+    )
+    yield FieldMapping("KubeAPIServerCAConfig", ("issuingCA",), ("cluster", "ca"), _encode_pair)
+    yield FieldMapping("KubeAPIServerCAConfig", ("acceptedCAs",), ("cluster", "acceptedCAs"), _encode_certificates)
+    yield FieldMapping("KubeAggregatorCAConfig", ("issuingCA",), ("cluster", "aggregatorCA"), _encode_pair)
+    yield FieldMapping(
+        "KubeEtcdEncryptionConfig", ("config",), ("cluster", "secretboxEncryptionSecret"), _secretbox_secret
+    )
+    yield FieldMapping(
+        "KubeServiceAccountConfig", ("issuer", "privateKey"), ("cluster", "serviceAccount", "key"), encode_pem
+    )
+    yield FieldMapping("KubePrismConfig", ("port",), ("machine", "features", "kubePrism", "enabled"), bool)
+    yield FieldMapping("DiscoveryServiceConfig", ("endpoint",), ("cluster", "discovery", "enabled"), bool)
+    yield FieldMapping(
+        "KubeFlannelCNIConfig", ("backendType",), ("cluster", "network", "cni", "name"), lambda _: "flannel"
+    )
 
 
 _COMPONENT = "image extraArgs env resources"
@@ -102,20 +110,20 @@ _UNCONVERTED = (
     ("UnattendedInstallConfig", "provisioning.diskSelector=diskSelector", "machine.install"),
 )
 """Keys whose values need no conversion, as (kind, keys, v1alpha1 parent). "key=field" marks a different name."""
-MOVES = tuple(_moves())
-_KINDS = frozenset(("KubeInlineManifestConfig", "KubeExternalManifestConfig", *(move.kind for move in MOVES)))
+FIELD_MAPPINGS = tuple(_moves())
+_KINDS = frozenset(("KubeInlineManifestConfig", "KubeExternalManifestConfig", *(move.kind for move in FIELD_MAPPINGS)))
 
 
-def in_fields(main: Mapping[str, Any], others: Iterable[tuple[str, Mapping[str, Any]]]) -> Mapping[str, Any]:
+def to_v1alpha1_fields(main: Mapping[str, Any], others: Iterable[tuple[str, Mapping[str, Any]]]) -> Mapping[str, Any]:
     """Return the v1alpha1 values merged with the (kind, values) of other documents, or ``main`` if none is mapped."""
     mapped = [(kind, values) for kind, values in others if kind in _KINDS]
     by_kind = dict(mapped)
     if not by_kind:
         return main
-    fields: Fields = copied(dict(main))
-    for move in MOVES:
+    fields: Fields = deep_copy(dict(main))
+    for move in FIELD_MAPPINGS:
         value = get(by_kind.get(move.kind), *move.key)
-        if value is not None and (written := move.written(value)) is not None:
+        if value is not None and (written := move.convert(value)) is not None:
             _set_field(fields, move.field, written)
     _add_implied_fields(fields, by_kind)
     for kind, values in mapped:
@@ -154,16 +162,18 @@ def _set_field(fields: Fields, path: Path, value: Any) -> None:
 
 
 @lru_cache(maxsize=4096)
-def places_of(field: IndexedPath) -> tuple[tuple[str, IndexedPath], ...]:
+def document_paths_of(field: IndexedPath) -> tuple[tuple[str, IndexedPath], ...]:
     """Return the document kinds and paths that replace a v1alpha1 field. Cached: checks call it for every patch."""
     return tuple(
-        (move.kind, (*move.key, *field[len(move.field) :])) for move in MOVES if field[: len(move.field)] == move.field
+        (move.kind, (*move.key, *field[len(move.field) :]))
+        for move in FIELD_MAPPINGS
+        if field[: len(move.field)] == move.field
     )
 
 
-def field_of(kind: str, path: IndexedPath) -> IndexedPath | None:
+def v1alpha1_field_of(kind: str, path: IndexedPath) -> IndexedPath | None:
     """Return the v1alpha1 field that corresponds to a path in a typed document, or None."""
-    for move in MOVES:
+    for move in FIELD_MAPPINGS:
         if move.kind == kind and path[: len(move.key)] == move.key:
             return (*move.field, *path[len(move.key) :])
     return None

@@ -5,14 +5,14 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 
 from talos_stacks.machinery.base import base_documents
-from talos_stacks.machinery.contract import Contract, contract_of, maker_of
+from talos_stacks.machinery.contract import Contract, contract_of, generator_release
 from talos_stacks.machinery.documents import Document, write_documents
-from talos_stacks.machinery.encryption import encrypting
+from talos_stacks.machinery.encryption import apply_encryption_mode
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.patches import Patch, apply_patches, read_patch
 from talos_stacks.machinery.secrets import Bundle
 from talos_stacks.machinery.structure import Release
-from talos_stacks.machinery.urls import go_url
+from talos_stacks.machinery.urls import parse_go_url
 
 MACHINE_TYPES = ("controlplane", "worker")
 
@@ -51,7 +51,7 @@ class GenerateArgs:
     @property
     def release(self) -> Release:
         """The Talos library release whose rules apply when reading the patches and writing the config."""
-        return maker_of(self.contract, self.runs)
+        return generator_release(self.contract, self.runs)
 
 
 def generate_configuration(args: GenerateArgs) -> str:
@@ -68,7 +68,7 @@ def generate_configuration(args: GenerateArgs) -> str:
     check_cluster_endpoint(args.cluster_endpoint)
     patches = read_patches(args.patches, args.release, lenient=args.lenient)
     try:
-        documents = apply_patches(base_of(args), patches, args.release, tolerant=args.tolerant)
+        documents = apply_patches(unpatched_documents(args), patches, args.release, tolerant=args.tolerant)
         return write_documents(documents, args.release)
     except ConfigError as error:
         raise error.under(f"cannot generate the {args.machine_type} config") from None
@@ -89,7 +89,7 @@ def check_cluster_endpoint(endpoint: str) -> None:
     """Raise ConfigError unless the endpoint is an https URL with a host."""
     prefix = "cluster_endpoint is invalid"
     try:
-        url = go_url(endpoint)
+        url = parse_go_url(endpoint)
     except ValueError as error:
         if "/" in endpoint:
             raise ConfigError(f"{prefix}: it must be {error}") from None
@@ -105,7 +105,7 @@ def check_cluster_endpoint(endpoint: str) -> None:
 def host_problem(endpoint: str) -> str:
     """Return the problem with the host or port of a URL, or an empty string."""
     try:
-        url = go_url(endpoint)
+        url = parse_go_url(endpoint)
     except ValueError as error:
         return f"it must be {error}"
     if url.host.count(":") > 2 and not ("[" in url.host and "]" in url.host):
@@ -117,13 +117,13 @@ def host_problem(endpoint: str) -> str:
     return ""
 
 
-def base_of(args: GenerateArgs) -> list[Document]:
+def unpatched_documents(args: GenerateArgs) -> list[Document]:
     """Return the unpatched documents as a copy that the caller may modify."""
     kubernetes = args.kubernetes_version.removeprefix("v")
     key = (args.machine_type, args.cluster_name, args.cluster_endpoint, kubernetes)
     documents = [document.copy() for document in _cached_base(*key, args.machine_secrets, args.contract)]
     if args.encryption and args.machine_type == "controlplane":
-        return encrypting(documents, args.encryption, args.machine_secrets, args.release)
+        return apply_encryption_mode(documents, args.encryption, args.machine_secrets, args.release)
     return documents
 
 

@@ -8,7 +8,7 @@ _UNITS = {"ns": 1, "us": 10**3, "µs": 10**3, "μs": 10**3, "ms": 10**6, "s": 10
 _PART = re.compile(r"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)")
 
 
-def duration(text: str) -> int | None:
+def parse_go_duration(text: str) -> int | None:
     """Parse a duration such as 1h15m30.5s into nanoseconds. Return None if it is invalid."""
     if text in ("0", "+0", "-0"):
         return 0
@@ -19,7 +19,7 @@ def duration(text: str) -> int | None:
     return sign * nanoseconds if nanoseconds < 2**63 + (sign < 0) else None
 
 
-def duration_text(nanoseconds: int) -> str:
+def format_go_duration(nanoseconds: int) -> str:
     """Format a duration as Go does: 1h15m0s, 1.5s, 100ms."""
     sign, magnitude = ("-" if nanoseconds < 0 else ""), abs(nanoseconds)
     if magnitude < 10**9:
@@ -44,7 +44,7 @@ _SIZES = {"": 1, "b": 1} | {
 }
 
 
-def bytes_of(text: str) -> int:
+def parse_byte_size(text: str) -> int:
     """Parse a size such as "50GiB", "100 MB" or "1,024" into bytes. Raises ValueError if it is invalid."""
     match = re.fullmatch(r"([0-9.,]+)\s*([A-Za-z]*)\s*", text)
     factor = _SIZES.get(match[2].lower()) if match else None
@@ -57,7 +57,7 @@ def bytes_of(text: str) -> int:
     return int(size)
 
 
-def address_text(text: str) -> str:
+def format_address(text: str) -> str:
     """Format an IP address as Go does. Raises ValueError if it is invalid."""
     address = ip_address(text)
     mapped = getattr(address, "ipv4_mapped", None)

@@ -9,16 +9,28 @@ from datetime import datetime
 from itertools import combinations
 from typing import Any
 
-from talos_stacks.findings import Finding, FindingsError, Place
-from talos_stacks.machinery.authority import are_the_same, authority_problems, ends_soon
-from talos_stacks.machinery.errors import ConfigError, NotYamlError
-from talos_stacks.machinery.pem import PemError, converted_certificate, converted_key, header
+from talos_stacks.findings import Finding, FindingsError, Location
+from talos_stacks.machinery.authority import ca_problems, is_same_ca, upcoming_expiry
+from talos_stacks.machinery.errors import ConfigError, YamlSyntaxError
+from talos_stacks.machinery.pem import PemError, convert_certificate, convert_key, pem_label
 from talos_stacks.machinery.problems import Problem
-from talos_stacks.machinery.secrets import KEY_ALONE, PAIRS, TEXTS, Bundle, KeyPair, read_tree, secrets_document
+from talos_stacks.machinery.secrets import (
+    KEY_PAIR_NAMES,
+    KEY_WITHOUT_CERTIFICATE,
+    STRING_PATHS,
+    Bundle,
+    KeyPair,
+    read_tree,
+    secrets_document,
+)
 
-PLACES: Mapping[str, str] = {
-    **{attribute: ".".join(path) for attribute, path in TEXTS.items()},
-    **{f"{attribute}.{part}": f"certs.{name}.{part}" for attribute, name in PAIRS.items() for part in ("crt", "key")},
+SECRETS_YAML_PATHS: Mapping[str, str] = {
+    **{attribute: ".".join(path) for attribute, path in STRING_PATHS.items()},
+    **{
+        f"{attribute}.{part}": f"certs.{name}.{part}"
+        for attribute, name in KEY_PAIR_NAMES.items()
+        for part in ("crt", "key")
+    },
 }
 """The secrets.yaml path of each part of a bundle, keyed by names such as ``k8s.crt``."""
 _GENERATE_HINT = "generate the file with `talosctl gen secrets`"
@@ -27,12 +39,12 @@ _SECRET_LENGTH = 32
 """The decoded length of the cluster secret and of the encryption-at-rest key."""
 
 
-class RefusedSecrets(FindingsError):  # noqa: N818
+class SecretsImportError(FindingsError):
     """Secrets that cannot be imported. It holds every problem, and none of the secret values."""
 
 
 @dataclass(frozen=True)
-class Imported:
+class ImportedSecrets:
     """Secrets that passed validation."""
 
     bundle: Bundle = field(repr=False)
@@ -42,28 +54,32 @@ class Imported:
     """Warnings about CAs that expire within a year or are used for two purposes."""
 
 
-def import_secrets_yaml(text: str, now: datetime | None = None) -> Imported:
-    """Import a secrets.yaml from any source. Raises ``RefusedSecrets`` with every problem."""
+def import_secrets_yaml(text: str, now: datetime | None = None) -> ImportedSecrets:
+    """Import a secrets.yaml from any source. Raises ``SecretsImportError`` with every problem."""
     try:
         document = secrets_document(text)
-    except NotYamlError as error:  # the parser's message may quote a secret
+    except YamlSyntaxError as error:  # the parser's message may quote a secret
         line = error.problems[0].line
-        raise RefusedSecrets(
-            [refusal("", f"is not valid YAML{'' if line is None else f' (line {line})'}", _GENERATE_HINT)]
+        raise SecretsImportError(
+            [secrets_finding("", f"is not valid YAML{'' if line is None else f' (line {line})'}", _GENERATE_HINT)]
         ) from None
     except ConfigError as error:
-        raise RefusedSecrets(refusal("", str(problem), _GENERATE_HINT) for problem in error.problems) from None
+        raise SecretsImportError(
+            secrets_finding("", str(problem), _GENERATE_HINT) for problem in error.problems
+        ) from None
     if "sops" in document:
-        raise RefusedSecrets([refusal("", "is encrypted with SOPS", "decrypt it with `sops decrypt`")])
+        raise SecretsImportError([secrets_finding("", "is encrypted with SOPS", "decrypt it with `sops decrypt`")])
     problems: list[Problem] = []
     secrets = read_tree(document, problems)
-    return examined(secrets, PLACES, [refusal("", problem.message, _GENERATE_HINT) for problem in problems], now)
+    return validate_secrets(
+        secrets, SECRETS_YAML_PATHS, [secrets_finding("", problem.message, _GENERATE_HINT) for problem in problems], now
+    )
 
 
-def examined(
+def validate_secrets(
     secrets: Bundle, locations: Mapping[str, str], errors: Sequence[Finding] = (), now: datetime | None = None
-) -> Imported:
-    """Validate secrets and convert them to the format that Talos reads. Raises ``RefusedSecrets`` with every problem.
+) -> ImportedSecrets:
+    """Validate secrets and convert them to the format that Talos reads. Raises ``SecretsImportError`` with every problem.
 
     Each CA must be a self-signed CA certificate that is currently valid and matches its key. The Talos CA must not be
     used for anything else. Keys must be strong enough and unencrypted, and tokens must be well formed. Empty values
@@ -76,22 +92,24 @@ def examined(
         now: The time at which the CAs must be valid.
     """
     findings = list(errors)
-    pairs: dict[str, Any] = {name: _convert_pair(name, getattr(secrets, name), locations, findings) for name in PAIRS}
+    pairs: dict[str, Any] = {
+        name: _convert_pair(name, getattr(secrets, name), locations, findings) for name in KEY_PAIR_NAMES
+    }
     bundle = replace(secrets, **pairs)
     findings += _check_tokens_and_keys(bundle, locations)
-    for attribute in PAIRS:
+    for attribute in KEY_PAIR_NAMES:
         findings += _check_pair(attribute, getattr(bundle, attribute), locations, now)
-    authorities = {name: pair for name in PAIRS if (pair := getattr(bundle, name)).crt}
+    authorities = {name: pair for name in KEY_PAIR_NAMES if (pair := getattr(bundle, name)).crt}
     findings += _check_shared_talos_ca(authorities, locations)
     if findings:
-        raise RefusedSecrets(findings)
+        raise SecretsImportError(findings)
     warnings = (*_check_expiry(authorities, locations, now), *_check_shared_cas(authorities, locations))
-    return Imported(bundle, bundle != secrets, warnings)
+    return ImportedSecrets(bundle, bundle != secrets, warnings)
 
 
-def refusal(location: str, message: str, cure: str) -> Finding:
+def secrets_finding(location: str, message: str, hint: str) -> Finding:
     """Return a finding about a location such as certs.k8s.key, or about the whole file if the location is empty."""
-    return Finding(Place(), f"{location} {message}".strip(), cure)
+    return Finding(Location(), f"{location} {message}".strip(), hint)
 
 
 def _convert_pair(attribute: str, pair: KeyPair, locations: Mapping[str, str], errors: list[Finding]) -> KeyPair:
@@ -100,21 +118,21 @@ def _convert_pair(attribute: str, pair: KeyPair, locations: Mapping[str, str], e
         try:
             return convert(text) if text else ""
         except PemError as error:
-            errors.append(refusal(locations[f"{attribute}.{part}"], str(error), error.cure))
+            errors.append(secrets_finding(locations[f"{attribute}.{part}"], str(error), error.hint))
             return ""
 
-    return KeyPair(convert_part("crt", converted_certificate), convert_part("key", converted_key))
+    return KeyPair(convert_part("crt", convert_certificate), convert_part("key", convert_key))
 
 
 def _check_pair(attribute: str, pair: KeyPair, locations: Mapping[str, str], now: datetime | None) -> Iterator[Finding]:
     if pair.crt:
         location = locations[f"{attribute}.crt"]
-        yield from (refusal(location, problem, cure) for problem, cure in authority_problems(pair, now))
+        yield from (secrets_finding(location, problem, hint) for problem, hint in ca_problems(pair, now))
     # Check only the header, because parsing a long RSA key again would double the run time.
-    elif attribute == KEY_ALONE and header(pair.key).startswith("ED25519"):
-        cure = "use the cluster's service account signing key, sa.key"
-        yield refusal(
-            locations[f"{attribute}.key"], "is an Ed25519 key, which Kubernetes cannot sign tokens with", cure
+    elif attribute == KEY_WITHOUT_CERTIFICATE and pem_label(pair.key).startswith("ED25519"):
+        hint = "use the cluster's service account signing key, sa.key"
+        yield secrets_finding(
+            locations[f"{attribute}.key"], "is an Ed25519 key, which Kubernetes cannot sign tokens with", hint
         )
 
 
@@ -122,26 +140,26 @@ def _check_expiry(
     authorities: Mapping[str, KeyPair], locations: Mapping[str, str], now: datetime | None
 ) -> Iterator[Finding]:
     for name, pair in authorities.items():
-        if end := ends_soon(pair, now):
+        if end := upcoming_expiry(pair, now):
             message = f"expires on {end:%Y-%m-%d}, within a year"
-            yield refusal(locations[f"{name}.crt"], message, "plan to rotate this CA")
+            yield secrets_finding(locations[f"{name}.crt"], message, "plan to rotate this CA")
 
 
 def _check_shared_talos_ca(authorities: Mapping[str, KeyPair], locations: Mapping[str, str]) -> Iterator[Finding]:
     """Reject a shared Talos CA, because anyone who gets a certificate from Kubernetes could control the nodes."""
     for name, pair in authorities.items():
-        if name != "os" and "os" in authorities and are_the_same(pair, authorities["os"]):
+        if name != "os" and "os" in authorities and is_same_ca(pair, authorities["os"]):
             message = f"is the same CA as {locations[f'{name}.crt']}, so the Talos API would trust that CA's clients"
-            cure = "use a separate CA for Talos; on a running cluster, run `talosctl rotate-ca` first"
-            yield refusal(locations["os.crt"], message, cure)
+            hint = "use a separate CA for Talos; on a running cluster, run `talosctl rotate-ca` first"
+            yield secrets_finding(locations["os.crt"], message, hint)
 
 
 def _check_shared_cas(authorities: Mapping[str, KeyPair], locations: Mapping[str, str]) -> Iterator[Finding]:
     """Only warn about other shared CAs, because some working kubeadm clusters use one CA for everything."""
     for one, other in combinations(authorities, 2):
-        if are_the_same(authorities[one], authorities[other]):
+        if is_same_ca(authorities[one], authorities[other]):
             message = f"is the same CA as {locations[f'{other}.crt']}, so each service trusts the other's clients"
-            yield refusal(
+            yield secrets_finding(
                 locations[f"{one}.crt"], message, "use separate CAs; on a running cluster, rotate one of them"
             )
 
@@ -149,24 +167,24 @@ def _check_shared_cas(authorities: Mapping[str, KeyPair], locations: Mapping[str
 def _check_tokens_and_keys(bundle: Bundle, locations: Mapping[str, str]) -> Iterator[Finding]:
     if bundle.bootstrap_token and not _TOKEN.fullmatch(bundle.bootstrap_token):
         message = "is not a valid bootstrap token: expected 6 characters, a dot and 16 characters, all a-z or 0-9"
-        cure = "use the cluster's token, or create one with `kubeadm token generate`"
-        yield refusal(locations["bootstrap_token"], message, cure)
+        hint = "use the cluster's token, or create one with `kubeadm token generate`"
+        yield secrets_finding(locations["bootstrap_token"], message, hint)
     for attribute in ("cluster_secret", "secretbox_encryption_secret"):
         if (value := getattr(bundle, attribute)) and not _has_secret_length(value):
-            message, cure = (
+            message, hint = (
                 f"must be {_SECRET_LENGTH} bytes encoded in base64",
                 "copy it unchanged from the source cluster",
             )
-            yield refusal(locations[attribute], message, cure)
+            yield secrets_finding(locations[attribute], message, hint)
     if bundle.secretbox_encryption_secret and bundle.aescbc_encryption_secret:
         message = "is set together with secrets.secretboxencryptionsecret, but Talos accepts only one of them"
-        yield refusal(locations["aescbc_encryption_secret"], message, _MIGRATION_HINT)
+        yield secrets_finding(locations["aescbc_encryption_secret"], message, _MIGRATION_HINT)
     elif bundle.aescbc_encryption_secret:
         message = "is the only encryption-at-rest key, but Talos does not write AES-CBC keys into a generated config"
-        yield refusal(locations["aescbc_encryption_secret"], message, _MIGRATION_HINT)
+        yield secrets_finding(locations["aescbc_encryption_secret"], message, _MIGRATION_HINT)
     elif not bundle.secretbox_encryption_secret:
-        cure = "generate one with `head -c 32 /dev/urandom | base64`"
-        yield refusal(locations["secretbox_encryption_secret"], "is missing", cure)
+        hint = "generate one with `head -c 32 /dev/urandom | base64`"
+        yield secrets_finding(locations["secretbox_encryption_secret"], "is missing", hint)
 
 
 _MIGRATION_HINT = (

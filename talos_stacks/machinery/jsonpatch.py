@@ -11,7 +11,7 @@ from typing import Any, TypeAlias
 
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.emit import Argument, Verbatim
-from talos_stacks.machinery.yaml.resolve import implied
+from talos_stacks.machinery.yaml.resolve import resolve_plain
 
 Operation: TypeAlias = dict[str, Any]
 _TOKEN = re.compile(r'\s*(?:(?P<sign>[\[\]{},:])|(?P<scalar>"(?:[^"\\]|\\.)*"|[^\s\[\]{},:"]+))')
@@ -101,7 +101,7 @@ def _to_tree(value: Any) -> Any:
         return None
     if isinstance(value, Argument) and value.lower() in ("y", "yes", "on", "n", "no", "off"):
         return Scalar("true" if value.lower() in ("y", "yes", "on") else "false")
-    if isinstance(value, Verbatim) and isinstance(number := implied(value)[1], int):
+    if isinstance(value, Verbatim) and isinstance(number := resolve_plain(value)[1], int):
         return Scalar(int(number))
     if isinstance(value, str):
         text = json.dumps(str(value), ensure_ascii=False)
@@ -123,7 +123,7 @@ def _from_tree(tree: Any) -> Any:
         if _SLASH.search(tree):
             raise ConfigError("JSON patch: a string has an escape that Talos cannot parse; write / without a backslash")
         return json.loads(tree)
-    return implied(str(tree))[1]
+    return resolve_plain(str(tree))[1]
 
 
 def _string_member(operation: Operation, key: str) -> str:

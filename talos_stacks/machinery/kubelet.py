@@ -35,11 +35,11 @@ _NAMES_BY_TYPE = {
         shutdownGracePeriodByPodPriority staticPodURLHeader tlsCipherSuites tlsCurvePreferences tracing
         userNamespaces""",
 }
-SETTINGS = {name: expected for expected, names in _NAMES_BY_TYPE.items() for name in names.split()}
+KUBELET_SETTINGS = {name: expected for expected, names in _NAMES_BY_TYPE.items() for name in names.split()}
 """The expected type of each setting in Kubernetes 1.31 to 1.36."""
 
 
-def fits(value: Any, expected: str) -> bool:
+def has_expected_type(value: Any, expected: str) -> bool:
     """Return whether a value has the expected type. Lists and nested objects are not checked."""
     match expected:
         case "a number":

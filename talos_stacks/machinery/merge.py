@@ -8,16 +8,16 @@ it touches, so a ``provisioning`` block can lose them. The result shares no obje
 from typing import Any
 
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.strictness import merges
+from talos_stacks.machinery.strictness import can_merge
 from talos_stacks.machinery.structure import Field, ListOf, MapOf, Release, Scalar, Struct
-from talos_stacks.machinery.urls import Url, go_url
-from talos_stacks.machinery.values import copied
+from talos_stacks.machinery.urls import Url, parse_go_url
+from talos_stacks.machinery.values import deep_copy
 
 
 def merge(kind: Struct, left: dict[str, Any], right: dict[str, Any], release: Release, path: str = "") -> None:
     """Merge ``right`` into ``left``, both of type ``kind``. Raises ConfigError if Talos cannot merge them."""
     for name, field in kind.at(release).items():
-        if isinstance(field.type, Scalar) and not field.optional and not merges(release, field.type.name):
+        if isinstance(field.type, Scalar) and not field.optional and not can_merge(release, field.type.name):
             raise ConfigError(f"{path or kind.name}: {name} cannot be merged; define the whole section in one patch")
         if name in right:
             _merge_field(field, left, right[name], release, f"{path}.{name}" if path else name)
@@ -27,7 +27,7 @@ def merge(kind: Struct, left: dict[str, Any], right: dict[str, Any], release: Re
 
 def _merge_omitted(field: Field, left: dict[str, Any], release: Release, path: str) -> None:
     kind = field.type
-    if isinstance(kind, Scalar) and kind.kind.always:
+    if isinstance(kind, Scalar) and kind.kind.always_overwritten:
         del left[field.name]
     elif isinstance(kind, Struct) and _has_overwritten_fields(kind, release):
         merge(kind, left[field.name], {}, release, f"{path}.{field.name}" if path else field.name)
@@ -37,7 +37,7 @@ def _merge_omitted(field: Field, left: dict[str, Any], release: Release, path: s
 
 def _has_overwritten_fields(kind: Struct, release: Release) -> bool:
     return any(
-        (isinstance(field.type, Scalar) and field.type.kind.always)
+        (isinstance(field.type, Scalar) and field.type.kind.always_overwritten)
         or (isinstance(field.type, Struct) and not field.optional and _has_overwritten_fields(field.type, release))
         for field in kind.at(release).values()
     )
@@ -48,7 +48,7 @@ def _merge_field(field: Field, left: dict[str, Any], value: Any, release: Releas
     if isinstance(kind, ListOf) and kind.key and value:
         _merge_list(kind, left.setdefault(name, []), value, release, path)
     elif field.replaces or name not in left:
-        left[name] = copied(value)
+        left[name] = deep_copy(value)
     elif isinstance(kind, Scalar):
         left[name] = _merge_scalar(kind, left[name], value, release, path)
     elif isinstance(kind, Struct):
@@ -62,10 +62,10 @@ def _merge_field(field: Field, left: dict[str, Any], value: Any, release: Releas
 
 
 def _merge_scalar(kind: Scalar, left: Any, right: Any, release: Release, path: str) -> Any:
-    if not merges(release, kind.name):
+    if not can_merge(release, kind.name):
         raise ConfigError(f"{path}: a later patch cannot change this value; set it in only one patch")
     if kind.name == "url":
-        return _merge_url(go_url(left), go_url(right), path)
+        return _merge_url(parse_go_url(left), parse_go_url(right), path)
     if kind.name == "size" and "%" in right and "%" not in left:
         return left
     return right
@@ -79,25 +79,25 @@ def _merge_url(left: Url, right: Url, path: str) -> str:
 
 def _merge_list(kind: ListOf, left: list[Any], right: list[Any], release: Release, path: str) -> None:
     if not kind.key:
-        left.extend(copied(right))
+        left.extend(deep_copy(right))
         return
     # A replacing item is matched only against the original items. If several have the same key, the last one wins.
     indexes = {item.get(kind.key): index for index, item in enumerate(left)} if kind.replaces else {}
     for item in right:
         if kind.replaces:
             index = indexes.get(item.get(kind.key), len(left))
-            left[index : index + 1] = [copied(item)]
+            left[index : index + 1] = [deep_copy(item)]
             continue
         if item is None or None in left:
             raise ConfigError(f"{path}: an empty entry cannot be merged")
-        existing = next((other for other in left if matches(kind.key.split("|"), other, item)), None)
+        existing = next((other for other in left if is_same_item(kind.key.split("|"), other, item)), None)
         if existing is None:
-            left.append(copied(item))
+            left.append(deep_copy(item))
         elif isinstance(kind.item, Struct):
             merge(kind.item, existing, item, release, path)
 
 
-def matches(keys: list[str], left: dict[str, Any], right: dict[str, Any]) -> bool:
+def is_same_item(keys: list[str], left: dict[str, Any], right: dict[str, Any]) -> bool:
     """Compare items by the first key that ``right`` sets. With a single key, items that both lack it also match."""
     if len(keys) == 1:
         return bool(left.get(keys[0]) == right.get(keys[0]))
@@ -112,7 +112,7 @@ def _merge_map(kind: MapOf, left: dict[str, Any], right: dict[str, Any], release
     for key, value in right.items():
         old = left.get(key)
         if kind.overrides or old is None:
-            left[key] = copied(value)
+            left[key] = deep_copy(value)
         elif isinstance(kind.item, Struct):
             if value is not None:
                 merge(kind.item, old, value, release, f"{path}.{key}")
@@ -124,12 +124,12 @@ def _merge_any(left: dict[str, Any], right: dict[str, Any], path: str) -> None:
     for key, value in right.items():
         old = left.get(key)
         if old is None:
-            left[key] = copied(value)
+            left[key] = deep_copy(value)
         elif type(old) is not type(value):
             raise ConfigError(f"{path}.{key}: a patch cannot change the type of this value")
         elif isinstance(value, dict):
             _merge_any(old, value, f"{path}.{key}")
         elif isinstance(value, list):
-            old.extend(copied(value))
+            old.extend(deep_copy(value))
         elif value or isinstance(value, bool):
             left[key] = value

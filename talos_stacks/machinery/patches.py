@@ -8,16 +8,16 @@ from functools import lru_cache
 from itertools import groupby
 
 from talos_stacks.machinery import jsonpatch
-from talos_stacks.machinery.deletions import Deletion, delete, nothing_at, take_deletions
+from talos_stacks.machinery.deletions import Deletion, delete, extract_deletions, no_match_error
 from talos_stacks.machinery.documents import (
     V1ALPHA1_KIND,
     Document,
-    check_together,
-    in_order,
-    is_left_out,
+    check_compatible,
+    is_empty_document,
     read_documents,
+    v1alpha1_first,
 )
-from talos_stacks.machinery.errors import AbsentError, ConfigError
+from talos_stacks.machinery.errors import ConfigError, NoMatchError
 from talos_stacks.machinery.merge import merge
 from talos_stacks.machinery.problems import Problem
 from talos_stacks.machinery.structure import Release, Struct, is_named
@@ -66,14 +66,14 @@ def _parse_strategic_patch(nodes: list[Node], release: Release, lenient: bool) -
     remaining: list[Node] = []
     deletions: list[tuple[int, Deletion]] = []
     for node in nodes:
-        node_deletions, emptied = take_deletions(node)
+        node_deletions, emptied = extract_deletions(node)
         deletions.extend((len(remaining), deletion) for deletion in node_deletions)
-        if not (emptied or is_left_out(node)):
+        if not (emptied or is_empty_document(node)):
             remaining.append(node)
     is_sequential = release >= _SEQUENTIAL_MERGE_SINCE
     documents = read_documents(remaining, release, lenient=lenient, repeated=is_sequential)
     if not is_sequential:
-        check_together(documents)
+        check_compatible(documents)
     if not documents and not deletions:
         raise ConfigError("the patch contains no document")
     # A deletion is applied before the document that contains it. All v1alpha1 steps come first.
@@ -114,7 +114,7 @@ def _apply_json_patch(
 ) -> list[Document]:
     if len(documents) != 1:
         raise ConfigError("a JSON patch cannot be applied to a multi-document config; use a strategic merge patch")
-    changed = jsonpatch.apply(documents[0].written(release), operations)
+    changed = jsonpatch.apply(documents[0].encode(release), operations)
     return read_documents(compose(emit.dump([changed])), release)
 
 
@@ -136,22 +136,22 @@ def _apply_strategic_patch(documents: list[Document], patch: Patch, release: Rel
         elif target is None:
             documents.append(step.copy())
             targets += documents[-1:] if release >= _SEQUENTIAL_MERGE_SINCE else []
-        elif target.leftover:
+        elif target.unmatched_deletion:
             raise ConfigError(f"{step.title} cannot be added: an earlier patch deleted it before it existed")
         else:
             merge(target.struct, target.values, step.values, release)
             target.uncopyable |= step.uncopyable
-    check_together(documents)
-    return in_order(documents)
+    check_compatible(documents)
+    return v1alpha1_first(documents)
 
 
 def _apply_deletion(step: Deletion, target: Document, release: Release, tolerant: bool) -> bool:
     """Apply a deletion, and return whether it deletes the whole document."""
     try:
-        if target.leftover and step.path:
-            raise nothing_at(step)
-        return bool(target.leftover) or delete(step, target, release)
-    except AbsentError:
+        if target.unmatched_deletion and step.path:
+            raise no_match_error(step)
+        return bool(target.unmatched_deletion) or delete(step, target, release)
+    except NoMatchError:
         if tolerant:
             return False
         raise
@@ -159,8 +159,8 @@ def _apply_deletion(step: Deletion, target: Document, release: Release, tolerant
 
 def _is_target(step: Document | Deletion, document: Document) -> bool:
     """Return whether a step targets a document. Talos compares apiVersion, kind and name."""
-    if document.leftover:
-        return document.leftover == _identity(step)
+    if document.unmatched_deletion:
+        return document.unmatched_deletion == _identity(step)
     if isinstance(step, Deletion) and step.kind != V1ALPHA1_KIND:
         has_name = is_named(step.kind)
         return document.id == step.id and step.api_version == V1ALPHA1_KIND and bool(step.name) == has_name
@@ -181,4 +181,4 @@ def _deletion_placeholder(step: Deletion) -> Document:
     title = f"{step.kind}/{step.name}"
     message = f"$patch: delete finds no document {title} in the configuration"
     refusal = Problem(message, line=step.line) if step.name else None
-    return Document("", Struct(""), {}, leftover=_identity(step), refusal=refusal)
+    return Document("", Struct(""), {}, unmatched_deletion=_identity(step), write_error=refusal)

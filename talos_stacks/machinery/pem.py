@@ -31,12 +31,12 @@ _BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----\n.*?\n-----END \1-----", re.D
 class PemError(ValueError):
     """A PEM value that cannot be imported, with a hint. The message is phrased to follow the name of the file."""
 
-    def __init__(self, message: str, cure: str = "use the original, unmodified PEM file") -> None:
+    def __init__(self, message: str, hint: str = "use the original, unmodified PEM file") -> None:
         super().__init__(message)
-        self.cure = cure
+        self.hint = hint
 
 
-def header(text: str) -> str:
+def pem_label(text: str) -> str:
     """Return the label after BEGIN on the first line, or an empty string."""
     first = text.strip().split("\n", 1)[0].strip()
     return first[11:-5] if first.startswith("-----BEGIN ") and first.endswith("-----") else ""
@@ -44,7 +44,7 @@ def header(text: str) -> str:
 
 def read_key(text: str) -> PrivateKey:
     """Parse a PEM private key. Raises ValueError if Talos would not accept it."""
-    kind = header(text)
+    kind = pem_label(text)
     if kind not in _KINDS:
         raise ValueError("its PEM header must be RSA, EC or ED25519 PRIVATE KEY")
     key = _load_key(text)
@@ -64,7 +64,7 @@ def write_key(key: PrivateKey) -> str:
 def key_problem(text: str, *, typed: bool = True) -> str:
     """Return the problem with a private key, or an empty string. ``typed`` requires the key type in the header."""
     try:
-        read_key(text) if typed or header(text) != "PRIVATE KEY" else _load_key(text)
+        read_key(text) if typed or pem_label(text) != "PRIVATE KEY" else _load_key(text)
     except ValueError as error:
         return f"is not a valid Talos private key: {error}"
     return ""
@@ -72,7 +72,7 @@ def key_problem(text: str, *, typed: bool = True) -> str:
 
 def certificate_problem(text: str) -> str:
     """Return the problem with a certificate, or an empty string."""
-    if header(text) != "CERTIFICATE":
+    if pem_label(text) != "CERTIFICATE":
         return "is not a valid certificate: its PEM header must be CERTIFICATE"
     try:
         x509.load_pem_x509_certificate(text.encode(errors="surrogateescape"))
@@ -83,20 +83,20 @@ def certificate_problem(text: str) -> str:
 
 def blocks_problem(text: str, kind: str = "") -> str:
     """Return a problem unless the text has PEM blocks, all labeled ``kind`` if that is given."""
-    kinds = {header(block) for block in _blocks(text) if _is_base64(block)}
+    kinds = {pem_label(block) for block in _blocks(text) if _is_base64(block)}
     if not kinds:
         return "contains no PEM data"
     return f"contains PEM blocks other than {kind}" if kind and kinds != {kind} else ""
 
 
-def converted_key(text: str) -> str:
+def convert_key(text: str) -> str:
     """Convert a private key from openssl or kubeadm to Talos's format. A key in that format is returned unchanged.
 
     Accepts PKCS#8, explicit curve parameters, surrounding text and EC PARAMETERS blocks, and Windows line endings.
     Raises PemError for a key that is encrypted, too short, or of an unsupported type or curve.
     """
-    blocks = [block for block in _blocks(text) if header(block) != "EC PARAMETERS"]
-    keys = [block for block in blocks if header(block).endswith("PRIVATE KEY")]
+    blocks = [block for block in _blocks(text) if pem_label(block) != "EC PARAMETERS"]
+    keys = [block for block in blocks if pem_label(block).endswith("PRIVATE KEY")]
     if len(keys) != 1:
         raise PemError(f"contains {len(keys)} private keys, not one" if keys else "contains no PEM private key")
     if "ENCRYPTED" in keys[0]:
@@ -113,9 +113,9 @@ def converted_key(text: str) -> str:
     return text if text.strip() == converted.strip() else converted
 
 
-def converted_certificate(text: str) -> str:
+def convert_certificate(text: str) -> str:
     """Return the certificate without surrounding text. Raises PemError unless the text has exactly one."""
-    blocks = [block for block in _blocks(text) if header(block) in ("CERTIFICATE", "X509 CERTIFICATE")]
+    blocks = [block for block in _blocks(text) if pem_label(block) in ("CERTIFICATE", "X509 CERTIFICATE")]
     if not blocks:
         raise PemError("contains no PEM certificate")
     if len(blocks) > 1:
@@ -125,13 +125,13 @@ def converted_certificate(text: str) -> str:
         certificate = x509.load_pem_x509_certificate(blocks[0].encode())
     except ValueError:
         raise PemError("is not a valid certificate: it cannot be parsed") from None
-    is_unchanged = header(blocks[0]) == "CERTIFICATE" and text.strip() == blocks[0]
+    is_unchanged = pem_label(blocks[0]) == "CERTIFICATE" and text.strip() == blocks[0]
     return text if is_unchanged else certificate.public_bytes(Encoding.PEM).decode()
 
 
 def public_keys(text: str) -> list[PublicKeyTypes]:
     """Return all public keys in a PEM text, in order. Raises ValueError if one cannot be parsed."""
-    blocks = [block for block in _blocks(text) if header(block).endswith("PUBLIC KEY")]
+    blocks = [block for block in _blocks(text) if pem_label(block).endswith("PUBLIC KEY")]
     try:
         return [load_pem_public_key(block.encode()) for block in blocks]
     except (ValueError, UnsupportedAlgorithm):

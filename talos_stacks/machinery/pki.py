@@ -17,7 +17,7 @@ from talos_stacks.machinery.contract import contract_of
 from talos_stacks.machinery.pem import PrivateKey, read_key, write_key
 from talos_stacks.machinery.secrets import Bundle, KeyPair
 
-SERVER, CLIENT = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
+SERVER_AUTH, CLIENT_AUTH = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
 CA_LIFETIME = timedelta(hours=87600)
 CLIENT_LIFETIME = timedelta(hours=8760)
 _LETTERS = "0123456789abcdefghijklmnopqrstuvwxyz"
@@ -37,22 +37,22 @@ def generate_secrets(talos_version: str = "v1.13", now: datetime | None = None) 
         bootstrap_token=new_token(),
         trustd_token=new_token(),
         secretbox_encryption_secret=base64.b64encode(secrets.token_bytes(32)).decode(),
-        etcd=new_authority(ec.generate_private_key(ec.SECP256R1()), moment, organization="etcd"),
-        k8s=kubernetes_authority(moment),
-        k8s_aggregator=new_authority(ec.generate_private_key(ec.SECP256R1()), moment),
+        etcd=create_ca(ec.generate_private_key(ec.SECP256R1()), moment, organization="etcd"),
+        k8s=generate_kubernetes_ca(moment),
+        k8s_aggregator=create_ca(ec.generate_private_key(ec.SECP256R1()), moment),
         k8s_service_account=KeyPair("", write_key(service_account)),
-        os=talos_authority(moment),
+        os=generate_talos_ca(moment),
     )
 
 
-def talos_authority(now: datetime) -> KeyPair:
+def generate_talos_ca(now: datetime) -> KeyPair:
     """Generate a Talos API CA."""
-    return new_authority(ed25519.Ed25519PrivateKey.generate(), now, organization="talos")
+    return create_ca(ed25519.Ed25519PrivateKey.generate(), now, organization="talos")
 
 
-def kubernetes_authority(now: datetime) -> KeyPair:
+def generate_kubernetes_ca(now: datetime) -> KeyPair:
     """Generate a Kubernetes CA."""
-    return new_authority(ec.generate_private_key(ec.SECP256R1()), now, organization="kubernetes")
+    return create_ca(ec.generate_private_key(ec.SECP256R1()), now, organization="kubernetes")
 
 
 def new_token() -> str:
@@ -61,18 +61,18 @@ def new_token() -> str:
     return f"{first}.{second}"
 
 
-def named(organization: str = "", common_name: str = "") -> x509.Name:
+def subject_name(organization: str = "", common_name: str = "") -> x509.Name:
     """Build a certificate subject."""
     parts = ((NameOID.ORGANIZATION_NAME, organization), (NameOID.COMMON_NAME, common_name))
     return x509.Name([x509.NameAttribute(oid, value) for oid, value in parts if value])
 
 
-def new_authority(key: PrivateKey, now: datetime, organization: str = "") -> KeyPair:
+def create_ca(key: PrivateKey, now: datetime, organization: str = "") -> KeyPair:
     """Create a self-signed CA. As in Talos, the aggregator CA has no organization and so an empty subject."""
-    name = named(organization)
+    name = subject_name(organization)
     builder = _builder(key, name, name, now, CA_LIFETIME)
     builder = builder.add_extension(_key_usage(signs_certificates=True), critical=True)
-    builder = builder.add_extension(x509.ExtendedKeyUsage([SERVER, CLIENT]), critical=False)
+    builder = builder.add_extension(x509.ExtendedKeyUsage([SERVER_AUTH, CLIENT_AUTH]), critical=False)
     builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
     builder = builder.add_extension(x509.SubjectKeyIdentifier(secrets.token_bytes(20)), critical=False)
     return KeyPair(_sign(builder, key), write_key(key))
@@ -86,11 +86,11 @@ def client_certificate(
     now: datetime | None = None,
 ) -> KeyPair:
     """Issue a client certificate with a new key of the CA's key type. Raises ValueError if the CA is invalid."""
-    subject, key = named(organization, common_name), _generate_key_like(read_key(ca.key))
-    return issue(ca, key, subject, [CLIENT], now=now or datetime.now(UTC), lifetime=lifetime)
+    subject, key = subject_name(organization, common_name), _generate_key_like(read_key(ca.key))
+    return issue_certificate(ca, key, subject, [CLIENT_AUTH], now=now or datetime.now(UTC), lifetime=lifetime)
 
 
-def issue(
+def issue_certificate(
     ca: KeyPair,
     key: PrivateKey,
     subject: x509.Name,

@@ -8,10 +8,10 @@ from contextlib import suppress
 from ipaddress import ip_interface
 from typing import Any
 
-from talos_stacks.machinery.go_formats import address_text, bytes_of, duration, duration_text
-from talos_stacks.machinery.urls import go_url
+from talos_stacks.machinery.go_formats import format_address, format_go_duration, parse_byte_size, parse_go_duration
+from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.yaml.emit import Verbatim
-from talos_stacks.machinery.yaml.load import ScalarNode, plain, text_of
+from talos_stacks.machinery.yaml.load import ScalarNode, scalar_value, text_of
 
 _TRUE = frozenset(("y", "Y", "yes", "Yes", "YES", "on", "On", "ON"))
 _NUMBER = re.compile(r"[-+]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?")
@@ -33,7 +33,7 @@ def read_argument(node: ScalarNode) -> str:
 
 def read_bool(node: ScalarNode) -> bool:
     """Parse true or false, or one of their YAML 1.1 synonyms."""
-    value = plain(node)
+    value = scalar_value(node)
     if isinstance(value, bool):
         return value
     if value in _TRUE:
@@ -47,7 +47,7 @@ def read_integer(low: int, high: int) -> Callable[[ScalarNode], int]:
     """Return a parser for integers in an inclusive range."""
 
     def read(node: ScalarNode) -> int:
-        value = plain(node)
+        value = scalar_value(node)
         if isinstance(value, float) and value.is_integer():
             value = int(value)
         if isinstance(value, bool) or not isinstance(value, int) or not low <= value <= high:
@@ -59,20 +59,20 @@ def read_integer(low: int, high: int) -> Callable[[ScalarNode], int]:
 
 def read_duration(node: ScalarNode) -> str:
     """Parse a duration and normalize it to Go's format. A zero duration becomes an empty string."""
-    value = plain(node)
+    value = scalar_value(node)
     if type(value) is int and value == 0:
         return ""
-    nanoseconds = duration(value) if isinstance(value, str) else None
+    nanoseconds = parse_go_duration(value) if isinstance(value, str) else None
     if nanoseconds is None:
         raise ValueError("a duration such as 30s or 1h15m")
-    return duration_text(nanoseconds) if nanoseconds else ""
+    return format_go_duration(nanoseconds) if nanoseconds else ""
 
 
 def read_bytes(node: ScalarNode) -> str:
     """Parse a size in bytes, which may be negative."""
     text = text_of(node)
     if text:
-        bytes_of(text.removeprefix("-"))
+        parse_byte_size(text.removeprefix("-"))
     return text
 
 
@@ -80,7 +80,7 @@ def read_old_bytes(node: ScalarNode) -> str:
     """Parse a size in bytes as Talos did before 1.13, without negative values."""
     text = text_of(node)
     if text:
-        bytes_of(text)
+        parse_byte_size(text)
     return text
 
 
@@ -105,19 +105,19 @@ def read_size(node: ScalarNode) -> str:
 
 def read_disk_size(node: ScalarNode) -> int | str:
     """Parse a size into the form that Talos writes: "100 GB", or a byte count if that form would round."""
-    size = bytes_of(text_of(node))
+    size = parse_byte_size(text_of(node))
     for unit, factor in (("EB", 10**18), ("PB", 10**15), ("TB", 10**12), ("GB", 10**9), ("MB", 10**6), ("kB", 1000)):
         if size >= factor:
             value = size / factor
             text = f"{value:.0f} {unit}" if value >= 10 else f"{value:.1f} {unit}"
-            return text if bytes_of(text) == size else size
+            return text if parse_byte_size(text) == size else size
     return size
 
 
 def read_disk_condition(node: ScalarNode) -> str:
     """Parse a size with an optional comparison operator, such as ">= 100GB"."""
     text = text_of(node).strip()
-    bytes_of(re.sub(r"^(?:>=|<=|>|<|==)", "", text).strip())
+    parse_byte_size(re.sub(r"^(?:>=|<=|>|<|==)", "", text).strip())
     return text
 
 
@@ -141,7 +141,7 @@ def read_address(node: ScalarNode) -> str:
     if not text:
         return ""
     try:
-        return address_text(text)
+        return format_address(text)
     except ValueError:
         raise ValueError("an IP address") from None
 
@@ -154,7 +154,7 @@ def read_prefix(node: ScalarNode) -> str:
     _, slash, bits = text.partition("/")
     if slash and re.fullmatch(r"0|[1-9][0-9]{0,2}", bits) and "%" not in text:
         try:
-            return f"{address_text(str(ip_interface(text).ip))}/{bits}"
+            return f"{format_address(str(ip_interface(text).ip))}/{bits}"
         except ValueError:
             pass
     raise ValueError("an IP prefix such as 10.0.0.0/24")
@@ -168,7 +168,7 @@ def read_address_port(node: ScalarNode) -> str:
     host, _, port = text.rpartition(":")
     if port.isdecimal() and int(port) < 65536 and (host.startswith("[") == (":" in host)):
         try:
-            address = address_text(host.strip("[]"))
+            address = format_address(host.strip("[]"))
         except ValueError:
             pass
         else:
@@ -196,9 +196,9 @@ def read_port_range(node: ScalarNode) -> int | str:
 
 def read_url(node: ScalarNode) -> str:
     """Parse a URL as Go does."""
-    return go_url(text_of(node)).text
+    return parse_go_url(text_of(node)).text
 
 
-def read_octal(value: Any) -> Any:
+def format_octal(value: Any) -> Any:
     """Format file permissions in octal."""
     return Verbatim(f"0o{value:o}")

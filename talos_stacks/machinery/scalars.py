@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.machinery.readers import (
+    format_octal,
     read_address,
     read_address_port,
     read_argument,
@@ -18,7 +19,6 @@ from talos_stacks.machinery.readers import (
     read_hardware_address,
     read_integer,
     read_mode,
-    read_octal,
     read_old_bytes,
     read_old_size,
     read_port_range,
@@ -44,8 +44,8 @@ class Kind:
 
     read: Callable[[ScalarNode], Any]
     zero: Any = ""
-    written: Callable[[Any], Any] | None = None
-    always: bool = False
+    serialize: Callable[[Any], Any] | None = None
+    always_overwritten: bool = False
     as_text: bool = True
 
 
@@ -81,14 +81,14 @@ KINDS: dict[str, Kind] = {
     "int32": Kind(read_integer(-(2**31), 2**31 - 1), 0, as_text=False),
     **{f"uint{bits}": Kind(read_integer(0, 2**bits - 1), 0, as_text=False) for bits in (8, 16, 32, 64)},
     "duration": Kind(read_duration, as_text=False),
-    "cel": Kind(read_string, always=True),
-    "bytes": Kind(read_bytes, always=True),
+    "cel": Kind(read_string, always_overwritten=True),
+    "bytes": Kind(read_bytes, always_overwritten=True),
     "size": Kind(read_size),
-    "oldbytes": Kind(read_old_bytes, always=True),
+    "oldbytes": Kind(read_old_bytes, always_overwritten=True),
     "oldsize": Kind(read_old_size),
     "disksize": Kind(read_disk_size, 0, as_text=False),
     "diskcondition": Kind(read_disk_condition, as_text=False),
-    "filemode": Kind(read_mode, 0, read_octal, as_text=False),
+    "filemode": Kind(read_mode, 0, format_octal, as_text=False),
     "base64": Kind(read_base64, as_text=False),
     "address": Kind(read_address),
     "prefix": Kind(read_prefix),

@@ -43,7 +43,7 @@ class Bundle:
     aescbc_encryption_secret: str = field(default="", repr=False)
 
 
-TEXTS: Mapping[str, tuple[str, str]] = {
+STRING_PATHS: Mapping[str, tuple[str, str]] = {
     "cluster_id": ("cluster", "id"),
     "cluster_secret": ("cluster", "secret"),
     "bootstrap_token": ("secrets", "bootstraptoken"),
@@ -53,7 +53,7 @@ TEXTS: Mapping[str, tuple[str, str]] = {
 }
 """The secrets.yaml path of each string field of a bundle."""
 OPTIONAL = frozenset({"secretbox_encryption_secret", "aescbc_encryption_secret"})
-PAIRS: Mapping[str, str] = {
+KEY_PAIR_NAMES: Mapping[str, str] = {
     "etcd": "etcd",
     "k8s": "k8s",
     "k8s_aggregator": "k8saggregator",
@@ -61,7 +61,7 @@ PAIRS: Mapping[str, str] = {
     "os": "os",
 }
 """The name of each key pair under ``certs`` in secrets.yaml."""
-KEY_ALONE = "k8s_service_account"
+KEY_WITHOUT_CERTIFICATE = "k8s_service_account"
 _PROPERTIES = {
     "bootstraptoken": "bootstrapToken",
     "secretboxencryptionsecret": "secretboxEncryptionSecret",
@@ -78,7 +78,7 @@ def read_secrets_yaml(text: str) -> Bundle:
     document = secrets_document(text)
     problems: list[Problem] = []
     bundle = read_tree(document, problems)
-    for attribute, name in PAIRS.items():
+    for attribute, name in KEY_PAIR_NAMES.items():
         pair: KeyPair = getattr(bundle, attribute)
         if pair.key and (problem := key_problem(pair.key)):
             problems.append(Problem(f"certs.{name}.key {problem}", ("certs", name, "key")))
@@ -109,7 +109,7 @@ def write_secrets_yaml(bundle: Bundle) -> str:
 def from_properties(properties: Mapping[str, Any]) -> Bundle:
     """Parse the provider's ``machineSecrets``, in camelCase or in the SDK's snake_case. Raises ConfigError."""
     problems: list[Problem] = []
-    bundle = read_tree(normalised(properties), problems)
+    bundle = read_tree(normalize_keys(properties), problems)
     if problems:
         raise ConfigError(*problems)
     return bundle
@@ -124,27 +124,27 @@ def to_properties(bundle: Bundle) -> dict[str, Any]:
 def read_tree(document: Mapping[str, Any], problems: list[Problem]) -> Bundle:
     """Convert a tree to a bundle. Missing and non-string values become empty and are added to ``problems``."""
     values: dict[str, Any] = {}
-    for attribute, (section, key) in TEXTS.items():
+    for attribute, (section, key) in STRING_PATHS.items():
         values[attribute] = _read_string(document, (section, key), problems, optional=attribute in OPTIONAL)
-    for attribute, name in PAIRS.items():
-        crt = "" if attribute == KEY_ALONE else _read_pem(document, ("certs", name, "crt"), problems)
+    for attribute, name in KEY_PAIR_NAMES.items():
+        crt = "" if attribute == KEY_WITHOUT_CERTIFICATE else _read_pem(document, ("certs", name, "crt"), problems)
         values[attribute] = KeyPair(crt, _read_pem(document, ("certs", name, "key"), problems))
     return Bundle(**values)
 
 
-def encoded(pem: str) -> str:
+def encode_pem(pem: str) -> str:
     """Encode PEM text in base64, as machine configs, secrets.yaml and the provider store it."""
     return base64.b64encode(pem.encode()).decode()
 
 
 def _to_tree(bundle: Bundle) -> dict[str, Any]:
     tree: dict[str, Any] = {}
-    for attribute, (section, key) in TEXTS.items():
+    for attribute, (section, key) in STRING_PATHS.items():
         if value := getattr(bundle, attribute):
             tree.setdefault(section, {})[key] = value
     tree["certs"] = {
-        name: {part: encoded(pem) for part in ("crt", "key") if (pem := getattr(getattr(bundle, attribute), part))}
-        for attribute, name in PAIRS.items()
+        name: {part: encode_pem(pem) for part in ("crt", "key") if (pem := getattr(getattr(bundle, attribute), part))}
+        for attribute, name in KEY_PAIR_NAMES.items()
     }
     return tree
 
@@ -157,11 +157,11 @@ def _to_provider_keys(tree: Any) -> Any:
     )
 
 
-def normalised(tree: Any) -> Any:
+def normalize_keys(tree: Any) -> Any:
     """Convert keys such as ``bootstrapToken`` and ``bootstrap_token`` to their secrets.yaml spelling."""
     if not isinstance(tree, Mapping):
         return tree
-    plain = {key.replace("_", "").lower(): normalised(item) for key, item in tree.items()}
+    plain = {key.replace("_", "").lower(): normalize_keys(item) for key, item in tree.items()}
     return {"crt" if key == "cert" else key: item for key, item in plain.items()}
 
 

@@ -9,7 +9,7 @@ _STAMP = re.compile(rf"{_DATE}(?:[Tt]{_TIME}(Z|[-+]\d{{2}}:\d{{2}})| +{_TIME})?"
 _LEAP_YEAR = 4  # substitutes for the year 0, which Go supports and Python does not
 
 
-def timestamp(text: str) -> str | None:
+def normalize_timestamp(text: str) -> str | None:
     """Return a date or time as Talos would serialize it, or None if Talos treats the text as a string."""
     match = _STAMP.fullmatch(text)
     if match is None:

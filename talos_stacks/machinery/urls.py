@@ -74,7 +74,7 @@ class Url:
         return Url(**parts | {"force_query": other.force_query, "omit_host": other.omit_host})
 
 
-def go_url(text: str) -> Url:
+def parse_go_url(text: str) -> Url:
     """Parse a URL. Raises ValueError if Go would reject it."""
     rest, _, fragment = text.partition("#")
     if re.search(r"[\x00-\x1f\x7f]", rest):

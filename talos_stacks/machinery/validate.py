@@ -17,10 +17,10 @@ from talos_stacks.machinery.checks import (
 )
 from talos_stacks.machinery.checks.cluster import check_cluster, check_cni
 from talos_stacks.machinery.checks.conflicts import check_conflicts
+from talos_stacks.machinery.checks.cross_document import check_cross_document
 from talos_stacks.machinery.checks.devices import check_kubespan, check_network
 from talos_stacks.machinery.checks.machine import check_machine, machine_type
 from talos_stacks.machinery.checks.problems import Problems
-from talos_stacks.machinery.checks.whole import check_whole
 from talos_stacks.machinery.configuration import Configuration
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import Problem
@@ -50,12 +50,12 @@ def validate(configuration: Configuration, mode: str = "metal", *, at_runtime: b
         _check_v1alpha1(configuration, mode, problems)
     for document in configuration.documents:
         if check := _CHECKS.get(document.kind):
-            check(document.values, problems.of(document.title))
+            check(document.values, problems.for_document(document.title))
     if configuration.complete:
         for document in configuration.documents:
-            check_conflicts(document.kind, document.values, configuration.v1alpha1, problems.under(document.title, ()))
+            check_conflicts(document.kind, document.values, configuration.v1alpha1, problems.nested(document.title, ()))
     if configuration.release >= (1, 14, 0):
-        check_whole(configuration, mode, problems)
+        check_cross_document(configuration, mode, problems)
     if at_runtime and configuration.release >= (1, 12, 0):
         _check_images(configuration, problems)
     if problems.errors:
@@ -91,7 +91,7 @@ def _images(configuration: Configuration, problems: Problems) -> Iterator[tuple[
         yield problems, f"{part}.{name}.image", get(configuration.v1alpha1, part, name, "image") or ""
     for document in configuration.documents:
         if document.kind in _WITH_IMAGES and document.values.get("enabled") is not False:
-            yield problems.of(document.title), "image", document.values.get("image", "")
+            yield problems.for_document(document.title), "image", document.values.get("image", "")
 
 
 def _check_images(configuration: Configuration, problems: Problems) -> None:

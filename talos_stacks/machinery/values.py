@@ -8,7 +8,7 @@ from talos_stacks.machinery.yaml.emit import Verbatim
 T = TypeVar("T")
 
 
-class GeneralMap(dict[str, Any]):
+class NonStringKeyMap(dict[str, Any]):
     """A map with a non-string key. Talos cannot deep-copy such a map, so no further patch can be applied."""
 
 
@@ -22,14 +22,14 @@ def get(values: Any, *path: str | int) -> Any:
 def is_uncopyable(value: Any) -> bool:
     """Return whether a value contains a date or a map with a non-string key."""
     if isinstance(value, dict):
-        return isinstance(value, GeneralMap) or any(map(is_uncopyable, value.values()))
+        return isinstance(value, NonStringKeyMap) or any(map(is_uncopyable, value.values()))
     return any(map(is_uncopyable, value)) if isinstance(value, list) else isinstance(value, Verbatim)
 
 
-def copied(value: T) -> T:
+def deep_copy(value: T) -> T:
     """Return a deep copy of nested dicts and lists."""
     if isinstance(value, dict):
-        return type(value)((key, copied(item)) for key, item in value.items())
+        return type(value)((key, deep_copy(item)) for key, item in value.items())
     if isinstance(value, list):
-        return [copied(item) for item in value]  # type: ignore[return-value]
+        return [deep_copy(item) for item in value]  # type: ignore[return-value]
     return value

@@ -6,14 +6,14 @@ from functools import partial
 from pathlib import Path
 
 from talos_stacks.findings import Finding
-from talos_stacks.machinery.importing import Imported, RefusedSecrets, import_secrets_yaml, refusal
-from talos_stacks.machinery.secrets import encoded, write_secrets_yaml
+from talos_stacks.machinery.importing import ImportedSecrets, SecretsImportError, import_secrets_yaml, secrets_finding
+from talos_stacks.machinery.secrets import encode_pem, write_secrets_yaml
 from talos_stacks.migration.kubeadm import pki
 from talos_stacks.topology import Topology
 
-STORED = "machineSecrets"
+MACHINE_SECRETS_KEY = "machineSecrets"
 """The stack secret that holds a whole secrets.yaml. `secrets.importFrom` can name it in place of a file."""
-TOKEN = "bootstrapToken"  # noqa: S105 - a config key
+BOOTSTRAP_TOKEN_KEY = "bootstrapToken"  # noqa: S105 - a config key
 """The stack secret that is required with a kubeadm PKI directory."""
 
 
@@ -22,12 +22,12 @@ class SecretsSource:
     """The result of reading `secrets.importFrom`: a secrets.yaml, a kubeadm PKI directory or STORED."""
 
     path: Path
-    faults: tuple[Finding, ...] = ()
+    errors: tuple[Finding, ...] = ()
     """The errors that prevent the import."""
     warnings: tuple[Finding, ...] = ()
     missing: tuple[Finding, ...] = ()
     """Missing input. It is an error for a new cluster, but not for one whose secrets are already in the state."""
-    authorities: frozenset[str] = frozenset()
+    ca_certificates: frozenset[str] = frozenset()
     """The Talos and Kubernetes CA certificates, encoded as in a machine config."""
     text: str = field(default="", repr=False)
     """The secrets.yaml for the provider. Empty if the provider can read the file at ``path`` directly."""
@@ -46,9 +46,9 @@ def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str |
     try:
         missing = tuple(finding(*problem) for problem in _missing_input(source, path, secrets))
         imported = _import(source, path, secrets)
-    except RefusedSecrets as error:
+    except SecretsImportError as error:
         return SecretsSource(
-            path, tuple(finding(problem.message, problem.cure) for problem in error.findings), missing=missing
+            path, tuple(finding(problem.message, problem.hint) for problem in error.findings), missing=missing
         )
     except UnicodeDecodeError:
         return SecretsSource(path, (finding("is not UTF-8 text", "generate it with `talosctl gen secrets`"),))
@@ -57,12 +57,12 @@ def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str |
         return SecretsSource(path, (finding(f"{file_name}cannot be read: {error.strerror}", "make it readable"),))
     if imported is None:
         return SecretsSource(path, missing=missing)
-    warnings = tuple(finding(problem.message, problem.cure) for problem in imported.warnings)
-    is_usable_directly = source != STORED and path.is_file() and not imported.is_converted
+    warnings = tuple(finding(problem.message, problem.hint) for problem in imported.warnings)
+    is_usable_directly = source != MACHINE_SECRETS_KEY and path.is_file() and not imported.is_converted
     text = "" if missing or is_usable_directly else write_secrets_yaml(imported.bundle)
     # A kubeadm PKI has no Talos CA, so a new one is generated on every read.
     cas = [imported.bundle.k8s, *([] if path.is_dir() else [imported.bundle.os])]
-    return SecretsSource(path, (), warnings, missing, frozenset(encoded(ca.crt) for ca in cas), text)
+    return SecretsSource(path, (), warnings, missing, frozenset(encode_pem(ca.crt) for ca in cas), text)
 
 
 def pki_files(folder: Path) -> dict[str, str]:
@@ -73,26 +73,26 @@ def pki_files(folder: Path) -> dict[str, str]:
 
 
 def _missing_input(source: str, path: Path, secrets: Mapping[str, str | None]) -> Iterator[tuple[str, str]]:
-    if source == STORED:
-        if STORED not in secrets:
+    if source == MACHINE_SECRETS_KEY:
+        if MACHINE_SECRETS_KEY not in secrets:
             message = "is not a secret of this stack, but a new cluster needs it"
             yield message, "set it with `talos-stacks kubeadm import` before the first `pulumi up`"
     elif not path.exists():
         yield "is missing, but a new cluster needs it", "provide it before the first `pulumi up`"
-    elif path.is_dir() and TOKEN not in secrets:
-        message = f"is a kubeadm PKI directory, so a new cluster also needs a bootstrap token in the secret {TOKEN}"
-        yield message, f"set it with `pulumi config set --secret {TOKEN}`"
+    elif path.is_dir() and BOOTSTRAP_TOKEN_KEY not in secrets:
+        message = f"is a kubeadm PKI directory, so a new cluster also needs a bootstrap token in the secret {BOOTSTRAP_TOKEN_KEY}"
+        yield message, f"set it with `pulumi config set --secret {BOOTSTRAP_TOKEN_KEY}`"
 
 
-def _import(source: str, path: Path, secrets: Mapping[str, str | None]) -> Imported | None:
+def _import(source: str, path: Path, secrets: Mapping[str, str | None]) -> ImportedSecrets | None:
     """Import the secrets, or return None if they are missing or cannot be decrypted."""
-    if source == STORED:
-        stored = secrets.get(STORED)
+    if source == MACHINE_SECRETS_KEY:
+        stored = secrets.get(MACHINE_SECRETS_KEY)
         return None if stored is None else import_secrets_yaml(stored)
     if path.is_dir():
-        return pki.import_pki(pki_files(path), secrets.get(TOKEN))
+        return pki.import_pki(pki_files(path), secrets.get(BOOTSTRAP_TOKEN_KEY))
     if not path.exists():
         return None
     if not path.is_file():  # a pipe would block, and only its first reader would get the content
-        raise RefusedSecrets([refusal("", "is not a regular file", "save the secrets to a regular file")])
+        raise SecretsImportError([secrets_finding("", "is not a regular file", "save the secrets to a regular file")])
     return import_secrets_yaml(path.read_text(encoding="utf-8-sig"))

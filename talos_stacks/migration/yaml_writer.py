@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.machinery.yaml.emit import scalar
+from talos_stacks.machinery.yaml.emit import format_scalar
 from talos_stacks.topology.schema import CLUSTER_KEY
 
 _WIDTH = 116
@@ -16,7 +16,7 @@ _FLOW_SAFE = re.compile(r"[^,\[\]{}\n#]*")
 
 
 @dataclass(frozen=True)
-class Noted:
+class Commented:
     """A value with comments above it."""
 
     value: Any
@@ -27,8 +27,8 @@ class Noted:
 class Blank:
     """A value that the user must fill in. It is written as null, which `check` rejects."""
 
-    what: str
-    stand_in: Any = None
+    description: str
+    placeholder: Any = None
     """The placeholder that lets the rest of the file be validated."""
 
 
@@ -42,10 +42,10 @@ class Secret:
 def block(values: Mapping[str, Any], indent: str = "") -> Iterator[str]:
     """Yield the lines of a map."""
     for key, value in values.items():
-        if isinstance(value, Noted):
+        if isinstance(value, Commented):
             yield from comment(" ".join(value.notes), indent)
             value = value.value
-        yield from _entry(f"{indent}{scalar(key, '')}:", value, indent)
+        yield from _entry(f"{indent}{format_scalar(key, '')}:", value, indent)
 
 
 def stack_file(about: Iterable[str], cluster: Mapping[str, Any]) -> str:
@@ -65,7 +65,7 @@ def comment(text: str, indent: str = "") -> Iterator[str]:
 
 def _entry(key: str, value: Any, indent: str) -> Iterator[str]:
     if isinstance(value, Blank):
-        yield f"{key} # fill in: {value.what}"
+        yield f"{key} # fill in: {value.description}"
     elif isinstance(value, Mapping) and value:
         yield key
         yield from block(value, f"{indent}  ")
@@ -97,4 +97,4 @@ def _scalar(value: Any, indent: str) -> str:
         return f"{{{{ {json.dumps(value, ensure_ascii=False)} | flow }}}}"
     if isinstance(value, Mapping | list | tuple):
         return "{}" if isinstance(value, Mapping) else "[]"
-    return scalar(value, indent)
+    return format_scalar(value, indent)

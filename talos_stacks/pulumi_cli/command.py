@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from talos_stacks.pulumi_cli import recover, shims
 from talos_stacks.pulumi_cli.stack import PulumiError
 from talos_stacks.pulumi_cli.stack_errors import precheck_error
-from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, binary
+from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool
 
 NODE_COMMANDS = ("up", "update", "destroy", "refresh")
 """Pulumi commands that contact the nodes, and so need a gateway's ports to be open."""
@@ -21,7 +21,7 @@ NODE_COMMANDS = ("up", "update", "destroy", "refresh")
 def main(arguments: Sequence[str]) -> int:
     """Replace this process with Pulumi, or return an exit code if the command needs work before or after it."""
     try:
-        executable = binary(PULUMI, lambda line: print(line, file=sys.stderr))  # noqa: T201
+        executable = ensure_tool(PULUMI, lambda line: print(line, file=sys.stderr))  # noqa: T201
     except ToolError as error:
         sys.stderr.write(f"{error}\n")
         return 1

@@ -17,13 +17,13 @@ from ipaddress import IPv4Address
 from pathlib import Path
 
 from talos_stacks.clients.scaleway import Client, ScalewayError
-from talos_stacks.clients.scaleway.gateway import Gateway, Port
+from talos_stacks.clients.scaleway.gateway import Gateway, PortForward
 from talos_stacks.project import PROJECT
-from talos_stacks.pulumi_cli.processes import signals_left_to
+from talos_stacks.pulumi_cli.processes import forward_signals_to
 from talos_stacks.pulumi_cli.stack import MEMBERSHIP_TYPE, PulumiStack, run_pulumi
 from talos_stacks.pulumi_state import of_type
 from talos_stacks.topology import ScalewaySettings, Topology, TopologyError, load
-from talos_stacks.topology.port_forwards import KEPT, openings
+from talos_stacks.topology.port_forwards import MANAGED_VARIABLE, gateway_ports
 
 _CLUSTER_CONFIG = f"{PROJECT}:cluster"
 _SECRET_KEY_NAME = "scalewaySecretKey"  # noqa: S105 - the name of a config key
@@ -42,7 +42,7 @@ class PortForwards:
 
     stack: str
     settings: ScalewaySettings
-    ports: frozenset[Port]
+    ports: frozenset[PortForward]
     key: str = field(repr=False)
 
     async def run(self, command: Sequence[str], folder: Path | None, variables: Mapping[str, str]) -> int:
@@ -55,8 +55,8 @@ class PortForwards:
         except BaseException:
             await self.close()
             raise
-        process = subprocess.Popen(command, cwd=folder, env={**os.environ, **variables, KEPT: "yes"})
-        with signals_left_to(process):
+        process = subprocess.Popen(command, cwd=folder, env={**os.environ, **variables, MANAGED_VARIABLE: "yes"})
+        with forward_signals_to(process):
             keep_open = asyncio.create_task(self._keep_open(last_message))
             code = await asyncio.to_thread(process.wait)
             keep_open.cancel()
@@ -74,7 +74,7 @@ class PortForwards:
             await asyncio.sleep(_POLL_SECONDS if attempt else 0)
             try:
                 async with _gateway(self.settings, self.key) as gateway:
-                    return await gateway.shut(self.ports)
+                    return await gateway.close(self.ports)
             except PortForwardError as error:
                 last_error = error
         raise PortForwardError(
@@ -159,8 +159,8 @@ def _load_forwards(stack: PulumiStack, modes: Sequence[object]) -> PortForwards 
             f"cannot read the secrets of {stack.name}, which are needed to open and close the gateway's ports; set"
             " PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE, and check with `pulumi config`"
         )
-    rules = openings(topology, _deployed_addresses(stack))
-    ports = frozenset(Port(rule.public_port, str(rule.address), rule.port) for rule in rules)
+    rules = gateway_ports(topology, _deployed_addresses(stack))
+    ports = frozenset(PortForward(rule.public_port, str(rule.address), rule.port) for rule in rules)
     return PortForwards(stack.name, settings, ports, key)
 
 

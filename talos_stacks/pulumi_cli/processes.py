@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 
-def command_of(pid: int) -> str:
+def command_line(pid: int) -> str:
     """Return a process's command line, or "" if it has exited."""
     if Path("/proc/self").exists():
         try:
@@ -20,15 +20,15 @@ def command_of(pid: int) -> str:
     return subprocess.run(command, capture_output=True, text=True, check=False).stdout
 
 
-def end(processes: Iterable[int]) -> None:
+def terminate(processes: Iterable[int]) -> None:
     """Send SIGTERM to processes, and SIGKILL to those that still run after three seconds."""
     pids = list(processes)
-    send(pids, signal.SIGTERM)
-    wait_until(lambda: not any(running(pid) for pid in pids), within=3.0)
-    send([pid for pid in pids if running(pid)], signal.SIGKILL)
+    send_signal(pids, signal.SIGTERM)
+    wait_until(lambda: not any(is_running(pid) for pid in pids), within=3.0)
+    send_signal([pid for pid in pids if is_running(pid)], signal.SIGKILL)
 
 
-def send(processes: Iterable[int], number: signal.Signals) -> None:
+def send_signal(processes: Iterable[int], number: signal.Signals) -> None:
     """Send a signal to processes, ignoring those that have exited."""
     for pid in processes:
         try:
@@ -37,7 +37,7 @@ def send(processes: Iterable[int], number: signal.Signals) -> None:
             continue
 
 
-def running(pid: int) -> bool:
+def is_running(pid: int) -> bool:
     """Return whether a process is running. A zombie is not."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
@@ -53,7 +53,7 @@ def wait_until(condition: Callable[[], bool], within: float = 10.0) -> None:
 
 
 @contextlib.contextmanager
-def signals_left_to(process: subprocess.Popen[bytes]) -> Iterator[None]:
+def forward_signals_to(process: subprocess.Popen[bytes]) -> Iterator[None]:
     """Leave SIGINT to ``process``, which also gets it from the terminal, and forward SIGTERM to it."""
     previous_handlers = {
         signal.SIGINT: signal.signal(signal.SIGINT, lambda *_: None),

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from talos_stacks.pulumi_cli.processes import command_of
+from talos_stacks.pulumi_cli.processes import command_line
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, project_name
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, LOCK_ENTRY, LOCKED, NO_STACK, explain_error
 from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
@@ -39,11 +39,11 @@ class LockHolder:
     pid: int
     text: str
 
-    def alive(self) -> bool | None:
+    def is_alive(self) -> bool | None:
         """Return whether the process is still running, or None if it is on another host."""
         if self.host != socket.gethostname():
             return None
-        return "pulumi" in command_of(self.pid)
+        return "pulumi" in command_line(self.pid)
 
 
 _UNKNOWN_HOLDER = LockHolder("", 0, "the backend does not name the holder")
@@ -99,7 +99,7 @@ def _clear_pending(stack: PulumiStack, deployment: dict[str, Any]) -> list[LockH
     output = combined_output(result)
     if not LOCKED.search(output):
         raise PulumiError(output)
-    return holders_in(output)
+    return parse_lock_holders(output)
 
 
 def _list_backups(stack: PulumiStack, url: str) -> "list[StateBackup]":
@@ -136,16 +136,16 @@ def _remove_partial_files(stack: PulumiStack, url: str, force: bool) -> list[str
     if not url.startswith(SCHEME):
         return []
     files = StateFiles(url, stack.name, project_name(stack.folder))
-    partial = files.unreadable()
+    partial = files.partial_files()
     if not partial:
         return []
-    _require_dead_holders(stack, holders_in("\n".join(files.locks())), force)
+    _require_dead_holders(stack, parse_lock_holders("\n".join(files.locks())), force)
     for path in partial:
         path.unlink(missing_ok=True)
     return [f"removed a partially written file: {path}" for path in partial]
 
 
-def holders_in(text: str) -> list[LockHolder]:
+def parse_lock_holders(text: str) -> list[LockHolder]:
     """Return the lock holders listed in Pulumi's error message."""
     return [LockHolder(entry["host"], int(entry["pid"]), entry[0]) for entry in LOCK_ENTRY.finditer(text)]
 
@@ -153,12 +153,12 @@ def holders_in(text: str) -> list[LockHolder]:
 def _require_dead_holders(stack: PulumiStack, holders: Sequence[LockHolder], force: bool) -> None:
     """Raise PulumiError unless every holder is dead. ``force`` assumes that for holders on other hosts."""
     for holder in holders:
-        if holder.alive():
+        if holder.is_alive():
             raise PulumiError(
                 f"an update of {stack.name} is still running: {holder.text}; nothing was changed. Wait for it, or"
                 " interrupt it with Ctrl-C, which lets it finish its current steps and save the state"
             )
-    remote = [holder.text for holder in holders if holder.alive() is None]
+    remote = [holder.text for holder in holders if holder.is_alive() is None]
     if remote and not force:
         raise PulumiError(
             f"{stack.name} is locked ({'; '.join(remote)}), and this host cannot check whether that update is still"

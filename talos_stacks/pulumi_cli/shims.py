@@ -10,7 +10,7 @@ from shlex import join
 from talos_stacks.project import find_project
 
 
-def script(path: Path, command: list[str], before: str = ":") -> None:
+def write_script(path: Path, command: list[str], before: str = ":") -> None:
     """Write a shell script that runs ``before``, then executes ``command`` with the script's arguments appended."""
     path.parent.mkdir(parents=True, exist_ok=True)
     temporary = path.with_name(f".{path.name}.{os.getpid()}")  # concurrent runs may write the same script
@@ -25,7 +25,7 @@ def with_language_host(environment: Mapping[str, str]) -> dict[str, str]:
     It also exempts Pulumi's address from any proxy, because gRPC for Python has no exception for loopback.
     """
     folder = find_project() / ".engine"
-    language_host(folder)
+    write_language_host(folder)
     exceptions = environment.get("no_grpc_proxy", environment.get("no_proxy"))
     return {
         **environment,
@@ -34,9 +34,9 @@ def with_language_host(environment: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def language_host(folder: Path) -> None:
+def write_language_host(folder: Path) -> None:
     """Write the fallback language host into ``folder``, unless a real one is on PATH."""
     if not shutil.which("pulumi-language-python"):
-        script(
+        write_script(
             folder / "pulumi-language-python", [sys.executable, "-P", str(Path(__file__).with_name("language_host.py"))]
         )

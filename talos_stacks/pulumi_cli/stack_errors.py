@@ -25,7 +25,7 @@ _PROMPTING_COMMANDS = ("preview", "up")
 """Pulumi commands that prompt the user before they report a missing stack."""
 
 
-def called() -> str:
+def pulumi_command_name() -> str:
     """Return the command that the user must type to run Pulumi on this machine."""
     return "pulumi" if shutil.which("pulumi") else ".venv/bin/talos-stacks-pulumi"
 
@@ -43,7 +43,7 @@ def precheck_error(executable: Path, arguments: Sequence[str]) -> str:
 
 def explain_error(output: str, stack: str) -> str:
     """Return a message with a fix for a known Pulumi error, or "" for any other error."""
-    pulumi = called()
+    pulumi = pulumi_command_name()
     if NOT_LOGGED_IN.search(output):
         return f"pulumi is not logged in; log in to the backend of {stack} with `{pulumi} login`"
     if NO_STACK.search(output):

@@ -24,13 +24,13 @@ class StateFiles:
         self._root = Path(url.removeprefix(SCHEME).partition("?")[0]).expanduser() / ".pulumi"
         self._stack, self._project = stack, project
 
-    def unreadable(self) -> list[Path]:
+    def partial_files(self) -> list[Path]:
         """Return unreadable ``.attrs`` files, and temporary state files that were never renamed."""
         folder = self._root / "stacks" / self._project
         attributes = [path for path in sorted(folder.glob(f"{self._stack}.json*.attrs")) if not _is_json(path)]
         return attributes + sorted(folder.glob(f"{self._stack}.json*.tmp"))
 
-    def pending(self) -> list[dict[str, Any]]:
+    def pending_operations(self) -> list[dict[str, Any]]:
         """Return the pending operations, or none if the state cannot be read."""
         try:
             state = json.loads((self._root / "stacks" / self._project / f"{self._stack}.json").read_text())

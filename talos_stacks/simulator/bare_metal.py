@@ -21,7 +21,9 @@ _DATA_DISK_SIZE = 4 * 1024**4
 """The size of a data disk, in bytes."""
 
 
-def machine(node: Mapping[str, Any], platform: Mapping[str, Any], talos: str, architecture: str) -> dict[str, Any]:
+def hardware_for_node(
+    node: Mapping[str, Any], platform: Mapping[str, Any], talos: str, architecture: str
+) -> dict[str, Any]:
     """Return the hardware description of a node. ``platform`` is the stack's, and ``talos`` is the version to boot.
 
     An empty ``architecture`` selects the default.

@@ -5,7 +5,7 @@ import sys
 import time
 
 from talos_stacks.pulumi_cli.locks import hold
-from talos_stacks.pulumi_cli.recover import holders_in
+from talos_stacks.pulumi_cli.recover import parse_lock_holders
 from talos_stacks.pulumi_cli.stack import project_name
 from talos_stacks.pulumi_cli.statefiles import StateFiles
 from talos_stacks.simulator import control, html_summary, lifecycle, report
@@ -24,16 +24,16 @@ def up(run: Run, stack: StackFile, log: Log, snapshot: str = "") -> int:
     Raises LabError, before starting anything, if the stack has findings or cannot be simulated.
     """
     lifecycle.check_platform(stack)
-    html_summary.path_of(stack).unlink(missing_ok=True)  # an old report could be mistaken for this rehearsal's
-    for layer in stack.layers:
+    html_summary.report_path(stack).unlink(missing_ok=True)  # an old report could be mistaken for this rehearsal's
+    for layer in stack.deploy_order:
         check(layer)
     with hold(run.lock("up"), lambda: log(f"==> waiting for another rehearsal of {run.stack}")):
         started = time.monotonic()
         lifecycle.start(run, stack, log, snapshot)
-        inputs = html_summary.Subject.of(stack)
-        for layer in stack.layers:
+        inputs = html_summary.RehearsalInputs.of(stack)
+        for layer in stack.deploy_order:
             log(f"==> pulumi up --stack {layer.name}   ({time.monotonic() - started:.1f} s)")
-            pulumi = [sys.executable, "-m", "talos_stacks.pulumi_cli"] if layer.has_door else ["pulumi"]
+            pulumi = [sys.executable, "-m", "talos_stacks.pulumi_cli"] if layer.uses_port_forwards else ["pulumi"]
             if code := execute(run, [*pulumi, "up", "--yes", "--skip-preview", "--stack", layer.name]):
                 break
         seconds = time.monotonic() - started
@@ -76,10 +76,10 @@ def failure_hint(run: Run) -> str:
 def was_killed(run: Run) -> bool:
     """Return whether Pulumi was killed during an update. The next update fails until the stack is recovered."""
     files = StateFiles(run.backend, run.stack, project_name(run.project))
-    holders = holders_in("\n".join(files.locks()))
-    if any(holder.alive() for holder in holders):  # the update is still running
+    holders = parse_lock_holders("\n".join(files.locks()))
+    if any(holder.is_alive() for holder in holders):  # the update is still running
         return False
-    return bool(holders or files.unreadable() or files.pending())
+    return bool(holders or files.partial_files() or files.pending_operations())
 
 
 def recovery_hint(run: Run) -> str:

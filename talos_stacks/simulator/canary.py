@@ -10,14 +10,14 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from talos_stacks.clients.talos.kubernetes import Identity
-from talos_stacks.simulator.machine.http import ask
+from talos_stacks.simulator.machine.http import send_request
 
 
 async def describe_restored_data(kubeconfig: str) -> str:
     """Return one line with kube-system's UID and all namespaces. Raises OSError or TimeoutError."""
     server = next(line.split()[-1] for line in kubeconfig.splitlines() if line.strip().startswith("server:"))
     url, context = urlsplit(server), Identity.of(kubeconfig).context()
-    response = await ask(str(url.hostname), url.port or 443, context, "/api/v1/namespaces")
+    response = await send_request(str(url.hostname), url.port or 443, context, "/api/v1/namespaces")
     namespaces = {item["metadata"]["name"]: item["metadata"] for item in response.json()["items"]}
     system = namespaces["kube-system"]
     return (

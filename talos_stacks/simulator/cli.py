@@ -219,7 +219,7 @@ def _fault(options: argparse.Namespace) -> int:
     arguments = dict(map(_parse_fault_argument, options.arguments))
     if len(arguments) < len(options.arguments):
         raise LabError(f"{' '.join(options.arguments)}: duplicate argument; pass each one only once")
-    _print(report.format_faults(*control.fault(options.machine, options.fault, arguments, at=run.socket)))
+    _print(report.format_faults(*control.inject_fault(options.machine, options.fault, arguments, at=run.socket)))
     return 0
 
 
@@ -233,7 +233,7 @@ def _parse_fault_argument(text: str) -> tuple[str, float]:
 
 
 def _power(options: argparse.Namespace) -> int:
-    _print(report.format_machine(control.power(options.machine, options.state, at=_running_lab(options).socket)))
+    _print(report.format_machine(control.set_power(options.machine, options.state, at=_running_lab(options).socket)))
     return 0
 
 

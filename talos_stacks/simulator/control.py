@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, TypeAlias
 
-VARIABLE = "LAB_SOCKET"
+SOCKET_VARIABLE = "LAB_SOCKET"
 TIMEOUT = 60.0
 """Seconds to wait for a response."""
 
@@ -24,9 +24,9 @@ class ControlError(Exception):
 
 def call(request: str, *, at: Path | str | None = None, **arguments: Any) -> Any:
     """Send a request and return its result. Raises ControlError with the simulator's message."""
-    path = str(at or os.environ.get(VARIABLE, ""))
+    path = str(at or os.environ.get(SOCKET_VARIABLE, ""))
     if not path:
-        raise ControlError(f"{VARIABLE} is not set; run this command inside a lab")
+        raise ControlError(f"{SOCKET_VARIABLE} is not set; run this command inside a lab")
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
             connection.settimeout(TIMEOUT)
@@ -45,7 +45,7 @@ def call(request: str, *, at: Path | str | None = None, **arguments: Any) -> Any
     return response["result"]
 
 
-def machines(*, at: Path | str | None = None) -> list[dict[str, Any]]:
+def list_machines(*, at: Path | str | None = None) -> list[dict[str, Any]]:
     """Return the description of every machine, in order of creation."""
     result: list[dict[str, Any]] = call("machines", at=at)
     return result
@@ -62,7 +62,7 @@ def delete_machine(name: str, *, at: Path | str | None = None) -> bool:
     return bool(call("delete", machine=name, at=at))
 
 
-def power(name: str, state: str, *, at: Path | str | None = None) -> dict[str, Any]:
+def set_power(name: str, state: str, *, at: Path | str | None = None) -> dict[str, Any]:
     """Power a machine ``on`` or ``off``, or ``cycle`` it without a shutdown."""
     result: dict[str, Any] = call("power", machine=name, state=state, at=at)
     return result
@@ -74,7 +74,7 @@ def join(name: str, *, at: Path | str | None = None) -> dict[str, Any]:
     return result
 
 
-def fault(
+def inject_fault(
     name: str, kind: str, arguments: Mapping[str, float] | None = None, *, at: Path | str | None = None
 ) -> tuple[str, ActiveFaults]:
     """Inject a fault. Return the machine's name and its active faults."""

@@ -5,13 +5,13 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from talos_stacks.pulumi_cli.processes import signals_left_to
+from talos_stacks.pulumi_cli.processes import forward_signals_to
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
 
 
-def entering(run: Run, command: Sequence[str]) -> list[str]:
+def wrap_command(run: Run, command: Sequence[str]) -> list[str]:
     """Return a command line that runs ``command`` in the lab's namespace.
 
     If the stack reaches its nodes through gateway port forwards, the command runs in the external network instead.
@@ -20,7 +20,7 @@ def entering(run: Run, command: Sequence[str]) -> list[str]:
     if not settings.get("sealed"):
         return list(command)
     target = str(settings["pid"])
-    if "outside" in settings and read(run.stack, Path(settings["root"])).has_door:
+    if "outside" in settings and read(run.stack, Path(settings["root"])).uses_port_forwards:
         target += f":{settings['outside']}"
     return [sys.executable, "-P", "-m", "talos_stacks.simulator.namespace", target, *command]
 
@@ -28,9 +28,9 @@ def entering(run: Run, command: Sequence[str]) -> list[str]:
 def execute(run: Run, command: list[str]) -> int:
     """Run a command in the lab's namespace and environment, and return its exit code."""
     try:
-        process = subprocess.Popen(entering(run, command), env=run.environment())
+        process = subprocess.Popen(wrap_command(run, command), env=run.environment())
     except OSError as error:
         raise LabError(f"{command[0]}: {error.strerror}") from error
-    with signals_left_to(process):
+    with forward_signals_to(process):
         process.wait()
     return process.returncode if process.returncode >= 0 else 128 - process.returncode

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from talos_stacks.simulator import loopback
 from talos_stacks.simulator.loadbalancer import LoadBalancer
-from talos_stacks.simulator.namespace import CLONE_NEWNET, call
+from talos_stacks.simulator.namespace import CLONE_NEWNET, call_libc
 
 _OWN_NETWORK = "/proc/self/ns/net"
 
@@ -19,9 +19,9 @@ _OWN_NETWORK = "/proc/self/ns/net"
 def create_namespace() -> int:
     """Create the namespace without entering it, and return its file descriptor. The process must have one thread."""
     with _restore_network():
-        call("unshare", CLONE_NEWNET)
+        call_libc("unshare", CLONE_NEWNET)
         loopback.up()
-        loopback.every_address_is_local()
+        loopback.make_all_addresses_local()
         return os.open(_OWN_NETWORK, os.O_RDONLY)
 
 
@@ -36,7 +36,7 @@ class ExternalNetwork:
     async def forward(self, address: str, port: int, target: str, target_port: int) -> None:
         """Forward an external address and port into the lab. Raises OSError if the port is in use."""
         with _restore_network():
-            call("setns", self._network, CLONE_NEWNET)
+            call_libc("setns", self._network, CLONE_NEWNET)
             listener = socket.create_server((address, port))
         self._forwards[address, port] = proxy = LoadBalancer([target], target_port)
         await proxy.accept_from(listener)
@@ -53,5 +53,5 @@ def _restore_network() -> Iterator[None]:
     try:
         yield
     finally:
-        call("setns", original, CLONE_NEWNET)
+        call_libc("setns", original, CLONE_NEWNET)
         os.close(original)

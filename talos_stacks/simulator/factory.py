@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.simulator.images import image
-from talos_stacks.simulator.registry import NEWEST, OLDEST, Registry, version_of
-from talos_stacks.simulator.schematic import OFFICIAL, SchematicError, canonical, identity
+from talos_stacks.simulator.images import build_image
+from talos_stacks.simulator.registry import NEWEST, OLDEST, Registry, served_minor_version
+from talos_stacks.simulator.schematic import OFFICIAL_EXTENSIONS, SchematicError, canonicalize, schematic_id
 
 _MAX_SCHEMATIC_SIZE = 1 << 20
 """The size limit of a schematic, in bytes."""
@@ -41,11 +41,11 @@ class Factory:
         if path != "/schematics":
             return _text(HTTPStatus.NOT_FOUND, "404 page not found")
         try:
-            text = canonical(body.decode())
+            text = canonicalize(body.decode())
         except (SchematicError, UnicodeDecodeError) as error:
             self._record("schematic refused", why=str(error))
             return _text(HTTPStatus.BAD_REQUEST, str(error))
-        name = identity(text)
+        name = schematic_id(text)
         self._schematics[name] = text
         self._record("schematic", id=name)
         return _json({"id": name}, HTTPStatus.CREATED)
@@ -62,15 +62,17 @@ class Factory:
                 return self._manifest(f"factory/{installer}/{schematic}:{version}")
             case ["versions"]:
                 return _json([f"v1.{minor}.0" for minor in range(OLDEST[1], NEWEST[1] + 1)])
-            case ["version", version, "extensions", "official"] if version_of(version):
-                return _json([{"name": name, "ref": f"ghcr.io/{name}:{version}"} for name in sorted(OFFICIAL)])
+            case ["version", version, "extensions", "official"] if served_minor_version(version):
+                return _json(
+                    [{"name": name, "ref": f"ghcr.io/{name}:{version}"} for name in sorted(OFFICIAL_EXTENSIONS)]
+                )
             case ["healthz"]:
                 return _text(HTTPStatus.OK, "")
         return _text(HTTPStatus.NOT_FOUND, "404 page not found")
 
     def _manifest(self, installer: str) -> Response:
         """Respond as an OCI registry does, depending on whether the installer image exists."""
-        if reason := self._registry.missing(installer):
+        if reason := self._registry.pull_error(installer):
             error = {"code": "MANIFEST_UNKNOWN", "message": reason}
             return _json({"errors": [error]}, HTTPStatus.NOT_FOUND)
         index = {"schemaVersion": 2, "mediaType": _INDEX, "manifests": []}
@@ -79,9 +81,9 @@ class Factory:
     def _image(self, schematic: str, version: str, name: str) -> Response:
         if schematic not in self._schematics:
             return _text(HTTPStatus.NOT_FOUND, f"schematic ID {schematic!r} not found")
-        if not version_of(version):
+        if not served_minor_version(version):
             return _text(HTTPStatus.NOT_FOUND, f"version {version} is not available")
-        content = image(name, schematic, version)
+        content = build_image(name, schematic, version)
         if content is None:
             return _text(HTTPStatus.NOT_FOUND, f"no image is called {name}")
         self._record("image", schematic=schematic, version=version, name=name)

@@ -92,7 +92,7 @@ class Faults:
                 del self._active[machine][fault]
                 self._notify(machine, fault, False)
 
-    def on(self, machine: str, name: str) -> bool:
+    def is_active(self, machine: str, name: str) -> bool:
         """Return whether a fault is active."""
         return name in self._active.get(machine, {})
 
@@ -104,9 +104,9 @@ class Faults:
         """Return a copy of a machine's active faults with their arguments."""
         return {name: dict(args) for name, args in self._active.get(machine, {}).items()}
 
-    def drops(self, machine: str) -> bool:
+    def should_drop(self, machine: str) -> bool:
         """Count a call, and return whether the ``drop`` fault drops it."""
-        if not self.on(machine, "drop"):
+        if not self.is_active(machine, "drop"):
             return False
         self._calls[machine] = self._calls.get(machine, 0) + 1
         return self._calls[machine] % int(self.value(machine, "drop", "every")) == 0
@@ -116,7 +116,7 @@ class Faults:
             watcher(machine, name, active)
 
 
-def misplaced(name: str, *, kubeadm: bool, pods: bool) -> str:
+def unsupported_reason(name: str, *, kubeadm: bool, pods: bool) -> str:
     """Return why a kubeadm or Talos machine does not support a fault, or "" if it does.
 
     ``pods`` is true if the lab runs real Kubernetes, which is the only case in which there are pods.

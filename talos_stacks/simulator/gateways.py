@@ -11,7 +11,7 @@ from urllib.parse import parse_qs, urlsplit
 
 from talos_stacks.simulator.external_network import ExternalNetwork
 from talos_stacks.simulator.journal import Journal
-from talos_stacks.simulator.machine.http import Answer, Request
+from talos_stacks.simulator.machine.http import Request, Response
 from talos_stacks.simulator.run import Run
 
 _RULE_FIELDS = {"gateway_id", "protocol", "public_port", "private_ip", "private_port"}
@@ -33,7 +33,7 @@ class Gateways:
         self._external, self._journal = external, journal
         self._rules: dict[str, tuple[Gateway, dict[str, Any]]] = {}
 
-    async def answer(self, request: Request) -> Answer:
+    async def answer(self, request: Request) -> Response:
         """Handle a request."""
         url, gateways = urlsplit(request.path), self._list_gateways()
         for rule_id in [key for key, (gateway, _) in self._rules.items() if gateway not in gateways]:
@@ -50,8 +50,8 @@ class Gateways:
                 return await self._open_port(json.loads(request.body), gateways)
             case "DELETE", ["pat-rules", rule_id] if rule_id in self._rules:
                 self._close_port(rule_id)
-                return Answer(HTTPStatus.NO_CONTENT)
-        return Answer.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
+                return Response(HTTPStatus.NO_CONTENT)
+        return Response.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
 
     def _list_gateways(self) -> list[Gateway]:
         inventory = json.loads(self._inventory_file.read_text())["things"] if self._inventory_file.exists() else {}
@@ -62,18 +62,18 @@ class Gateways:
             if (entry["kind"], inventory[address]["kind"]) == ("public gateway", "public address")
         ]
 
-    async def _open_port(self, rule: dict[str, Any], gateways: Sequence[Gateway]) -> Answer:
+    async def _open_port(self, rule: dict[str, Any], gateways: Sequence[Gateway]) -> Response:
         gateway = next((item for item in gateways if item.gateway_id == rule.get("gateway_id")), None)
         if set(rule) != _RULE_FIELDS or rule["protocol"] != "tcp" or gateway is None:
-            return Answer.of({"message": "invalid argument(s)"}, HTTPStatus.BAD_REQUEST)
+            return Response.of({"message": "invalid argument(s)"}, HTTPStatus.BAD_REQUEST)
         port, address, private_port = (rule[name] for name in ("public_port", "private_ip", "private_port"))
         if any((owner, other["public_port"]) == (gateway, port) for owner, other in self._rules.values()):
-            return Answer.of({"message": f"public port {port} is already in use"}, HTTPStatus.CONFLICT)
+            return Response.of({"message": f"public port {port} is already in use"}, HTTPStatus.CONFLICT)
         await self._external.forward(gateway.address, port, address, private_port)
         created = {**rule, "id": str(uuid.uuid4()), "created_at": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}
         self._rules[created["id"]] = gateway, created
         self._journal.record("port-opened", port=port, leads_to=f"{address}:{private_port}")
-        return Answer.of(created)
+        return Response.of(created)
 
     def _close_port(self, rule_id: str) -> None:
         gateway, rule = self._rules.pop(rule_id)
@@ -81,5 +81,5 @@ class Gateways:
         self._journal.record("port-shut", port=rule["public_port"])
 
 
-def _listing(name: str, items: Sequence[Mapping[str, Any]]) -> Answer:
-    return Answer.of({name: items, "total_count": len(items)})
+def _listing(name: str, items: Sequence[Mapping[str, Any]]) -> Response:
+    return Response.of({name: items, "total_count": len(items)})

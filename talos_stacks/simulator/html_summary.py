@@ -16,13 +16,13 @@ from talos_stacks.findings import join_names
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile
-from talos_stacks.simulator.timeline import lanes
+from talos_stacks.simulator.timeline import build_lanes
 
 REVISION = "TARGET"
 """The environment variable with the Git revision to compare against. Pipelines set it."""
 
 
-def path_of(stack: StackFile) -> Path:
+def report_path(stack: StackFile) -> Path:
     """Return the path of a stack's report."""
     return stack.path.parent / "out" / f"rehearsal-{stack.name}.html"
 
@@ -36,7 +36,7 @@ class CommandResult:
 
 
 @dataclass(frozen=True)
-class Subject:
+class RehearsalInputs:
     """The topology and the config diff, captured when the rehearsal starts, because the files may change later."""
 
     revision: str
@@ -44,7 +44,7 @@ class Subject:
     diff: Future[CommandResult]
 
     @classmethod
-    def of(cls, stack: StackFile) -> "Subject":
+    def of(cls, stack: StackFile) -> "RehearsalInputs":
         """Start ``talos-stacks draw`` and ``diff`` in the background. Both read the files immediately."""
         revision = os.environ.get(REVISION) or "HEAD"
         executor = ThreadPoolExecutor()
@@ -55,7 +55,7 @@ class Subject:
         return cls(revision, drawing, diff)
 
 
-def write(run: Run, stack: StackFile, inputs: Subject, seconds: float, *, failed: bool) -> Path | None:
+def write(run: Run, stack: StackFile, inputs: RehearsalInputs, seconds: float, *, failed: bool) -> Path | None:
     """Write the report of a running lab and return its path. A stack with only a foundation has no report."""
     topology, compared = inputs.drawing.result().value, inputs.diff.result()
     if not topology:
@@ -78,10 +78,10 @@ def write(run: Run, stack: StackFile, inputs: Subject, seconds: float, *, failed
         changes=grouped(compared.value["nodes"]) if compared.value else (),
         compared=f"Machine configurations, compared with those of {inputs.revision}" if compared.value else "",
         not_compared="" if compared.value else f"The comparison with {inputs.revision} failed: {compared.error}",
-        lanes=lanes(journal.read(run.journal)),
+        lanes=build_lanes(journal.read(run.journal)),
         unit=f"Simulated time, {speed:g} times as fast as real time. etcd and Pulumi run in real time and look slow.",
     )
-    path = path_of(stack)
+    path = report_path(stack)
     path.parent.mkdir(exist_ok=True)
     path.write_text(html(page), encoding="utf-8")
     return path

@@ -49,7 +49,7 @@ FORMATS: Mapping[str, Callable[[], bytes]] = {
 }
 
 
-def image(name: str, schematic: str = "", version: str = "") -> bytes | None:
+def build_image(name: str, schematic: str = "", version: str = "") -> bytes | None:
     """Return the image with a file name such as nocloud-amd64.raw.xz, or None if the factory has no such file.
 
     A qcow2 image has a label after its header, so that a cloud can identify it without the factory's URL.
@@ -64,7 +64,7 @@ def image(name: str, schematic: str = "", version: str = "") -> bytes | None:
     return content.ljust(SECTOR, b"\0") + json.dumps(label).encode()
 
 
-def label(content: bytes) -> dict[str, str]:
+def read_label(content: bytes) -> dict[str, str]:
     """Return the schematic, version and platform of a fake qcow2 image, or {} for any other file."""
     try:
         fields: dict[str, str] = json.loads(content[SECTOR:]) if content.startswith(b"QFI\xfb") else {}

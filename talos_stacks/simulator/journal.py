@@ -27,7 +27,7 @@ class Journal:
     """Appends entries to a file that only its owner can read, and notifies watchers.
 
     An entry is ``{"n", "at", "machine", "event", …}``, where ``n`` is a sequence number and ``at`` is in simulated
-    seconds. Every line is flushed immediately. Key material and values passed to ``keep_secret`` are redacted, and a
+    seconds. Every line is flushed immediately. Key material and values passed to ``add_secrets`` are redacted, and a
     ``violation`` entry names the event that contained them.
     """
 
@@ -59,7 +59,7 @@ class Journal:
         """Call ``watcher`` with every new entry, after it is written."""
         self._watchers.append(watcher)
 
-    def keep_secret(self, values: Iterable[str]) -> None:
+    def add_secrets(self, values: Iterable[str]) -> None:
         """Register secrets to redact. For base64-encoded PEM, the decoded lines are redacted too."""
         for value in values:
             for piece in (value, *_decoded_lines(value)):

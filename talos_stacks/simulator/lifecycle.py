@@ -13,15 +13,15 @@ from pathlib import Path
 from talos_stacks.findings import join_names, plural
 from talos_stacks.pulumi_cli import processes
 from talos_stacks.pulumi_cli.locks import hold
-from talos_stacks.pulumi_cli.tools import PULUMI, binary
+from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
 from talos_stacks.simulator import control, namespace, network, plugins, project
 from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.kubeadm.reading import GIVEN, given, runs_older_etcd
+from talos_stacks.simulator.kubeadm.reading import KUBEADM_VARIABLE, read_cluster_configuration, runs_older_etcd
 from talos_stacks.simulator.run import FORMAT, Run
-from talos_stacks.simulator.settings import HOME, chosen, speed
+from talos_stacks.simulator.settings import HOME, is_enabled, speed
 from talos_stacks.simulator.stackfile import StackFile
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, VERSITYGW
-from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, nearest, programs, version_in
+from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, ensure_programs, nearest_minor, version_in
 from talos_stacks.versions import read_version
 
 _START_TIMEOUT = 30.0  # seconds
@@ -43,7 +43,7 @@ def start(run: Run, stack: StackFile, log: Log, snapshot: str = "") -> None:
     with _lifecycle_lock(run, log):
         if is_running(run):
             log(f"==> {run} is already running")
-            _write_environment(run, stack, binary(PULUMI, log))
+            _write_environment(run, stack, ensure_tool(PULUMI, log))
             if run.settings()["kubernetes"]:
                 _ensure_kubernetes(stack, log)  # an upgrade may need another minor version
             report_ignored_variables(run, log)
@@ -52,7 +52,7 @@ def start(run: Run, stack: StackFile, log: Log, snapshot: str = "") -> None:
             if reason := crash_reason(run):
                 log(f"==> {run} crashed: {reason}; starting a new one")
             _create(run, stack, log, snapshot)
-        for layer in stack.layers:
+        for layer in stack.deploy_order:
             _init_pulumi_stack(run, layer.name)
 
 
@@ -62,26 +62,26 @@ def _lifecycle_lock(run: Run, log: Log) -> AbstractContextManager[None]:
 
 
 def _create(run: Run, stack: StackFile, log: Log, snapshot: str) -> None:
-    sealed = network.choose(stack, log)
-    pulumi, etcd, etcdutl = (binary(tool, log) for tool in (PULUMI, ETCD, ETCDUTL))
-    kubeadm_config = given() if stack.kubeadm else {}
-    kubernetes = _ensure_kubernetes(stack, log) if stack.kubeadm or chosen("LAB_KUBERNETES") else None
+    sealed = network.should_isolate(stack, log)
+    pulumi, etcd, etcdutl = (ensure_tool(tool, log) for tool in (PULUMI, ETCD, ETCDUTL))
+    kubeadm_config = read_cluster_configuration() if stack.kubeadm else {}
+    kubernetes = _ensure_kubernetes(stack, log) if stack.kubeadm or is_enabled("LAB_KUBERNETES") else None
     _stop(run)  # clean up after a crashed lab
     if not sealed:
-        network.refuse_taken(stack)
+        network.check_ports_free(stack)
     run.create()
     run.save(
         format=FORMAT,
         stack=run.stack,
         root=str(stack.path.parent),
         sealed=sealed,
-        outer=namespace.lab_of("self") if sealed else "",
+        outer=namespace.namespace_id("self") if sealed else "",
         etcd=str(etcd),
         etcdutl=str(etcdutl),
-        object_storage=str(binary(VERSITYGW, log)) if stack.object_storage else "",
+        object_storage=str(ensure_tool(VERSITYGW, log)) if stack.object_storage else "",
         kubernetes=str(kubernetes or ""),
         kubeadm=kubeadm_config,
-        kubeadm_etcd=str(binary(OLDER_ETCD, log) if runs_older_etcd(kubeadm_config) else etcd),
+        kubeadm_etcd=str(ensure_tool(OLDER_ETCD, log) if runs_older_etcd(kubeadm_config) else etcd),
         speed=speed(),
         snapshot=snapshot,
     )
@@ -105,9 +105,9 @@ def _prepare_migration(run: Run, stack: StackFile, log: Log) -> None:
 
 def _write_environment(run: Run, stack: StackFile, pulumi: Path) -> None:
     """Write what commands in the lab use: wrapper scripts, plugins and the copy of the project."""
-    plugins.write(run, pulumi, [layer.path for layer in stack.layers])
-    plugins.share_installed(run)
-    run.save(real_plugins=plugins.real_plugins())
+    plugins.write(run, pulumi, [layer.path for layer in stack.deploy_order])
+    plugins.link_user_plugins(run)
+    run.save(real_plugins=plugins.uses_real_plugins())
     project.write(stack, run, stack.path.parent)
 
 
@@ -115,10 +115,11 @@ def report_ignored_variables(run: Run, log: Log) -> None:
     """Log the LAB_* variables that differ from the settings that the running lab was started with."""
     settings = run.settings()
     differs = {
-        "LAB_PLUGINS": chosen("LAB_PLUGINS") and not settings.get("real_plugins"),
-        "LAB_NETWORK": chosen("LAB_NETWORK") and bool(settings.get("sealed")),
-        "LAB_KUBERNETES": chosen("LAB_KUBERNETES") and not settings.get("kubernetes"),
-        GIVEN: bool(os.environ.get(GIVEN)) and given() != settings.get("kubeadm"),
+        "LAB_PLUGINS": is_enabled("LAB_PLUGINS") and not settings.get("real_plugins"),
+        "LAB_NETWORK": is_enabled("LAB_NETWORK") and bool(settings.get("sealed")),
+        "LAB_KUBERNETES": is_enabled("LAB_KUBERNETES") and not settings.get("kubernetes"),
+        KUBEADM_VARIABLE: bool(os.environ.get(KUBEADM_VARIABLE))
+        and read_cluster_configuration() != settings.get("kubeadm"),
         "LAB_SPEED": bool(os.environ.get("LAB_SPEED")) and speed() != settings.get("speed"),
     }
     if ignored := [f"{variable}={os.environ[variable]}" for variable in differs if differs[variable]]:
@@ -140,8 +141,8 @@ def _init_pulumi_stack(run: Run, stack: str) -> None:
 def _ensure_kubernetes(stack: StackFile, log: Log) -> Path:
     """Find or build the control plane binaries nearest to the stack's minor version, and return their folder."""
     requested = read_version(stack.kubernetes)
-    minor = nearest(requested.contract) if requested else MINORS[0]
-    folder = programs(minor, log, *([KUBEADM] if stack.kubeadm else []))
+    minor = nearest_minor(requested.contract) if requested else MINORS[0]
+    folder = ensure_programs(minor, log, *([KUBEADM] if stack.kubeadm else []))
     if requested and minor != requested.contract:
         log(f"==> running Kubernetes {version_in(folder)} instead of {requested}: the lab has {join_names(MINORS)}")
     return folder
@@ -149,9 +150,9 @@ def _ensure_kubernetes(stack: StackFile, log: Log) -> Path:
 
 def check_platform(stack: StackFile) -> None:
     """Raise LabError if the stack's platform is not simulated, or if a requested real plugin is missing."""
-    if missing := plugins.missing():
+    if missing := plugins.missing_real_plugins():
         raise LabError(
-            f"LAB_PLUGINS=real: cannot find {join_names(missing)} on PATH or in {plugins.installed()}; "
+            f"LAB_PLUGINS=real: cannot find {join_names(missing)} on PATH or in {plugins.user_plugin_folder()}; "
             "install it, or unset LAB_PLUGINS to use the fake provider"
         )
     if stack.platform not in plugins.PLATFORMS:
@@ -186,7 +187,7 @@ def _launch_simulator(run: Run, timeout: float) -> None:
 
 def is_simulator(pid: int) -> bool:
     """Return whether a process is a simulator of any release. The PID alone proves nothing, since PIDs are reused."""
-    command = processes.command_of(pid)
+    command = processes.command_line(pid)
     return any(f" -m {module} " in command for module in (_MODULE, *_FORMER_MODULES))
 
 
@@ -254,13 +255,13 @@ def _stop(run: Run, keep: bool = False) -> bool:
     if pid and is_simulator(pid):
         run.save(ending=True)  # lets a command that is about to be killed see that this is no crash
         outer = str(settings.get("outer", "")) if settings.get("sealed") else ""
-        processes.end(namespace.inside(pid, outer))
+        processes.terminate(namespace.processes_inside(pid, outer))
         try:
             control.shutdown(at=run.socket)
         except control.ControlError:
-            processes.send([pid], signal.SIGTERM)
+            processes.send_signal([pid], signal.SIGTERM)
         processes.wait_until(lambda: not is_simulator(pid))
-        processes.send(namespace.inside(pid, outer), signal.SIGKILL)
+        processes.send_signal(namespace.processes_inside(pid, outer), signal.SIGKILL)
         with contextlib.suppress(OSError):  # the process group is already empty
             os.killpg(pid, signal.SIGKILL)
         processes.wait_until(lambda: not is_simulator(pid))

@@ -33,7 +33,7 @@ class LoadBalancer:
 
     async def listen(self, address: str, port: int) -> None:
         """Listen on an address. Raises OSError if that fails."""
-        await self.accept_from(loopback.listener(address, port))
+        await self.accept_from(loopback.create_listener(address, port))
 
     async def accept_from(self, listener: socket.socket) -> None:
         """Accept connections from a listening socket, which may belong to another network namespace."""
@@ -66,12 +66,12 @@ class LoadBalancer:
                     for pump in pumps:
                         pump.cancel()
 
-    def behind(self) -> Sequence[tuple[str, int]]:
+    def backends(self) -> Sequence[tuple[str, int]]:
         """Return the address and port of each current backend."""
         return [(address, self._port) for address in self._control_planes]
 
     async def _connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:
-        servers = self.behind()
+        servers = self.backends()
         first = next(self._counter) % max(1, len(servers))
         in_order = sorted([*servers[first:], *servers[:first]], key=lambda server: not self._ready(server[0]))
         for address, port in in_order:
@@ -80,11 +80,11 @@ class LoadBalancer:
         return None
 
 
-async def balance(stack: StackFile, ready: Callable[[str], bool]) -> LoadBalancer:
+async def start_load_balancer(stack: StackFile, ready: Callable[[str], bool]) -> LoadBalancer:
     """Start the stack's load balancer on the addresses that the stack does not create itself."""
     balancer = LoadBalancer(stack.control_planes, ready=ready)
-    external = (address for address in stack.load_balancers if address not in stack.made_load_balancers)
-    for address in filter(loopback.answers, external):  # the host may lack IPv6
+    external = (address for address in stack.load_balancers if address not in stack.managed_load_balancers)
+    for address in filter(loopback.can_listen, external):  # the host may lack IPv6
         await balancer.listen(address, stack.endpoint_port)
     return balancer
 

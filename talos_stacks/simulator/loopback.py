@@ -14,16 +14,16 @@ NONLOCAL_BIND = Path("/proc/sys/net/ipv6/ip_nonlocal_bind")
 """Binding an IPv6 address needs this setting in addition to the local route."""
 
 
-def answers(address: str, port: int = 0) -> bool:
+def can_listen(address: str, port: int = 0) -> bool:
     """Return whether this host can listen on ``address``, on ``port`` or on any port."""
     try:
-        with listener(address, port):
+        with create_listener(address, port):
             return True
     except OSError:
         return False
 
 
-def listener(address: str, port: int) -> socket.socket:
+def create_listener(address: str, port: int) -> socket.socket:
     """Listen on an IPv4 or IPv6 address. Raises OSError if that fails."""
     return socket.create_server((address, port), family=socket.AF_INET6 if ":" in address else socket.AF_INET)
 
@@ -38,7 +38,7 @@ def up() -> None:
         fcntl.ioctl(control, SIOCSIFFLAGS, struct.pack("16sh14x", b"lo", flags | IFF_UP))
 
 
-def every_address_is_local() -> None:
+def make_all_addresses_local() -> None:
     """Make every IP address local, so that it can be bound and reached. IPv6 is skipped where it is unavailable."""
     _add_local_route(socket.AF_INET)
     with contextlib.suppress(OSError):

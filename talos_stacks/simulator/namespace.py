@@ -35,7 +35,7 @@ class NamespaceError(Exception):
     """A namespace cannot be created or entered."""
 
 
-def obstacle() -> str | None:
+def unavailable_reason() -> str | None:
     """Return why isolated namespaces cannot be created and how to fix that, or None if they can."""
     if sys.platform != "linux":
         return "network namespaces need Linux; on macOS and Windows use a Linux virtual machine, a container or WSL 2"
@@ -61,12 +61,12 @@ def isolate(files: Mapping[Path, Path]) -> None:
     """
     try:
         _unshare()
-        call("mount", b"none", b"/", None, MS_REC | MS_PRIVATE, None)
+        call_libc("mount", b"none", b"/", None, MS_REC | MS_PRIVATE, None)
         for target, source in files.items():
             if target.exists():
-                call("mount", os.fsencode(source), os.fsencode(target.resolve()), None, MS_BIND, None)
+                call_libc("mount", os.fsencode(source), os.fsencode(target.resolve()), None, MS_BIND, None)
         loopback.up()
-        loopback.every_address_is_local()
+        loopback.make_all_addresses_local()
     except OSError as error:
         raise NamespaceError(str(error)) from error
 
@@ -82,14 +82,14 @@ def enter(pid: int, outside: str = "") -> None:
         handles = [(kind, os.open(f"/proc/{pid}/{path}", os.O_RDONLY)) for kind, path in paths.items()]
         for kind, handle in handles:
             if not os.path.samestat(os.fstat(handle), Path(f"/proc/self/ns/{kind}").stat()):
-                call("setns", handle, 0)
+                call_libc("setns", handle, 0)
             os.close(handle)
     except OSError as error:
         raise NamespaceError(f"cannot enter the lab's namespace ({error}); is the lab still running?") from error
     os.chdir(cwd)
 
 
-def lab_of(process: int | str, kind: str = "mnt") -> str:
+def namespace_id(process: int | str, kind: str = "mnt") -> str:
     """Return the id of a process's namespace, such as ``mnt:[4026531841]``. Raises OSError if it has exited.
 
     The mount namespace identifies a lab, because a lab may have two network namespaces.
@@ -97,7 +97,7 @@ def lab_of(process: int | str, kind: str = "mnt") -> str:
     return str(Path(f"/proc/{process}/ns/{kind}").readlink())
 
 
-def inside(pid: int, outer: str) -> list[int]:
+def processes_inside(pid: int, outer: str) -> list[int]:
     """Return the processes in the lab of simulator ``pid``, except its own process tree, the caller and its ancestors.
 
     ``outer`` is the id of the namespace that the lab was started from, or "" if the lab is not isolated. A simulator
@@ -106,9 +106,9 @@ def inside(pid: int, outer: str) -> list[int]:
     if not outer:
         return []
     try:
-        lab = lab_of(pid)
+        lab = namespace_id(pid)
         # Compare namespaces of the same kind: the first release recorded the network namespace.
-        if lab_of(pid, outer.partition(":")[0]) == outer:
+        if namespace_id(pid, outer.partition(":")[0]) == outer:
             return []
     except OSError:
         return []
@@ -117,7 +117,7 @@ def inside(pid: int, outer: str) -> list[int]:
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit() and int(entry.name) not in excluded:
             try:
-                if lab_of(entry.name) == lab and pid not in _ancestors(int(entry.name)):
+                if namespace_id(entry.name) == lab and pid not in _ancestors(int(entry.name)):
                     pids.append(int(entry.name))
             except OSError:  # it has exited, or belongs to another user
                 continue
@@ -139,18 +139,18 @@ def _unshare() -> None:
     """Create the namespaces. A user namespace is added only if the caller lacks the privilege without one."""
     if os.geteuid() == 0:
         try:
-            return call("unshare", CLONE_NEWNET | CLONE_NEWNS)
+            return call_libc("unshare", CLONE_NEWNET | CLONE_NEWNS)
         except OSError:  # root in an unprivileged container
             pass
     user, group = os.geteuid(), os.getegid()
-    call("unshare", CLONE_NEWUSER | CLONE_NEWNET | CLONE_NEWNS)
+    call_libc("unshare", CLONE_NEWUSER | CLONE_NEWNET | CLONE_NEWNS)
     Path("/proc/self/setgroups").write_text("deny")
     Path("/proc/self/uid_map").write_text(f"0 {user} 1")
     Path("/proc/self/gid_map").write_text(f"0 {group} 1")
     return None
 
 
-def call(name: str, *arguments: object) -> None:
+def call_libc(name: str, *arguments: object) -> None:
     """Call a libc function that Python does not wrap. Raises OSError."""
     library = ctypes.CDLL(None, use_errno=True)
     if getattr(library, name)(*arguments) != 0:

@@ -14,7 +14,7 @@ PORT = 443
 _POLL_INTERVAL = 0.05  # seconds
 
 
-def keys(run: Run) -> dict[str, str]:
+def scaleway_keys(run: Run) -> dict[str, str]:
     """Return the lab's Scaleway keys by secret name. They derive from its passphrase, so every process agrees."""
     digest = hashlib.sha256(run.passphrase.read_bytes()).hexdigest()
     return {"scalewayAccessKey": f"SCW{digest[:17].upper()}", "scalewaySecretKey": str(uuid.UUID(digest[32:]))}
@@ -25,7 +25,7 @@ async def serve(run: Run, stack: StackFile, program: Path, certificate: Path) ->
     buckets, sidecar = (run.folder / name for name in ("buckets", "metadata-of-buckets"))
     for folder in (buckets, sidecar):
         folder.mkdir(exist_ok=True)
-    secrets, project = keys(run), stack.place.get("project")
+    secrets, project = scaleway_keys(run), stack.location.get("project")
     options = {
         "ROOT_ACCESS_KEY": f"{secrets['scalewayAccessKey']}@{project}",
         "ROOT_SECRET_KEY": secrets["scalewaySecretKey"],

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from shlex import join, quote
 
-from talos_stacks.pulumi_cli.shims import language_host, script
+from talos_stacks.pulumi_cli.shims import write_language_host, write_script
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.settings import chosen
+from talos_stacks.simulator.settings import is_enabled
 
 FAKE_PROVIDERS = ("talos", "openstack", "proxmoxve", "scaleway")
 """The packages in ``fake_providers``."""
@@ -25,9 +25,9 @@ _COMMANDS = {
 """The module of each command. They get wrappers: the virtualenv's ``bin`` on PATH would shadow the user's Python."""
 
 
-def real_plugins() -> bool:
+def uses_real_plugins() -> bool:
     """Return whether LAB_PLUGINS=real selects the user's own plugins."""
-    return chosen("LAB_PLUGINS")
+    return is_enabled("LAB_PLUGINS")
 
 
 def write(run: Run, pulumi: Path, sources: Sequence[Path]) -> None:
@@ -36,24 +36,26 @@ def write(run: Run, pulumi: Path, sources: Sequence[Path]) -> None:
     run.bin.mkdir()
     python = [sys.executable, "-P"]
     for command, module in _COMMANDS.items():
-        script(run.bin / command, [*python, "-m", module])
-    language_host(run.bin)
+        write_script(run.bin / command, [*python, "-m", module])
+    write_language_host(run.bin)
     if not shutil.which("pulumi-resource-pulumi-python"):
-        script(run.bin / "pulumi-resource-pulumi-python", [*python, "-u", "-m", "pulumi.dynamic"])
-    script(run.bin / "pulumi-resource-talos-lifecycle", [*python, "-m", "talos_stacks.lifecycle.provider"])
+        write_script(run.bin / "pulumi-resource-pulumi-python", [*python, "-u", "-m", "pulumi.dynamic"])
+    write_script(run.bin / "pulumi-resource-talos-lifecycle", [*python, "-m", "talos_stacks.lifecycle.provider"])
     for name in FAKE_PROVIDERS:
-        if not real_plugins() or name in PLATFORM_PROVIDERS:
-            script(run.bin / f"pulumi-resource-{name}", [*python, "-m", "talos_stacks.simulator.fake_providers", name])
+        if not uses_real_plugins() or name in PLATFORM_PROVIDERS:
+            write_script(
+                run.bin / f"pulumi-resource-{name}", [*python, "-m", "talos_stacks.simulator.fake_providers", name]
+            )
     newer = " || ".join(f"[ {quote(str(source))} -nt {quote(str(run.project / source.name))} ]" for source in sources)
     refresh = join([*python, "-m", "talos_stacks.simulator.project", run.stack])
-    script(
+    write_script(
         run.bin / "pulumi",
         [str(pulumi), "--cwd", str(run.project)],
         before=f"if {newer}; then {refresh} || exit; fi",
     )
 
 
-def declared(run: Run) -> dict[str, list[dict[str, str]]]:
+def plugin_declarations(run: Run) -> dict[str, list[dict[str, str]]]:
     """Return the ``plugins`` section of Pulumi.yaml. Pulumi warns about plugins that it finds only on PATH."""
     kinds = {"providers": "pulumi-resource-", "languages": "pulumi-language-"}
     names = {
@@ -65,22 +67,22 @@ def declared(run: Run) -> dict[str, list[dict[str, str]]]:
     }
 
 
-def missing() -> list[str]:
+def missing_real_plugins() -> list[str]:
     """Return the plugins that LAB_PLUGINS=real needs but that are neither on PATH nor installed."""
-    required = [name for name in FAKE_PROVIDERS if name not in PLATFORM_PROVIDERS] if real_plugins() else []
+    required = [name for name in FAKE_PROVIDERS if name not in PLATFORM_PROVIDERS] if uses_real_plugins() else []
     names = [f"pulumi-resource-{name}" for name in required]
-    return [name for name in names if not shutil.which(name) and not list(installed().glob(f"*/{name}"))]
+    return [name for name in names if not shutil.which(name) and not list(user_plugin_folder().glob(f"*/{name}"))]
 
 
-def installed() -> Path:
+def user_plugin_folder() -> Path:
     """Return the plugin folder in the user's own Pulumi home."""
     return Path(os.environ.get("PULUMI_HOME") or Path.home() / ".pulumi") / "plugins"
 
 
-def share_installed(run: Run) -> None:
+def link_user_plugins(run: Run) -> None:
     """Link the user's installed plugins into the lab's Pulumi home if LAB_PLUGINS=real, and unlink them otherwise."""
     link = run.folder / "home" / "plugins"
     if link.is_symlink():
         link.unlink()
-    if real_plugins() and installed().is_dir() and not link.exists():
-        link.symlink_to(installed())
+    if uses_real_plugins() and user_plugin_folder().is_dir() and not link.exists():
+        link.symlink_to(user_plugin_folder())

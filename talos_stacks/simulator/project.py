@@ -22,12 +22,12 @@ from talos_stacks.project import DATA, PROJECT
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.simulator import control, plugins
 from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.objectstorage import keys
+from talos_stacks.simulator.objectstorage import scaleway_keys
 from talos_stacks.simulator.passphrase import Passphrase
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.settings import chosen
+from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.simulator.stackfile import StackError, StackFile, read
-from talos_stacks.simulator.tools.kubernetes import built, version_in
+from talos_stacks.simulator.tools.kubernetes import find_programs, version_in
 
 PLATFORM_SECRETS = {
     "openstack": {"openstackSecret": "{value}"},
@@ -50,9 +50,9 @@ def write(stack: StackFile, run: Run, root: Path = DATA) -> None:
     options = runtime.get("options", {}) if isinstance(runtime, dict) else {}
     if "virtualenv" in options:
         options["virtualenv"] = str(root / options["virtualenv"])
-    project["plugins"] = plugins.declared(run)
+    project["plugins"] = plugins.plugin_declarations(run)
     _dump(project, run.project / "Pulumi.yaml")
-    for layer in stack.layers:
+    for layer in stack.deploy_order:
         _copy(layer, run, root)
 
 
@@ -61,7 +61,7 @@ def _copy(stack: StackFile, run: Run, root: Path) -> None:
     target = run.project / stack.path.name
     previous = _load(target) if target.exists() else {}
     passphrase = Passphrase(run.passphrase.read_text(), previous.get("encryptionsalt"))
-    required = required_secrets(stack, root) | (keys(run) if stack.object_storage else {})
+    required = required_secrets(stack, root) | (scaleway_keys(run) if stack.object_storage else {})
     lab = LabSecrets(passphrase, previous.get("config") or {}, required)
     copy = _load(stack.path)
     for key in ENCRYPTION_KEYS:
@@ -85,7 +85,7 @@ def replace_secrets_import(config: dict[str, Any]) -> None:
     """Generate machine secrets instead of importing a real cluster's, unless LAB_IMPORT=yes."""
     cluster: Any = config.get(f"{PROJECT}:cluster")
     source = cluster.get("secrets") if isinstance(cluster, dict) else None
-    if isinstance(source, dict) and "importFrom" in source and not chosen("LAB_IMPORT"):
+    if isinstance(source, dict) and "importFrom" in source and not is_enabled("LAB_IMPORT"):
         del source["importFrom"]
         source["generate"] = True
 
@@ -93,7 +93,7 @@ def replace_secrets_import(config: dict[str, Any]) -> None:
 def drop_machine_imports(config: dict[str, Any]) -> None:
     """Create the machines and volumes that the stack would import, since the lab has none, unless LAB_IMPORT=yes."""
     cluster: Any = config.get(f"{PROJECT}:cluster")
-    nodes = cluster.get("nodes") if isinstance(cluster, dict) and not chosen("LAB_IMPORT") else None
+    nodes = cluster.get("nodes") if isinstance(cluster, dict) and not is_enabled("LAB_IMPORT") else None
     for node in nodes if isinstance(nodes, list) else ():
         if isinstance(node, dict):
             volumes = node.get("volumes")
@@ -127,7 +127,7 @@ def set_etcd_source(config: dict[str, Any], snapshot: str) -> None:
     cluster: Any = config.get(f"{PROJECT}:cluster")
     if isinstance(cluster, dict) and snapshot:
         cluster["bootstrap"] = {"recoverFrom": snapshot}
-    elif isinstance(cluster, dict) and "bootstrap" in cluster and not chosen("LAB_RECOVER"):
+    elif isinstance(cluster, dict) and "bootstrap" in cluster and not is_enabled("LAB_RECOVER"):
         del cluster["bootstrap"]
 
 
@@ -182,7 +182,7 @@ def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
 def add_machines(stack: StackFile, run: Run) -> list[str]:
     """Create and power on the machines that are new in the stack file, and return their names."""
     # Match by address, because a renamed node is still the same machine.
-    addresses = {machine["address"] for machine in control.machines(at=run.socket)}
+    addresses = {machine["address"] for machine in control.list_machines(at=run.socket)}
     new = [hardware for hardware in stack.hardware() if hardware["address"] not in addresses]
     for hardware in new:
         control.create_machine(hardware, at=run.socket)
@@ -218,7 +218,7 @@ def main(arguments: list[str]) -> int:
     try:
         settings = run.settings()
         stack = read(run.stack, Path(settings["root"]))
-        if settings["kubernetes"] and not built(stack.kubernetes):
+        if settings["kubernetes"] and not find_programs(stack.kubernetes):
             # The isolated network has no access to downloads.
             raise LabError(f"Kubernetes {stack.kubernetes} is not built yet; run `make rehearse STACK={run.stack}`")
         with hold(run.folder / "project.lock"):  # a command may start two Pulumi processes at once

@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass, field
 
 from talos_stacks.simulator.images import PLATFORMS
-from talos_stacks.simulator.schematic import canonical, identity
+from talos_stacks.simulator.schematic import canonicalize, schematic_id
 
 OLDEST, NEWEST = (1, 8), (1, 14)
 """The range of Talos minor versions that the factory serves."""
@@ -18,7 +18,7 @@ _KUBERNETES = re.compile(r"ghcr\.io/siderolabs/kubelet|registry\.k8s\.io/kube-[a
 _UNRELEASED_PATCH = 90  # far beyond the patch releases of any Kubernetes minor version
 
 
-def version_of(text: str) -> tuple[int, int] | None:
+def served_minor_version(text: str) -> tuple[int, int] | None:
     """Return the minor version of a Talos release that the factory serves, or None for any other text."""
     match = VERSION.fullmatch(text)
     version = (int(match[1]), int(match[2])) if match else None
@@ -26,8 +26,8 @@ def version_of(text: str) -> tuple[int, int] | None:
 
 
 def _default_schematics() -> dict[str, str]:
-    text = canonical("")
-    return {identity(text): text}
+    text = canonicalize("")
+    return {schematic_id(text): text}
 
 
 @dataclass
@@ -43,7 +43,7 @@ class Registry:
     complete: bool = True
     """False in a lab without an Image Factory, where every schematic is assumed to exist."""
 
-    def missing(self, image: str) -> str:
+    def pull_error(self, image: str) -> str:
         """Return the error for pulling an image, or "" if it exists."""
         name, _, tag = image.partition("@")[0].rpartition(":")
         if not name or "/" in tag:
@@ -51,7 +51,7 @@ class Registry:
         if factory := _FACTORY.fullmatch(name):
             return self._missing_installer(image, factory["platform"], factory["schematic"], tag)
         if _OFFICIAL.fullmatch(name):
-            version = version_of(tag)
+            version = served_minor_version(tag)
             return "" if version and version <= _LAST_OFFICIAL else f"{image}: not found"
         if _KUBERNETES.fullmatch(name):
             release = VERSION.match(tag)
@@ -60,5 +60,5 @@ class Registry:
 
     def _missing_installer(self, image: str, platform: str | None, schematic: str, tag: str) -> str:
         known = schematic in self.schematics or not self.complete
-        exists = known and version_of(tag) and (platform is None or platform in PLATFORMS)
+        exists = known and served_minor_version(tag) and (platform is None or platform in PLATFORMS)
         return "" if exists else f"{image}: not found"

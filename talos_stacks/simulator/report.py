@@ -41,7 +41,7 @@ def write_credentials(run: Run) -> list[Path]:
 def summary(run: Run, seconds: float, page: Path | None = None) -> str:
     """Return the text that is printed after a successful rehearsal."""
     argument = "" if run.stack == "lab" else f" STACK={run.stack}"
-    machines = control.machines(at=run.socket)
+    machines = control.list_machines(at=run.socket)
     lines = ["", _table(machines), ""] if machines else []
     lines += [f"{name:12} {run.folder / name}" for name in CREDENTIALS if (run.folder / name).exists()]
     lines += [f"{'report':12} {page}"] if page else []

@@ -25,9 +25,9 @@ STACK_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]*")
 """A valid Pulumi stack name."""
 SOCKET_PATH_LIMIT = 100
 """In bytes. The kernel allows 107 on Linux and 103 on macOS."""
-TRUST = ("SSL_CERT_FILE", "CURL_CA_BUNDLE", "REQUESTS_CA_BUNDLE")
+CA_BUNDLE_VARIABLES = ("SSL_CERT_FILE", "CURL_CA_BUNDLE", "REQUESTS_CA_BUNDLE")
 """The environment variables that name a CA bundle."""
-FOREIGN = (
+EXCLUDED_PREFIXES = (
     *("http_proxy", "https_proxy", "all_proxy", "no_proxy"),
     *("pulumi_config_passphrase", "pulumi_option_", "pulumi_access_token"),
 )
@@ -139,7 +139,9 @@ class Run:
 
     def environment(self) -> dict[str, str]:
         """Return the environment for a command inside the lab."""
-        inherited = {name: value for name, value in os.environ.items() if not name.lower().startswith(FOREIGN)}
+        inherited = {
+            name: value for name, value in os.environ.items() if not name.lower().startswith(EXCLUDED_PREFIXES)
+        }
         return inherited | {
             "PATH": os.pathsep.join([str(self.bin), inherited.get("PATH", os.defpath)]),
             "PULUMI_HOME": str(self.folder / "home"),
@@ -148,7 +150,7 @@ class Run:
             "PULUMI_STACK": self.stack,
             "PULUMI_SKIP_UPDATE_CHECK": "true",
             "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
-            **dict.fromkeys(TRUST, str(self.bundle)),
+            **dict.fromkeys(CA_BUNDLE_VARIABLES, str(self.bundle)),
             "KUBECONFIG": str(self.folder / "kubeconfig"),
             "TALOSCONFIG": str(self.folder / "talosconfig"),
             # Keeps access granted in the lab out of the user's own audit log.
@@ -157,5 +159,5 @@ class Run:
             "TALOS_STACKS_SNAPSHOTS": str(self.folder.resolve() / "snapshots"),
             "LAB_STACK": self.stack,
             HOME: str(self.home),
-            control.VARIABLE: str(self.socket),
+            control.SOCKET_VARIABLE: str(self.socket),
         }

@@ -10,28 +10,28 @@ from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.gateways import Gateways
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.loadbalancer import LoadBalancer
-from talos_stacks.simulator.machine.http import Answer, Request, WebServer
-from talos_stacks.simulator.objectstorage import keys
+from talos_stacks.simulator.machine.http import HttpServer, Request, Response
+from talos_stacks.simulator.objectstorage import scaleway_keys
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import HTTPS, SCALEWAY_ADDRESS, StackFile
 
 _KINDS = {"ips": "address", "snapshots": "snapshot", "images": "image"}
 """Maps the API's collection names to the kinds in the fake provider's inventory."""
-_NOT_FOUND = Answer.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
+_NOT_FOUND = Response.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
 
 
 class Api:
     """Serves the fake provider's inventory to clients that have the lab's secret key."""
 
     def __init__(self, run: Run, gateways: Gateways) -> None:
-        self._store = made(run)
-        self._key = keys(run)["scalewaySecretKey"]
+        self._store = inventory_store(run)
+        self._key = scaleway_keys(run)["scalewaySecretKey"]
         self._gateways = gateways
 
-    async def answer(self, request: Request) -> Answer:
+    async def answer(self, request: Request) -> Response:
         """Handle a request."""
         if request.headers.get("x-auth-token") != self._key:
-            return Answer.of({"message": "authentication is denied"}, HTTPStatus.UNAUTHORIZED)
+            return Response.of({"message": "authentication is denied"}, HTTPStatus.UNAUTHORIZED)
         url = urlsplit(request.path)
         match request.method, url.path.split("/")[1:]:
             case "GET", ["vpc-gw", _, _, zone, "gateway-networks"]:
@@ -44,7 +44,7 @@ class Api:
                 return self._delete(f"{location}/{resource_id}")
         return _NOT_FOUND
 
-    def _list(self, location: str, collection: str, query: dict[str, list[str]]) -> Answer:
+    def _list(self, location: str, collection: str, query: dict[str, list[str]]) -> Response:
         """List resources, filtered by private network, name and tags if the query has those."""
         networks = {f"{location}/{item}" for item in query.get("private_network_id", ())}
         names, tags = query.get("name", ()), set(query.get("tags", ()))
@@ -60,9 +60,9 @@ class Api:
             and (not names or entry["name"] in names)
             and (not tags or tags & {*entry["tags"]})
         ]
-        return Answer.of({collection: matches, "total_count": len(matches)})
+        return Response.of({collection: matches, "total_count": len(matches)})
 
-    def _list_gateway_networks(self, zone: str, network_id: str) -> Answer:
+    def _list_gateway_networks(self, zone: str, network_id: str) -> Response:
         """List the gateways of a private network. A preexisting network has a gateway that pushes a default route."""
         inventory, network = self._store.read()["things"], f"{zone.rpartition('-')[0]}/{network_id}"
         matches = [
@@ -72,29 +72,29 @@ class Api:
         ]
         if network not in inventory or inventory[network].get("routed"):
             matches.append({"id": network_id, "push_default_route": True})
-        return Answer.of({"gateway_networks": matches, "total_count": len(matches)})
+        return Response.of({"gateway_networks": matches, "total_count": len(matches)})
 
-    def _delete(self, resource_id: str) -> Answer:
+    def _delete(self, resource_id: str) -> Response:
         """Delete a resource, unless another one depends on it."""
-        with self._store.change() as state:
+        with self._store.transaction() as state:
             if dependents(state["things"], resource_id):
-                return Answer.of({"message": "resource is still in use"}, HTTPStatus.PRECONDITION_FAILED)
-            return Answer(HTTPStatus.NO_CONTENT) if state["things"].pop(resource_id, None) else _NOT_FOUND
+                return Response.of({"message": "resource is still in use"}, HTTPStatus.PRECONDITION_FAILED)
+            return Response(HTTPStatus.NO_CONTENT) if state["things"].pop(resource_id, None) else _NOT_FOUND
 
 
-def made(run: Run) -> Store:
+def inventory_store(run: Run) -> Store:
     """Return the fake provider's inventory for a lab."""
     return Store("scaleway", ("things",), run.folder / "scaleway.json")
 
 
-class Balancer(LoadBalancer):
+class ScalewayLoadBalancer(LoadBalancer):
     """A load balancer that the stack creates. It looks up its frontends and backends for every connection."""
 
     def __init__(self, store: Store, address: str, port: int) -> None:
         super().__init__((), port)
         self._store, self._address = store, address
 
-    def behind(self) -> list[tuple[str, int]]:
+    def backends(self) -> list[tuple[str, int]]:
         """Return the backend servers of the frontends on this address and port."""
         inventory = self._store.read()["things"]
         frontends = (
@@ -114,8 +114,10 @@ async def serve(run: Run, stack: StackFile, network: int, journal: Journal) -> N
     external = ExternalNetwork(network)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(run.folder / "factory.pem")
-    await WebServer(Api(run, Gateways(run, external, journal)).answer).listen(SCALEWAY_ADDRESS, HTTPS, context)
-    for address in stack.made_load_balancers:
-        await Balancer(made(run), address, stack.endpoint_port).listen(address, stack.endpoint_port)
-    for address, port in stack.services:
+    await HttpServer(Api(run, Gateways(run, external, journal)).answer).listen(SCALEWAY_ADDRESS, HTTPS, context)
+    for address in stack.managed_load_balancers:
+        await ScalewayLoadBalancer(inventory_store(run), address, stack.endpoint_port).listen(
+            address, stack.endpoint_port
+        )
+    for address, port in stack.public_services:
         await external.forward(address, port, address, port)

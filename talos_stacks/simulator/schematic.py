@@ -10,7 +10,7 @@ from typing import Any
 from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
-OFFICIAL = frozenset(
+OFFICIAL_EXTENSIONS = frozenset(
     f"siderolabs/{name}"
     for line in Path(__file__).with_name("extensions.txt").read_text().splitlines()
     if not line.startswith("#")
@@ -35,7 +35,7 @@ class SchematicError(Exception):
     """An invalid schematic."""
 
 
-def canonical(text: str) -> str:
+def canonicalize(text: str) -> str:
     """Return a schematic's canonical YAML: keys in a fixed order, and empty values omitted.
 
     Raises SchematicError for unknown keys, wrong types and extensions that are not official.
@@ -47,7 +47,7 @@ def canonical(text: str) -> str:
     value = _normalize(raw if raw is not None else {}, _SCHEMA, "schematic")
     value.setdefault("customization", {})
     extensions = value["customization"].get("systemExtensions", {}).get("officialExtensions", [])
-    unknown = [name for name in extensions if name not in OFFICIAL]
+    unknown = [name for name in extensions if name not in OFFICIAL_EXTENSIONS]
     if unknown:
         raise SchematicError(f"official extension {', '.join(unknown)} is not available for the Talos version")
     out = StringIO()
@@ -77,7 +77,7 @@ def kernel_arguments_in(text: str) -> tuple[str, ...]:
     return tuple(customization(text).get("extraKernelArgs", ()))
 
 
-def identity(text: str) -> str:
+def schematic_id(text: str) -> str:
     """Return the id of a canonical schematic."""
     return hashlib.sha256(text.encode()).hexdigest()
 

@@ -9,11 +9,11 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.simulator.clock import Clock
-from talos_stacks.simulator.faults import Faults, misplaced
+from talos_stacks.simulator.faults import Faults, unsupported_reason
 from talos_stacks.simulator.journal import Journal
-from talos_stacks.simulator.kubeadm.cluster import Cluster
+from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
 from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
-from talos_stacks.simulator.machine.environment import MachineWorld
+from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.machine import Machine
 from talos_stacks.simulator.machine.views import MachineView
@@ -35,20 +35,20 @@ class Simulator:
         self.journal = Journal(run.journal, clock)
         self.faults = Faults()
         self.registry = Registry()
-        self.over = asyncio.Event()
+        self.shutdown_requested = asyncio.Event()
         self.factory: str | None = None
-        self.kubeadm: Cluster | None = None
+        self.kubeadm: KubeadmCluster | None = None
         self._replacements: dict[str, dict[str, Any]] = {}
-        self._simulation = MachineWorld(
+        self._simulation = Simulation(
             clock, self.journal, self.faults, etcd, run.folder / "machines", self.registry, etcdutl, kubernetes
         )
 
     @property
-    def surroundings(self) -> MachineWorld:
+    def simulation(self) -> Simulation:
         """The environment that all machines share."""
         return self._simulation
 
-    async def place(self, hardware: dict[str, Any]) -> None:
+    async def add_bare_metal(self, hardware: dict[str, Any]) -> None:
         """Add a bare-metal machine. If a kubeadm machine has its address, Talos boots once that one is powered off."""
         if kubeadm_machine := self._kubeadm_machine_at(hardware["address"]):
             self._replacements[kubeadm_machine.name] = hardware
@@ -114,7 +114,7 @@ class Simulator:
     async def fault(self, machine: str, fault: str, arguments: dict[str, Any]) -> dict[str, Any]:
         """Inject a fault, and return the machine's active faults."""
         target = self._find(machine)
-        if reason := misplaced(
+        if reason := unsupported_reason(
             fault, kubeadm=isinstance(target, KubeadmMachine), pods=self._simulation.kubernetes is not None
         ):
             raise ValueError(f"{target.name}: {reason}")
@@ -156,11 +156,11 @@ class Simulator:
 
     async def shutdown(self) -> None:
         """Request the shutdown."""
-        self.over.set()
+        self.shutdown_requested.set()
 
-    async def end(self) -> None:
+    async def close(self) -> None:
         """Power off all machines and close the journal."""
-        self._simulation.invariants.off()
+        self._simulation.invariants.disable()
         if self.kubeadm:
             await self.kubeadm.stop()
         await self._simulation.stop()

@@ -22,7 +22,7 @@ _SWITCHES = {
 """Each on/off variable, with the value that enables it and the behavior when it is unset."""
 
 
-def chosen(variable: str) -> bool:
+def is_enabled(variable: str) -> bool:
     """Return whether an on/off variable is enabled. Raises LabError for an unknown value."""
     value, default = _SWITCHES[variable]
     text = os.environ.get(variable)
@@ -60,5 +60,5 @@ def home() -> Path:
 def check() -> None:
     """Raise LabError for the first variable that has an invalid value."""
     for variable in _SWITCHES:
-        chosen(variable)
+        is_enabled(variable)
     speed()

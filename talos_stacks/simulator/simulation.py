@@ -21,7 +21,7 @@ from urllib.parse import urlsplit
 from talos_stacks.simulator import external_network, namespace
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, SCALEWAY, StackError, StackFile, read
+from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, SCALEWAY_HOST, StackError, StackFile, read
 
 if TYPE_CHECKING:
     from talos_stacks.simulator.registry import Registry
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 def _hosts_file(stack: StackFile) -> str:
     """Return the lab's /etc/hosts: this host, the Image Factory and the hostnames in the stack file."""
     lines = ["127.0.0.1 localhost", "::1 localhost", f"127.0.1.1 {socket.gethostname()}"]
-    lines += [f"{address} {host}" for host, addresses in stack.names().items() for address in addresses]
+    lines += [f"{address} {host}" for host, addresses in stack.host_addresses().items() for address in addresses]
     return "\n".join(lines) + "\n"
 
 
@@ -48,10 +48,10 @@ def _isolate(run: Run, stack: StackFile) -> None:
 
 def _issue_certificate(run: Run, stack: StackFile) -> Path:
     """Issue one certificate for all simulated HTTPS services, and return its file, which includes the key."""
-    from talos_stacks.simulator.authority import issue
+    from talos_stacks.simulator.certificates import issue_server_certificate
 
     services = (urlsplit(url).hostname for url in (stack.factory, stack.identity_service))
-    return issue(run.folder, *filter(None, (*services, stack.object_storage, SCALEWAY)))[1]
+    return issue_server_certificate(run.folder, *filter(None, (*services, stack.object_storage, SCALEWAY_HOST)))[1]
 
 
 def _start_factory(stack: StackFile, record: Any, registry: "Registry", certificate: Path, sealed: bool) -> str | None:
@@ -71,26 +71,26 @@ def _start_factory(stack: StackFile, record: Any, registry: "Registry", certific
 
 async def _start_kubeadm_cluster(simulator: "Simulator", stack: StackFile, settings: dict[str, Any]) -> None:
     """Start the kubeadm cluster that the stack migrates from. It must exist before the Talos machines."""
-    from talos_stacks.simulator.kubeadm.cluster import Cluster
-    from talos_stacks.simulator.kubeadm.reading import description
-    from talos_stacks.simulator.kubeadm.site import Site
+    from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
+    from talos_stacks.simulator.kubeadm.reading import read_cluster_spec
+    from talos_stacks.simulator.kubeadm.site import KubeadmEnvironment
     from talos_stacks.simulator.openstack.api import serve
     from talos_stacks.simulator.tools.kubernetes import version_in
 
-    spec = description(stack, version_in(Path(settings["kubernetes"])), settings["kubeadm"])
+    spec = read_cluster_spec(stack, version_in(Path(settings["kubernetes"])), settings["kubeadm"])
     vip = "" if stack.load_balancers else next(iter(stack.vips), "")
     names = [str(entry["name"]) for entry in stack.nodes]
-    site = Site(spec, simulator.surroundings, Path(settings["kubernetes"]), Path(settings["kubeadm_etcd"]))
-    simulator.kubeadm = Cluster(site, vip, names)
+    site = KubeadmEnvironment(spec, simulator.simulation, Path(settings["kubernetes"]), Path(settings["kubeadm_etcd"]))
+    simulator.kubeadm = KubeadmCluster(site, vip, names)
     await simulator.kubeadm.start()
-    simulator.kubeadm.hand_over(simulator.run.folder / "kubeadm")
+    simulator.kubeadm.export_credentials(simulator.run.folder / "kubeadm")
     await serve(simulator.run, stack, simulator.kubeadm, partial(simulator.power, state="off"))
 
 
 async def _run_simulator(run: Run, stack: StackFile, settings: dict[str, Any]) -> None:
     """Run the simulator until it gets a shutdown request or a signal."""
     from talos_stacks.simulator import scaleway
-    from talos_stacks.simulator.loadbalancer import balance
+    from talos_stacks.simulator.loadbalancer import start_load_balancer
     from talos_stacks.simulator.objectstorage import serve
     from talos_stacks.simulator.server import Simulator, listen
 
@@ -102,7 +102,7 @@ async def _run_simulator(run: Run, stack: StackFile, settings: dict[str, Any]) -
         loop.call_soon_threadsafe(partial(simulator.journal.record, event, "image factory", **fields))
 
     for number in (signal.SIGINT, signal.SIGTERM):
-        loop.add_signal_handler(number, simulator.over.set)
+        loop.add_signal_handler(number, simulator.shutdown_requested.set)
     try:
         certificate = _issue_certificate(run, stack)
         simulator.factory = _start_factory(stack, record, simulator.registry, certificate, bool(settings["sealed"]))
@@ -111,20 +111,20 @@ async def _run_simulator(run: Run, stack: StackFile, settings: dict[str, Any]) -
             storage = await serve(run, stack, Path(settings["object_storage"]), certificate)
         if "outside" in settings:
             await scaleway.serve(run, stack, settings["outside"], simulator.journal)
-        balancer = await balance(stack, simulator.is_ready)
+        balancer = await start_load_balancer(stack, simulator.is_ready)
         server = await listen(simulator, run.socket)
         if stack.kubeadm:
             await _start_kubeadm_cluster(simulator, stack, settings)
         for hardware in stack.hardware():
-            await simulator.place(hardware)
+            await simulator.add_bare_metal(hardware)
         run.save(ready=True)
-        await simulator.over.wait()
+        await simulator.shutdown_requested.wait()
         server.close()
         balancer.close()
     finally:
         if storage and storage.returncode is None:
             storage.terminate()
-        await simulator.end()
+        await simulator.close()
 
 
 def main(arguments: list[str]) -> int:

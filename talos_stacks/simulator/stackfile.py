@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.simulator import bare_metal
 from talos_stacks.topology import stackfile
-from talos_stacks.topology.node_ranges import in_full, machine_types, mapping
+from talos_stacks.topology.node_ranges import expand_nodes, machine_types, mapping
 
 FACTORY = "https://factory.talos.dev"
 ETCD_PORTS = (2379, 2380)
@@ -22,11 +22,11 @@ FACTORY_ADDRESS = "192.0.2.1"
 """The Image Factory's address in the lab. This and the following addresses are reserved for documentation."""
 CLOUD_ADDRESS = "192.0.2.4"
 """The address of OpenStack's identity service."""
-NOWHERE_ADDRESS = "192.0.2.2"
+UNREACHABLE_ADDRESS = "192.0.2.2"
 """The address of all other hostnames. Nothing listens there."""
 STORAGE_ADDRESS = "192.0.2.3"
 """The address of the cloud's object storage."""
-SCALEWAY, SCALEWAY_ADDRESS = "api.scaleway.com", "192.0.2.5"
+SCALEWAY_HOST, SCALEWAY_ADDRESS = "api.scaleway.com", "192.0.2.5"
 """The hostname and address of Scaleway's API."""
 HTTPS = 443
 
@@ -47,13 +47,13 @@ class StackFile:
     """The raw foundation, which a stack may have with or without a cluster."""
 
     @property
-    def layers(self) -> "tuple[StackFile, ...]":
+    def deploy_order(self) -> "tuple[StackFile, ...]":
         """The stacks to deploy, in order: the foundation's stack if it is a separate one, then this stack."""
         name = str(mapping(self.cluster.get("platform")).get("foundation") or self.name)
         return (self,) if name == self.name else (read(name, self.path.parent), self)
 
     @property
-    def place(self) -> Mapping[str, Any]:
+    def location(self) -> Mapping[str, Any]:
         """The section that has the cloud's ``project`` and ``zone``."""
         return mapping(self.cluster.get("platform")) if self.cluster else self.foundation
 
@@ -62,15 +62,15 @@ class StackFile:
         """The platform kind, or "" if there is none. Foundations are always on Scaleway."""
         if self.foundation and not self.cluster:
             return "scaleway"
-        return str(self.place.get("kind", ""))
+        return str(self.location.get("kind", ""))
 
     @property
-    def has_door(self) -> bool:
+    def uses_port_forwards(self) -> bool:
         """Whether clients outside the private network reach the nodes through gateway port forwards."""
         return bool(mapping(mapping(self.cluster.get("platform")).get("talosApi")).get("open"))
 
     @property
-    def services(self) -> list[tuple[str, int]]:
+    def public_services(self) -> list[tuple[str, int]]:
         """The address and port of each public service: the Image Factory, object storage and Scaleway's API."""
         factory = str(_parse_address(_host(self.factory)) or FACTORY_ADDRESS)
         return [(factory, self.factory_port), (STORAGE_ADDRESS, HTTPS), (SCALEWAY_ADDRESS, HTTPS)]
@@ -78,7 +78,7 @@ class StackFile:
     @property
     def region(self) -> str:
         """The Scaleway region, whose object storage is used to import boot images. Empty on other platforms."""
-        return str(self.place.get("zone", "")).rpartition("-")[0] if self.platform == "scaleway" else ""
+        return str(self.location.get("zone", "")).rpartition("-")[0] if self.platform == "scaleway" else ""
 
     @property
     def object_storage(self) -> str:
@@ -153,9 +153,9 @@ class StackFile:
         return [str(address) for address in parsed if address]
 
     @property
-    def made_load_balancers(self) -> list[str]:
+    def managed_load_balancers(self) -> list[str]:
         """The load balancer addresses that the stack creates itself on Scaleway: those in the node network."""
-        if self.platform != "scaleway" or not self.place.get("loadBalancer"):
+        if self.platform != "scaleway" or not self.location.get("loadBalancer"):
             return []
         parsed = map(_network, _as_list(mapping(self.cluster.get("network")).get("nodes")))
         networks = [network for network in parsed if network]
@@ -204,23 +204,23 @@ class StackFile:
             return []
         talos = str(mapping(self.cluster.get("versions")).get("talos", ""))
         platform = mapping(self.cluster.get("platform"))
-        return [bare_metal.machine(entry, platform, talos, self._architecture(entry)) for entry in self.nodes]
+        return [bare_metal.hardware_for_node(entry, platform, talos, self._architecture(entry)) for entry in self.nodes]
 
     def _architecture(self, node: Mapping[str, Any]) -> str:
         """Return the architecture of a node's image, or else the stack's, or else ""."""
         image = mapping(mapping(self.cluster.get("images")).get(str(node.get("image", "default"))))
         return str(image.get("architecture") or self.cluster.get("architecture") or "")
 
-    def names(self) -> dict[str, list[str]]:
+    def host_addresses(self) -> dict[str, list[str]]:
         """Return the lab addresses of each hostname in the stack file, and of the public Image Factory."""
         endpoint_addresses = self.load_balancers or self.vips or self.control_planes
         hosts = {_host(FACTORY): [FACTORY_ADDRESS], _host(self.factory): [FACTORY_ADDRESS]}
         hosts[_host(self.identity_service)] = [CLOUD_ADDRESS]
         hosts[_host(str(self.cluster.get("endpoint", "")))] = endpoint_addresses
         if self.region:
-            hosts |= {self.object_storage: [STORAGE_ADDRESS], SCALEWAY: [SCALEWAY_ADDRESS]}
+            hosts |= {self.object_storage: [STORAGE_ADDRESS], SCALEWAY_HOST: [SCALEWAY_ADDRESS]}
         for host in _hosts(self.cluster):
-            hosts.setdefault(host, [NOWHERE_ADDRESS])
+            hosts.setdefault(host, [UNREACHABLE_ADDRESS])
         return {host: addresses for host, addresses in hosts.items() if host and addresses and not _parse_address(host)}
 
 
@@ -254,7 +254,7 @@ def read(name: str, folder: Path) -> StackFile:
     path = path_of(name, folder)
     try:
         config = stackfile.read(name, folder).config
-        cluster = mapping(in_full(config.get("cluster")).cluster)
+        cluster = mapping(expand_nodes(config.get("cluster")).cluster)
         return StackFile(name, path, cluster, mapping(config.get("foundation")))
     except stackfile.StackFileError as error:
         raise StackError(str(error)) from error

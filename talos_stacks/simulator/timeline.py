@@ -48,7 +48,7 @@ class _Track:
         self.since, self.state, self.label = at, state, label
 
 
-def lanes(entries: Sequence[Entry]) -> tuple[Lane, ...]:
+def build_lanes(entries: Sequence[Entry]) -> tuple[Lane, ...]:
     """Return the lanes for etcd, the Kubernetes API and each machine, up to the last event."""
     events = [entry for entry in entries if entry["event"] != "call"]
     if not events:

@@ -22,7 +22,7 @@ def overlap(one: IPv4Network | IPv6Network, other: IPv4Network | IPv6Network) ->
     return one.version == other.version and one.overlaps(other)
 
 
-def unusable(network: IPv4Network | IPv6Network) -> str | None:
+def unroutable_range(network: IPv4Network | IPv6Network) -> str | None:
     """Describe the unroutable range that a network overlaps, or return None if there is none."""
     for kind, ranges in _UNUSABLE.items():
         for special in ranges:
@@ -31,7 +31,7 @@ def unusable(network: IPv4Network | IPv6Network) -> str | None:
     return None
 
 
-def is_nobodys(address: IPv4Address | IPv6Address) -> bool:
+def is_unassignable(address: IPv4Address | IPv6Address) -> bool:
     """Return whether no host can have this address, even as a loopback or link-local address."""
     kind = next((kind for kind, ranges in _UNUSABLE.items() if any(address in special for special in ranges)), None)
     return kind is not None and kind not in _LOCAL_KINDS

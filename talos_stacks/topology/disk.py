@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import BeforeValidator, GetJsonSchemaHandler, field_validator, model_validator
 from pydantic_core import CoreSchema
 
-from talos_stacks.topology.model import Model, refuse
+from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.types import Text
 
 _IDENTIFYING = ("bus_path", "serial", "wwid", "uuid", "path")
@@ -41,10 +41,10 @@ class Disk(Model):
     def _validate_unique(self) -> Self:
         identifiers = {key: value for key in _IDENTIFYING if (value := getattr(self, key)) is not None}
         if not identifiers:
-            refuse("may match several disks, and Talos erases the one it picks", _SELECTOR_HINT, hidden=True)
+            reject("may match several disks, and Talos erases the one it picks", _SELECTOR_HINT, hidden=True)
         for key, value in identifiers.items():
             if re.search(r"[*?\[]", value):
-                refuse(
+                reject(
                     f"has a wildcard in {'busPath' if key == 'bus_path' else key}, which may match several disks",
                     "use the exact value",
                     hidden=True,
@@ -57,7 +57,7 @@ class Disk(Model):
         return next(str(value) for key in _IDENTIFYING if (value := getattr(self, key)) is not None)
 
 
-def same_disk(one: Disk, other: Disk) -> bool:
+def is_same_disk(one: Disk, other: Disk) -> bool:
     """Return whether two selectors certainly match the same disk."""
     return any(getattr(one, key) is not None and getattr(one, key) == getattr(other, key) for key in _IDENTIFYING)
 
@@ -66,8 +66,8 @@ def _parse_stable_path(path: str) -> str:
     if re.match(r"/dev/disk/by-(id|path)/.", path):
         return path
     if path.startswith("/dev/"):
-        refuse("may refer to a different disk after a reboot", _PATH_HINT)
-    return refuse("is not a disk path", _PATH_HINT)
+        reject("may refer to a different disk after a reboot", _PATH_HINT)
+    return reject("is not a disk path", _PATH_HINT)
 
 
 def _from_path(raw: object) -> object:

@@ -4,7 +4,7 @@ from typing import Annotated, Self
 
 from pydantic import Field, model_validator
 
-from talos_stacks.topology.model import Model, refuse
+from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.types import Flag, Https, matching, typed
 
 _KEY = r"[A-Za-z][A-Za-z0-9_-]*"
@@ -27,5 +27,5 @@ class DiskEncryption(Model):
     @model_validator(mode="after")
     def _validate_automatic_key(self) -> Self:
         if not (self.tpm or self.kms or self.node_id):
-            refuse("has no key that lets the node unlock its disks at boot", "add tpm, kms or nodeID", hidden=True)
+            reject("has no key that lets the node unlock its disks at boot", "add tpm, kms or nodeID", hidden=True)
         return self

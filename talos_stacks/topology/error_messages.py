@@ -32,33 +32,33 @@ def to_finding(error: ErrorDetails, loc: Path, model: type[BaseModel], sibling_k
     """Convert an error at ``loc`` in the stack file. ``sibling_keys`` holds the other keys of the same mapping."""
     kind, value, context = error["type"], error["input"], error.get("ctx", {})
     if value is None and kind in ("refused", "unknown_choice", "bool_type", "int_type", "literal_error"):
-        value, message, cure = _empty(loc, model)
+        value, message, hint = _empty(loc, model)
     elif kind == "refused":
-        value, message, cure = NOTHING if context["hidden"] else value, context["message"], context["cure"]
+        value, message, hint = NOTHING if context["hidden"] else value, context["message"], context["hint"]
     elif kind == "unknown_choice":
         return unknown_choice(loc, value, context["noun"], context["choices"])
     elif kind == "literal_error":
         return _invalid_literal(loc, value, context["expected"])
     elif kind == "missing":
-        value, message, cure = _missing(loc, model, error["input"])
+        value, message, hint = _missing(loc, model, error["input"])
     elif kind in ("extra_forbidden", "invalid_key"):
-        value, message, cure = _unknown_key(loc, model, sibling_keys)
+        value, message, hint = _unknown_key(loc, model, sibling_keys)
     else:
-        value, message, cure = _type_or_range_error(kind, value, context)
+        value, message, hint = _type_or_range_error(kind, value, context)
         if kind in _INTEGER_ERRORS and isinstance(value, str):
-            cure = number_hint(loc[-1], value) or cure
+            hint = number_hint(loc[-1], value) or hint
         field = field_at(model, loc)
         if not loc or (field is not None and field.is_required()):
-            cure = cure.removesuffix(_OPTIONAL)
-    return Finding.at(loc, value, message, value_hint(loc, cure))
+            hint = hint.removesuffix(_OPTIONAL)
+    return Finding.at(loc, value, message, value_hint(loc, hint))
 
 
 def unknown_choice(loc: Path, value: object, noun: str, choices: Sequence[str]) -> Finding:
     """Report a value that is not one of ``choices``, and suggest the most similar one."""
     suggestion = nearest(value, choices) if isinstance(value, str) else ""
     start = f'did you mean "{suggestion}"? Valid' if suggestion else "valid"
-    cure = value_hint(loc, f"{start} {noun}s: {', '.join(choices)}")
-    finding = Finding.at(loc, value, f"is not a valid {noun}", cure)
+    hint = value_hint(loc, f"{start} {noun}s: {', '.join(choices)}")
+    finding = Finding.at(loc, value, f"is not a valid {noun}", hint)
     # Quote the value only if it is shown as it is, and not shortened, escaped or hidden.
     return replace(finding, message=f'unknown {noun} "{value}"') if show(value) == value else finding
 
@@ -103,16 +103,15 @@ def _empty(loc: Path, model: type[BaseModel]) -> _Parts:
 
 def _unknown_key(loc: Path, model: type[BaseModel], sibling_keys: Collection[str]) -> _Parts:
     key, keys = str(loc[-1]), keys_at(model, loc[:-1])
-    hint = key_hint(key, keys)
-    if hint:
-        cure = hint
+    if specific := key_hint(key, keys):
+        hint = specific
     elif new := current_name(key, keys):
-        cure = f'it was renamed to "{new}"'
+        hint = f'it was renamed to "{new}"'
     elif suggestion := nearest(key, keys_at(model, loc[:-1], sibling_keys)):
-        cure = f'did you mean "{suggestion}"?'
+        hint = f'did you mean "{suggestion}"?'
     else:
-        cure = f"valid keys: {', '.join(keys)}"
-    return NOTHING, "unknown key", cure
+        hint = f"valid keys: {', '.join(keys)}"
+    return NOTHING, "unknown key", hint
 
 
 def _invalid_literal(loc: Path, value: object, expected: str) -> Finding:

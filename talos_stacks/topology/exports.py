@@ -5,7 +5,7 @@ from talos_stacks.topology.endpoint import Endpoint
 from talos_stacks.topology.kubeadm import KubeadmNode
 from talos_stacks.topology.link import Bond, Link, Vlan
 from talos_stacks.topology.loader import TopologyError, load
-from talos_stacks.topology.migration import Move
+from talos_stacks.topology.migration import Migration
 from talos_stacks.topology.network import ClusterNetwork
 from talos_stacks.topology.node import Node, Platform
 from talos_stacks.topology.platforms.bare_metal.node import BareMetalNode
@@ -31,7 +31,7 @@ from talos_stacks.topology.settings import (
     Waiver,
 )
 from talos_stacks.topology.topology import IMAGE_FACTORY, Topology
-from talos_stacks.topology.tpm import unsealed
+from talos_stacks.topology.tpm import tpm_error
 from talos_stacks.topology.volume import LocalVolume, SizedDisk, Volume
 from talos_stacks.topology.zone_network import Proxy, Site, Zone
 from talos_stacks.versions import Contract, Version

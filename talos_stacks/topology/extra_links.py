@@ -6,16 +6,16 @@ from typing import Annotated, Self
 from pydantic import AfterValidator, Field, model_validator
 
 from talos_stacks.findings import join_names
-from talos_stacks.topology.ip_families import is_beside
-from talos_stacks.topology.link import ETHERNET, Bond, Mtu, Port
-from talos_stacks.topology.model import Model, refuse
+from talos_stacks.topology.ip_families import is_on_link
+from talos_stacks.topology.link import DEFAULT_MTU, Bond, Mtu, Port
+from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.types import (
     AnyAddress,
     Flag,
+    Integer,
     Interface,
     Mac,
     Text,
-    Whole,
     distinct,
     matching,
     parse_any_network,
@@ -33,15 +33,15 @@ def _parse_interface(raw: object) -> IPv4Interface | IPv6Interface:
     try:
         interface = ip_interface(value)
     except ValueError:
-        refuse("is not a valid address", "use CIDR notation, such as 10.20.0.12/24")
+        reject("is not a valid address", "use CIDR notation, such as 10.20.0.12/24")
     if "/" not in value:
-        refuse("has no prefix length", f"add the network's prefix length, such as {value}/24")
+        reject("has no prefix length", f"add the network's prefix length, such as {value}/24")
     parse_ip(str(interface.ip))
     network = interface.network
     if interface.ip.is_loopback:
-        refuse("is a loopback address", "use an address that other hosts can reach")
+        reject("is a loopback address", "use an address that other hosts can reach")
     if network.num_addresses > 2 and interface.ip in (network.network_address, network.broadcast_address):
-        refuse(f"is the network or broadcast address of {network}", "use a host address")
+        reject(f"is the network or broadcast address of {network}", "use a host address")
     return interface
 
 
@@ -49,7 +49,7 @@ def _parse_destination(raw: object) -> IPv4Network | IPv6Network:
     """Parse a route destination. A default route is rejected."""
     network = parse_any_network(raw)
     if network.prefixlen == 0:
-        refuse("is a default route, which belongs on the node's primary link", "list the specific networks")
+        reject("is a default route, which belongs on the node's primary link", "list the specific networks")
     return network
 
 
@@ -71,7 +71,7 @@ class Route(Model):
     @model_validator(mode="after")
     def _validate_family(self) -> Self:
         if self.to.version != self.via.version:
-            refuse(f"routes {self.to} via {self.via}", "use a gateway of the same IP family", hidden=True)
+            reject(f"routes {self.to} via {self.via}", "use a gateway of the same IP family", hidden=True)
         return self
 
 
@@ -91,17 +91,17 @@ class Addressed(Model):
     def _validate_gateways(self) -> Self:
         for route in self.routes:
             if any(route.via == address.ip for address in self.addresses):
-                refuse(f"has a route via its own address {route.via}", "use the gateway's address", hidden=True)
-            if not self.dhcp and not any(is_beside(route.via, address.network) for address in self.addresses):
-                cure = f"add an address in the network of {route.via}, or use a gateway that the link can reach"
-                refuse(f"has a route via {route.via}, which is not in any of its networks", cure, hidden=True)
+                reject(f"has a route via its own address {route.via}", "use the gateway's address", hidden=True)
+            if not self.dhcp and not any(is_on_link(route.via, address.network) for address in self.addresses):
+                hint = f"add an address in the network of {route.via}, or use a gateway that the link can reach"
+                reject(f"has a route via {route.via}, which is not in any of its networks", hint, hidden=True)
         return self
 
 
 class OtherVlan(Addressed):
     """A tagged VLAN on an additional link."""
 
-    id: Annotated[Whole, Field(ge=1, le=4094)] = Field(examples=[110])
+    id: Annotated[Integer, Field(ge=1, le=4094)] = Field(examples=[110])
     """The VLAN ID."""
 
 
@@ -118,7 +118,7 @@ class SelectedPort(Model):
     @model_validator(mode="after")
     def _validate_not_empty(self) -> Self:
         if not (self.mac or self.bus_path or self.driver):
-            refuse("selects no port", "set mac, busPath or driver", hidden=True)
+            reject("selects no port", "set mac, busPath or driver", hidden=True)
         return self
 
 
@@ -149,13 +149,13 @@ class OtherLink(Addressed):
     def _validate_link(self) -> Self:
         kinds = [kind for kind in ("port", "bond", "bridge", "dummy") if getattr(self, kind)]
         if len(kinds) > 1:
-            refuse(f"sets {join_names(kinds)} together", "keep only one of them", hidden=True)
+            reject(f"sets {join_names(kinds)} together", "keep only one of them", hidden=True)
         ids = [vlan.id for vlan in self.vlans]
         if duplicates := {vlan_id for vlan_id in ids if ids.count(vlan_id) > 1}:
-            refuse(f"lists VLAN {min(duplicates)} twice", "merge the two entries", hidden=True)
-        if larger := [vlan for vlan in self.vlans if (vlan.mtu or 0) > (self.mtu or ETHERNET)]:
+            reject(f"lists VLAN {min(duplicates)} twice", "merge the two entries", hidden=True)
+        if larger := [vlan for vlan in self.vlans if (vlan.mtu or 0) > (self.mtu or DEFAULT_MTU)]:
             message = f"has a smaller MTU than its VLAN {larger[0].id}, which has {larger[0].mtu}"
-            refuse(message, f"set the link's mtu to {larger[0].mtu}", hidden=True)
+            reject(message, f"set the link's mtu to {larger[0].mtu}", hidden=True)
         return self
 
     @property

@@ -70,8 +70,8 @@ def key_hint(key: str, keys: Collection[str]) -> str | None:
     """Return the hint for a key from another tool. ``keys`` are the valid keys at that location."""
     if "wwid" in keys and key in _AMBIGUOUS_DISK_KEYS:
         return "remove it, because many disks can share it: select a disk by busPath, serial or wwid"
-    cure = _KEY_HINTS.get(key.lower().replace("_", "").replace("-", ""))
-    return None if cure in _PROXMOX_HINTS and not _PROXMOX_KEYS.intersection(keys) else cure
+    hint = _KEY_HINTS.get(key.lower().replace("_", "").replace("-", ""))
+    return None if hint in _PROXMOX_HINTS and not _PROXMOX_KEYS.intersection(keys) else hint
 
 
 def current_name(key: str, keys: Collection[str]) -> str | None:
@@ -80,17 +80,17 @@ def current_name(key: str, keys: Collection[str]) -> str | None:
     return new if new in keys else None
 
 
-def value_hint(loc: Path, cure: str) -> str:
-    """Return the specific hint for the value at ``loc``, or the generic ``cure`` if there is none."""
-    return _VALUE_HINTS.get(loc, cure)
+def value_hint(loc: Path, hint: str) -> str:
+    """Return the specific hint for the value at ``loc``, or the generic ``hint`` if there is none."""
+    return _VALUE_HINTS.get(loc, hint)
 
 
-def missing_key_hint(loc: Path, siblings: object, cure: str) -> str:
-    """Return a specific hint for a missing key, based on its siblings, or the generic ``cure`` if there is none."""
+def missing_key_hint(loc: Path, siblings: object, hint: str) -> str:
+    """Return a specific hint for a missing key, based on its siblings, or the generic ``hint`` if there is none."""
     if loc == ("versions", "kubernetes") and isinstance(siblings, dict):
         talos = read_version(siblings.get("talos"))
         support = SUPPORT.get(talos.contract) if talos else None
         if support:
             versions = f"{support.kubernetes_from} to {support.kubernetes_to}"
             return f"set a version that Talos {talos} supports: {versions}"
-    return cure
+    return hint

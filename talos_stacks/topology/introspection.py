@@ -36,7 +36,7 @@ _PLATFORM_EXAMPLES = [{"kind": "bare-metal"}]
 
 
 @cache
-def shape_of(kind: str | None) -> type[Topology]:
+def topology_model(kind: str | None) -> type[Topology]:
     """Return the topology model with the settings and node classes of one platform."""
     platform = PLATFORMS.get(kind or "")
     settings, node = (platform.settings, platform.node) if platform else (UnknownPlatform, UnknownNode)

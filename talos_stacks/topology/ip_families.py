@@ -5,7 +5,7 @@ from typing import Annotated, TypeVar
 
 from pydantic import AfterValidator
 
-from talos_stacks.topology.model import refuse
+from talos_stacks.topology.model import reject
 from talos_stacks.topology.types import AnyAddress, AnyNetwork, OneOrMany
 
 T = TypeVar("T", IPv4Address | IPv6Address, IPv4Network | IPv6Network)
@@ -13,21 +13,21 @@ T = TypeVar("T", IPv4Address | IPv6Address, IPv4Network | IPv6Network)
 
 def _one_per_family(values: tuple[T, ...]) -> tuple[T, ...]:
     """Reject an empty list, and two values of the same IP family."""
-    cure = "use one value, or one IPv4 and one IPv6 value"
+    hint = "use one value, or one IPv4 and one IPv6 value"
     if not values:
-        refuse("is an empty list", cure, hidden=True)
+        reject("is an empty list", hint, hidden=True)
     if len({value.version for value in values}) < len(values):
-        refuse(f"has more than one value of the same IP family: {', '.join(map(str, values))}", cure, hidden=True)
+        reject(f"has more than one value of the same IP family: {', '.join(map(str, values))}", hint, hidden=True)
     return values
 
 
 def _reject_link_local(address: IPv4Address | IPv6Address) -> IPv4Address | IPv6Address:
     if address.version == 6 and address.is_link_local:
-        refuse("is link-local, so it is only reachable on its own link", "use a routable address, such as fd00::121")
+        reject("is link-local, so it is only reachable on its own link", "use a routable address, such as fd00::121")
     return address
 
 
-def is_beside(gateway: IPv4Address | IPv6Address, network: IPv4Network | IPv6Network) -> bool:
+def is_on_link(gateway: IPv4Address | IPv6Address, network: IPv4Network | IPv6Network) -> bool:
     """Return whether a gateway is on-link for a network. IPv6 gateways often have a link-local address."""
     return gateway in network or (gateway.version == network.version == 6 and gateway.is_link_local)
 

@@ -5,10 +5,10 @@ from typing import Annotated, Literal, Self
 
 from pydantic import AfterValidator, Field, model_validator
 
-from talos_stacks.topology.model import Model, refuse
-from talos_stacks.topology.types import Interface, Whole, distinct, matching, typed
+from talos_stacks.topology.model import Model, reject
+from talos_stacks.topology.types import Integer, Interface, distinct, matching, typed
 
-ETHERNET = 1500
+DEFAULT_MTU = 1500
 """The default MTU, in bytes."""
 
 
@@ -19,10 +19,10 @@ _PORT = matching(
     wrong="does not identify a single port",
 )
 Port = Annotated[str, *typed(_PORT, "0000:18:00.0")]
-Mtu = Annotated[Whole, Field(ge=1280, le=9216)]
+Mtu = Annotated[Integer, Field(ge=1280, le=9216)]
 
 
-LONGEST_NAME = 15
+MAX_LINK_NAME_LENGTH = 15
 """The kernel's limit on the length of a link name."""
 
 
@@ -30,7 +30,7 @@ def vlan_name(link: str, number: int) -> str:
     """Return a VLAN's link name, such as ``eth0.110``. A name that is too long is shortened as Talos does it."""
     name = f"{link}.{number}"
     digest = hashlib.sha256(link.encode()).hexdigest()
-    return name if len(name) <= LONGEST_NAME else f"{link[:4]}{digest[:6]}.{number}"
+    return name if len(name) <= MAX_LINK_NAME_LENGTH else f"{link[:4]}{digest[:6]}.{number}"
 
 
 class Bond(Model):
@@ -48,21 +48,21 @@ class Bond(Model):
     """The hash policy that assigns traffic to members. The kernel's default is layer2."""
     lacp_rate: Literal["slow", "fast"] | None = None
     """How often LACP packets are sent: every 30 seconds (slow) or every second (fast). Only for mode 802.3ad."""
-    miimon: Annotated[Whole, Field(ge=1)] = 100
+    miimon: Annotated[Integer, Field(ge=1)] = 100
     """The link monitoring interval in milliseconds. Defaults to 100, because the kernel's own default is off."""
 
     @model_validator(mode="after")
     def _validate_lacp_rate(self) -> Self:
         if self.lacp_rate is not None and self.mode != "802.3ad":
-            cure = "remove lacpRate, or set mode: 802.3ad"
-            refuse(f"sets lacpRate, but mode {self.mode} does not use LACP", cure, hidden=True)
+            hint = "remove lacpRate, or set mode: 802.3ad"
+            reject(f"sets lacpRate, but mode {self.mode} does not use LACP", hint, hidden=True)
         return self
 
 
 class Vlan(Model):
     """The tagged VLAN that holds the node's address."""
 
-    id: Annotated[Whole, Field(ge=1, le=4094)] = Field(examples=[110])
+    id: Annotated[Integer, Field(ge=1, le=4094)] = Field(examples=[110])
     """The VLAN ID."""
     mtu: Mtu | None = None
     """The VLAN's MTU in bytes. Defaults to the link's MTU, and cannot exceed it."""
@@ -82,8 +82,8 @@ class Link(Model):
 
     @model_validator(mode="after")
     def _validate_vlan_mtu(self) -> Self:
-        vlan, mtu = self.vlan, self.mtu or ETHERNET
+        vlan, mtu = self.vlan, self.mtu or DEFAULT_MTU
         if vlan is not None and vlan.mtu is not None and vlan.mtu > mtu:
-            cure = f"raise the link's mtu to {vlan.mtu}, or lower the VLAN's to {mtu} or less"
-            refuse(f"has MTU {mtu}, but its VLAN has MTU {vlan.mtu}", cure, hidden=True)
+            hint = f"raise the link's mtu to {vlan.mtu}, or lower the VLAN's to {mtu} or less"
+            reject(f"has MTU {mtu}, but its VLAN has MTU {vlan.mtu}", hint, hidden=True)
         return self

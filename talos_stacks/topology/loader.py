@@ -8,9 +8,9 @@ from talos_stacks.findings import NOTHING, Finding, FindingsError, Path
 from talos_stacks.topology.deprecated_keys import rename_deprecated_keys
 from talos_stacks.topology.error_messages import unknown_choice
 from talos_stacks.topology.error_recovery import Draft
-from talos_stacks.topology.introspection import shape_of
-from talos_stacks.topology.node_ranges import NodeList, in_full
-from talos_stacks.topology.parsing import apply, parse
+from talos_stacks.topology.introspection import topology_model
+from talos_stacks.topology.node_ranges import NodeList, expand_nodes
+from talos_stacks.topology.parsing import parse, run_rules
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.rules import RULES
 from talos_stacks.topology.topology import Topology
@@ -26,21 +26,21 @@ def load(raw: object) -> Topology:
     Raises TopologyError with every error in the file: invalid values, unknown keys and broken rules.
     """
     raw, deprecated = rename_deprecated_keys(raw)
-    kind, expanded = _kind(raw), in_full(raw)
+    kind, expanded = _kind(raw), expand_nodes(raw)
     draft = Draft(expanded.cluster)
-    errors, topology = parse(draft, shape_of(kind))
+    errors, topology = parse(draft, topology_model(kind))
     if isinstance(raw, dict) and isinstance(raw.get("platform"), dict) and kind is None:
         errors.append(_unknown_kind(raw["platform"]))
     warnings: list[Finding] = []
     if topology is not None:
         platform = PLATFORMS.get(kind or "")
-        rule_errors, warnings = apply((*RULES, *(platform.rules if platform else ())), topology, draft)
+        rule_errors, warnings = run_rules((*RULES, *(platform.rules if platform else ())), topology, draft)
         errors += rule_errors
-    if errors or expanded.faults or topology is None:
-        raise TopologyError((*expanded.faults, *_map_to_file(expanded, errors)))
+    if errors or expanded.errors or topology is None:
+        raise TopologyError((*expanded.errors, *_map_to_file(expanded, errors)))
     topology._warnings = (*deprecated, *_map_to_file(expanded, warnings))
-    topology._places = tuple(expanded.in_file(("nodes", index)) for index in range(len(topology.nodes)))
-    return topology.of_those_that_stay()
+    topology._places = tuple(expanded.file_path(("nodes", index)) for index in range(len(topology.nodes)))
+    return topology.without_inactive_nodes()
 
 
 def _map_to_file(expanded: NodeList, findings: Iterable[Finding]) -> tuple[Finding, ...]:
@@ -49,9 +49,9 @@ def _map_to_file(expanded: NodeList, findings: Iterable[Finding]) -> tuple[Findi
     repeats = Counter[tuple[Path, str]]()
     reported: dict[Finding, tuple[Path, str]] = {}
     for finding in dict.fromkeys(findings):
-        path = expanded.in_file(finding.place.path)
-        mapped, key = replace(finding, place=replace(finding.place, path=path)), (path, finding.cure)
-        if first.setdefault(key, finding.place.path) == finding.place.path:
+        path = expanded.file_path(finding.location.path)
+        mapped, key = replace(finding, location=replace(finding.location, path=path)), (path, finding.hint)
+        if first.setdefault(key, finding.location.path) == finding.location.path:
             reported[mapped] = key
         elif mapped not in reported:
             repeats[key] += 1

@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, Field
 
 from talos_stacks.findings import Path
-from talos_stacks.topology.model import Data, Model, refuse
+from talos_stacks.topology.model import Data, Model, reject
 from talos_stacks.topology.types import Flag, Name, Text, distinct, matching, text, typed
 
 _VERSION = r"v?[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.+-]+)?"
@@ -15,10 +15,10 @@ _DIGEST = r"sha256:[0-9a-f]{64}"
 _CHART = r"[A-Za-z0-9][A-Za-z0-9._-]*"
 _CHART_REPOSITORY = r"(https?|oci)://[^\s/@?#]+(/[^\s@?#]*)?"
 _GIT = r"ssh://([^\s/@:]+@)?[^\s/@]+/\S+|https://[^\s/@]+/\S+"
-ASKED = re.compile(r"""(?:\{\{\s*)?\bsecret\(\s*["']([A-Za-z][A-Za-z0-9_-]*)["']\s*\)(?:\s*\}\})?""")
+SECRET_REFERENCE = re.compile(r"""(?:\{\{\s*)?\bsecret\(\s*["']([A-Za-z][A-Za-z0-9_-]*)["']\s*\)(?:\s*\}\})?""")
 """A secret reference in a chart's values, with or without template braces."""
 
-KUBERNETES = frozenset(("default", "kube-system", "kube-public", "kube-node-lease"))
+BUILT_IN_NAMESPACES = frozenset(("default", "kube-system", "kube-public", "kube-node-lease"))
 """The namespaces that exist in every cluster."""
 INSTALLERS = {"argocd": ("argo-cd", "argocd"), "flux": ("flux2", "flux-system")}
 """The chart that installs each GitOps tool, and the tool's default namespace."""
@@ -28,7 +28,7 @@ def _parse_repository(raw: object) -> str:
     what, form = "a chart repository URL", "use https://host/path or oci://host/path"
     url = text(raw, what)
     if not re.fullmatch(_CHART_REPOSITORY, url):
-        refuse(f"is not {what}", f"{form}, without credentials", hidden="@" in url)
+        reject(f"is not {what}", f"{form}, without credentials", hidden="@" in url)
     return url.rstrip("/")
 
 
@@ -36,7 +36,7 @@ def _parse_git(raw: object) -> str:
     what = "a Git repository URL"
     url = text(raw, what)
     if not re.fullmatch(_GIT, url):
-        refuse(f"is not {what}", "use ssh://git@host/path or https://host/path", hidden="@" in url)
+        reject(f"is not {what}", "use ssh://git@host/path or https://host/path", hidden="@" in url)
     return url
 
 
@@ -73,7 +73,7 @@ class Chart(Model):
     @property
     def secrets(self) -> frozenset[str]:
         """The names of the stack secrets that the values refer to."""
-        return frozenset(name for _, string in texts(self.values) for name in ASKED.findall(string))
+        return frozenset(name for _, string in iter_strings(self.values) for name in SECRET_REFERENCE.findall(string))
 
 
 class Gitops(Model):
@@ -123,10 +123,10 @@ class Manifests(Model):
         return next(namespaces, default)
 
 
-def texts(value: Any, path: Path = ()) -> Iterator[tuple[Path, str]]:
+def iter_strings(value: Any, path: Path = ()) -> Iterator[tuple[Path, str]]:
     """Yield every string in a chart's values, with its path."""
     if isinstance(value, str):
         yield path, value
     elif isinstance(value, dict | list):
         for key, child in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from texts(child, (*path, key))
+            yield from iter_strings(child, (*path, key))

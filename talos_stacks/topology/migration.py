@@ -8,7 +8,7 @@ from talos_stacks.topology.node import Node
 
 
 @dataclass(frozen=True)
-class Move:
+class Migration:
     """A kubeadm migration. ``nodes`` holds every node that will join, in file order."""
 
     nodes: tuple[Node, ...]

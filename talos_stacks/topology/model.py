@@ -21,17 +21,17 @@ class Model(BaseModel):
     )
 
 
-def refuse(message: str, cure: str, *, hidden: bool = False, also: tuple[str, ...] = ()) -> NoReturn:
-    """Reject the value being validated. The finding shows the value, then ``message``, then ``cure``.
+def reject(message: str, hint: str, *, hidden: bool = False, also: tuple[str, ...] = ()) -> NoReturn:
+    """Reject the value being validated. The finding shows the value, then ``message``, then ``hint``.
 
     ``hidden`` leaves the value out. ``also`` is a path relative to the value's parent: if the value there is invalid
     too, this finding is suppressed.
     """
-    context = {"message": message, "cure": cure, "hidden": hidden, "also": also}
+    context = {"message": message, "hint": hint, "hidden": hidden, "also": also}
     raise PydanticCustomError("refused", "{message}", context)
 
 
-def refuse_unknown(noun: str, choices: Sequence[str]) -> NoReturn:
+def reject_unknown(noun: str, choices: Sequence[str]) -> NoReturn:
     """Reject the value being validated because it is not one of ``choices``, such as an unknown role."""
     raise PydanticCustomError("unknown_choice", "unknown {noun}", {"noun": noun, "choices": choices})
 

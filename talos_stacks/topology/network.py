@@ -8,7 +8,7 @@ from pydantic import AfterValidator, Field
 
 from talos_stacks.topology.ip_families import Addresses
 from talos_stacks.topology.model import Model
-from talos_stacks.topology.types import AnyNetwork, Domain, Flag, Interface, OneOrMany, Whole, distinct
+from talos_stacks.topology.types import AnyNetwork, Domain, Flag, Integer, Interface, OneOrMany, distinct
 from talos_stacks.topology.zone_network import Site
 
 DEFAULT_SUBNETS = {
@@ -27,7 +27,7 @@ def _kube_proxy_follows_cni(data: dict[str, Any]) -> bool:
     return bool(data["cni"] != "none")
 
 
-Ports = Annotated[tuple[Annotated[Whole, Field(ge=1, le=65535)], ...], AfterValidator(distinct)]
+Ports = Annotated[tuple[Annotated[Integer, Field(ge=1, le=65535)], ...], AfterValidator(distinct)]
 
 
 class CniPorts(Model):

@@ -109,7 +109,7 @@ class Node(Model):
         return None
 
 
-Door = Literal[False, True, "during-up"]
+PortForwardMode = Literal[False, True, "during-up"]
 """When the gateway port forwards are open: never, always, or only during an update."""
 
 
@@ -153,7 +153,7 @@ class Platform(Model):
         return None
 
     @property
-    def door(self) -> Door:
+    def door(self) -> PortForwardMode:
         """When the gateway's port forwards are open. While they are, nodes are reached through them."""
         return False
 

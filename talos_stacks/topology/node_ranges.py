@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Any
 
+from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, Path
 
 _LEAF_KEYS = ("addresses", "routes", "port", "bond", "bridge")
@@ -24,6 +25,7 @@ class Entry:
     places: dict[str, Path]
 
 
+@renamed(written="entry_indexes", faults="errors", in_file="file_path")
 @dataclass(frozen=True)
 class NodeList:
     """A raw cluster with its nodes expanded. Invalid entries are passed through for validation to reject."""
@@ -31,23 +33,23 @@ class NodeList:
     cluster: Any
     places: tuple[dict[str, Path], ...] = ()
     """For each node, the file path of each of its keys."""
-    written: tuple[int, ...] = ()
+    entry_indexes: tuple[int, ...] = ()
     """For each node, the index of the entry that it comes from."""
-    faults: tuple[Finding, ...] = ()
+    errors: tuple[Finding, ...] = ()
     """Errors in ``count`` and ``from``."""
 
-    def in_file(self, path: Path) -> Path:
+    def file_path(self, path: Path) -> Path:
         """Map a path in the expanded ``cluster`` to its path in the file."""
         match path:
-            case ("nodes", int(index), *rest) if index < len(self.written):
+            case ("nodes", int(index), *rest) if index < len(self.entry_indexes):
                 if not rest:
-                    return "nodes", self.written[index]
-                source = self.places[index].get(str(rest[0]), ("nodes", self.written[index], rest[0]))
+                    return "nodes", self.entry_indexes[index]
+                source = self.places[index].get(str(rest[0]), ("nodes", self.entry_indexes[index], rest[0]))
                 return (*source, *rest[1:])
         return path
 
 
-def in_full(cluster: Any) -> NodeList:
+def expand_nodes(cluster: Any) -> NodeList:
     """Expand the ``cluster`` value of a stack file to one entry per node. The input is not modified."""
     nodes = cluster.get("nodes") if isinstance(cluster, Mapping) else None
     if not isinstance(nodes, list | tuple):
@@ -114,8 +116,8 @@ def _range_error(raw: Mapping[str, Any], index: int) -> Finding | None:
     for key, minimum, noun in (("count", 1, "node count"), ("from", 0, "starting number")):
         value = raw.get(key, minimum)
         if isinstance(value, bool) or not isinstance(value, int) or not minimum <= value <= _MAX_COUNT:
-            cure = f"use an integer from {minimum} to {_MAX_COUNT}"
-            return Finding.at(("nodes", index, key), value, f"is not a valid {noun}", cure)
+            hint = f"use an integer from {minimum} to {_MAX_COUNT}"
+            return Finding.at(("nodes", index, key), value, f"is not a valid {noun}", hint)
     return None
 
 

@@ -9,7 +9,7 @@ from typing import TypeVar
 from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails
 
-from talos_stacks.findings import Finding, Path, Place, nearest
+from talos_stacks.findings import Finding, Location, Path, nearest
 from talos_stacks.topology.error_messages import is_consequence, to_finding
 from talos_stacks.topology.error_recovery import DROP, Draft
 from talos_stacks.topology.hints import current_name
@@ -36,7 +36,7 @@ def parse(draft: Draft, model_class: type[M]) -> tuple[list[Finding], M | None]:
     return errors, None
 
 
-def apply(rules: Iterable[Rule[M]], model: M, draft: Draft) -> tuple[list[Finding], list[Finding]]:
+def run_rules(rules: Iterable[Rule[M]], model: M, draft: Draft) -> tuple[list[Finding], list[Finding]]:
     """Run rules and return their errors and warnings, skipping those that depend on an already invalid value."""
     errors: list[Finding] = []
     warnings: list[Finding] = []
@@ -87,6 +87,6 @@ def _run_rule(rule: Rule[M], model: M, draft: Draft) -> Iterator[Finding]:
     if any(draft.invalidates(pattern) for pattern in rule.reads):
         return
     for finding in rule.check(model):
-        path = draft.place(finding.place.path)
+        path = draft.place(finding.location.path)
         if not any(draft.is_replaced(related) for related in (path, *map(draft.place, finding.also))):
-            yield replace(finding, place=Place(path=path), also=())
+            yield replace(finding, location=Location(path=path), also=())

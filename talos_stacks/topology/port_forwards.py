@@ -8,7 +8,7 @@ from talos_stacks.findings import Finding, Path
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.topology.topology import Topology
 
-KEPT = "TALOS_STACKS_DOOR"
+MANAGED_VARIABLE = "TALOS_STACKS_DOOR"
 """The environment variable that tells the program that the CLI opens the port forwards and closes them afterward."""
 _TALOS_BASE, _KUBERNETES_BASE = 50000, 40000
 """The gateway port for the network's first address, for the Talos API and the Kubernetes API."""
@@ -17,7 +17,7 @@ _SPAN = 10_000
 
 
 @dataclass(frozen=True)
-class Opening:
+class GatewayPort:
     """A gateway port that forwards to a port on a node or on the load balancer."""
 
     public_port: int
@@ -25,7 +25,7 @@ class Opening:
     port: int
 
 
-def openings(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = ()) -> tuple[Opening, ...]:
+def gateway_ports(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = ()) -> tuple[GatewayPort, ...]:
     """Return the port forwards to each node's Talos API, and to the Kubernetes API on each of its addresses.
 
     A port depends only on its target address, not on other entries. ``left`` holds the addresses of nodes that are no
@@ -37,14 +37,14 @@ def openings(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = ())
     ]
     targets += [(_KUBERNETES_BASE, address, topology.endpoint.port) for _, address in _balancers(topology)]
     targets += [(_KUBERNETES_BASE, node.address, KUBERNETES_API_PORT) for node in nodes if node.is_controlplane]
-    return tuple(Opening(first + _offset(topology, address), address, port) for first, address, port in targets)
+    return tuple(GatewayPort(first + _offset(topology, address), address, port) for first, address, port in targets)
 
 
-def ways(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = ()) -> dict[str, str]:
+def forwarded_addresses(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = ()) -> dict[str, str]:
     """Map the endpoint and each ``address:port`` to its gateway address. Empty if nodes are reached directly."""
     if not topology.platform.door:
         return {}
-    gateway, forwards = topology.platform.entrances[0], openings(topology, left)
+    gateway, forwards = topology.platform.entrances[0], gateway_ports(topology, left)
     api_forward = next(forward for forward in forwards if forward.port != TALOS_API_PORT)
     return {
         f"{topology.endpoint.host}:{topology.endpoint.port}": f"{gateway}:{api_forward.public_port}",
@@ -68,8 +68,8 @@ def check_no_migration(topology: Topology) -> Iterator[Finding]:
     """Reject port forwards during a kubeadm migration, which also needs access to the old cluster's etcd."""
     if topology.platform.door and topology.kubeadm:
         message = "does not forward to the machines of the kubeadm cluster"
-        cure = "remove it, and run from a host that can reach the private addresses"
-        yield Finding.at(("platform", "talosApi", "open"), topology.platform.door, message, cure)
+        hint = "remove it, and run from a host that can reach the private addresses"
+        yield Finding.at(("platform", "talosApi", "open"), topology.platform.door, message, hint)
 
 
 def _balancers(topology: Topology) -> Iterator[tuple[int, IPv4Address]]:

@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 from pydantic import Field, PlainValidator, ValidationInfo, WithJsonSchema, field_validator
 
 from talos_stacks.topology.labels import worker_may_set
-from talos_stacks.topology.model import Data, Model, refuse, refuse_unknown
+from talos_stacks.topology.model import Data, Model, reject, reject_unknown
 from talos_stacks.topology.types import DOMAIN, LABEL, matching, typed
 
 MachineType = Literal["controlplane", "worker"]
@@ -60,14 +60,14 @@ def parse_role(raw: object, info: ValidationInfo) -> str:
     """Parse the name of a built-in role, or of a custom role listed under ``roles`` in the validation context."""
     known = [*ROLES, *(info.context or {}).get("roles", ())]
     if not isinstance(raw, str) or raw not in known:
-        refuse_unknown("role", known)
+        reject_unknown("role", known)
     return raw
 
 
-def parse_own_role(raw: object) -> str:
+def parse_custom_role(raw: object) -> str:
     """Parse the name of a custom role."""
     if raw in ROLES:
-        refuse("is a built-in role", "use another name")
+        reject("is a built-in role", "use another name")
     return _parse_role_name(raw)
 
 
@@ -80,7 +80,7 @@ _parse_label_value = matching(
 )
 _parse_role_name = matching(LABEL, "a valid role name", "use lowercase letters, digits and hyphens")
 RoleName = Annotated[str, PlainValidator(parse_role), WithJsonSchema({"type": "string", "examples": ["worker"]})]
-OwnRoleName = Annotated[str, *typed(parse_own_role, "gpu", LABEL)]
+CustomRoleName = Annotated[str, *typed(parse_custom_role, "gpu", LABEL)]
 Taint = Annotated[
     str, *typed(matching(_TAINT, "a valid taint", "use NoSchedule or value:NoSchedule"), "NoSchedule", _TAINT)
 ]
@@ -107,9 +107,9 @@ class OwnRole(Model):
         for label in labels:
             if info.data.get("machine_type") == "worker" and not worker_may_set(label):
                 message = f"has {label}, which Kubernetes does not allow a worker to set on itself"
-                refuse(message, "use your own prefix", hidden=True)
+                reject(message, "use your own prefix", hidden=True)
         return labels
 
-    def named(self, name: str) -> Role:
+    def as_role(self, name: str) -> Role:
         """Return this custom role as a ``Role`` with the given name."""
         return Role(name, self.machine_type, f"{name} nodes", self.labels, self.taints)

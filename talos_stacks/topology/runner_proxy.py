@@ -9,7 +9,7 @@ from ipaddress import ip_address, ip_network
 
 from talos_stacks.findings import join_names
 from talos_stacks.ports import TALOS_API_PORT
-from talos_stacks.topology.port_forwards import ways
+from talos_stacks.topology.port_forwards import forwarded_addresses
 from talos_stacks.topology.topology import Topology
 
 _SHOWN_NODES = 3
@@ -22,7 +22,7 @@ def proxy_conflict(topology: Topology, environment: Mapping[str, str]) -> tuple[
         return None
     # Versions of the Go library differ in which spelling wins, so a node must be in each list that is set.
     lists = [name for name in ("NO_PROXY", "no_proxy") if environment.get(name)] or ["NO_PROXY"]
-    forwarded, proxied = ways(topology), {}
+    forwarded, proxied = forwarded_addresses(topology), {}
     for node in topology.nodes:
         endpoint = f"{node.address}:{TALOS_API_PORT}"
         host, _, port = forwarded.get(endpoint, endpoint).rpartition(":")

@@ -13,7 +13,7 @@ from typing import Any
 
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 
-from talos_stacks.topology.introspection import shape_of
+from talos_stacks.topology.introspection import topology_model
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
@@ -48,7 +48,7 @@ class _DocstringSchema(GenerateJsonSchema):
 
 @cache
 def _docstrings(model: type[Model]) -> dict[str, str]:
-    """Return the unwrapped docstrings of a class's own attributes. A class made by ``shape_of`` has none."""
+    """Return the unwrapped docstrings of a class's own attributes. A class made by ``topology_model`` has none."""
     try:
         parsed = ast.parse(inspect.getsource(model))
     except OSError:
@@ -65,7 +65,7 @@ def _docstrings(model: type[Model]) -> dict[str, str]:
 def stack_schema() -> dict[str, Any]:
     """Return the schema of ``Pulumi.<stack>.yaml``. Only the cluster and foundation keys are constrained."""
     definitions: dict[str, Any] = {}
-    models: dict[str, type[Model]] = {kind: shape_of(kind) for kind in PLATFORMS}
+    models: dict[str, type[Model]] = {kind: topology_model(kind) for kind in PLATFORMS}
     models["foundation"] = Foundation
     for name, model in models.items():
         schema = _model_schema(model)

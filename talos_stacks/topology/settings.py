@@ -5,7 +5,7 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, Field
 
 from talos_stacks.compatibility import ENCRYPTION_IN_STEPS
-from talos_stacks.topology.model import Model, refuse
+from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.types import (
     AgeRecipient,
     AnyAddress,
@@ -14,12 +14,12 @@ from talos_stacks.topology.types import (
     ContractValue,
     Flag,
     Https,
+    Integer,
     Name,
     OneOrMany,
-    SnapshotPlace,
+    SnapshotLocation,
     Text,
     VersionValue,
-    Whole,
     distinct,
     sorted_tuple,
 )
@@ -52,11 +52,11 @@ class Versions(Model):
 class Rotations(Model):
     """Rotation counters. Incrementing one makes the next update rotate that secret."""
 
-    talos: Annotated[Whole, Field(ge=0)] = 0
+    talos: Annotated[Integer, Field(ge=0)] = 0
     """How often the Talos API CA was rotated. It signs the node and talosconfig certificates."""
-    kubernetes: Annotated[Whole, Field(ge=0)] = 0
+    kubernetes: Annotated[Integer, Field(ge=0)] = 0
     """How often the Kubernetes CA was rotated. It signs the API server, kubelet and kubeconfig certificates."""
-    token: Annotated[Whole, Field(ge=0)] = 0
+    token: Annotated[Integer, Field(ge=0)] = 0
     """How often the bootstrap token was rotated. New nodes use it to join the cluster."""
 
     def __bool__(self) -> bool:
@@ -111,7 +111,7 @@ class Image(Model):
 
 def _reject_system_prefix(prefix: str) -> str:
     if prefix.startswith("system:"):
-        refuse("would map OIDC names to built-in Kubernetes names such as system:masters", "use another prefix")
+        reject("would map OIDC names to built-in Kubernetes names such as system:masters", "use another prefix")
     return prefix
 
 
@@ -171,7 +171,7 @@ class Kubelet(Model):
 class Drain(Model):
     """How a node is drained before it reboots or is removed."""
 
-    timeout: Annotated[Whole, Field(ge=0)] = 300
+    timeout: Annotated[Integer, Field(ge=0)] = 300
     """How long to wait for pods to be evicted, in seconds, respecting disruption budgets. 0 skips the drain."""
     on_timeout: Literal["stop", "continue"] = "stop"
     """What to do if pods remain after the timeout: uncordon the node and stop the update, or continue anyway."""
@@ -179,7 +179,7 @@ class Drain(Model):
 
 def _require_state(labels: tuple[str, ...]) -> tuple[str, ...]:
     if labels and "STATE" not in labels:
-        refuse("keeps the node's config, so the node would rejoin the cluster", "add STATE")
+        reject("keeps the node's config, so the node would rejoin the cluster", "add STATE")
     return labels
 
 
@@ -202,9 +202,9 @@ class Rollout(Model):
     apply_mode: Literal["auto", "no_reboot", "reboot", "staged"] = "auto"
     """How a changed config is applied: auto reboots only if needed, reboot always does, no_reboot never does, and
     staged waits for you to reboot the node. Control plane nodes always change one at a time."""
-    workers_at_once: Annotated[Whole, Field(ge=1)] = 1
+    workers_at_once: Annotated[Integer, Field(ge=1)] = 1
     """The number of workers to update in parallel."""
-    timeout: Annotated[Whole, Field(ge=1)] = 600
+    timeout: Annotated[Integer, Field(ge=1)] = 600
     """How long to wait for one node to come back and be healthy, in seconds."""
     drain: Drain = Drain()
     """How nodes are drained before a reboot, an upgrade or their removal."""
@@ -225,7 +225,7 @@ class Backup(Model):
 
     recipients: Annotated[tuple[AgeRecipient, ...], AfterValidator(distinct)] = Field(min_length=1)
     """The age public keys that snapshots are encrypted to. `talos-stacks etcd key` creates one for the stack."""
-    to: SnapshotPlace
+    to: SnapshotLocation
     """Where to store snapshots: a directory relative to the project, or s3://bucket/prefix."""
     endpoint: Text | None = Field(default=None, examples=["https://s3.example.net"])
     """The URL of an S3-compatible service. Defaults to Amazon S3."""

@@ -7,18 +7,19 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, Field, PrivateAttr, ValidationInfo, field_validator
 
+from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, Path
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology.endpoint import Endpoint
 from talos_stacks.topology.kubeadm import Kubeadm, KubeadmNode
 from talos_stacks.topology.link import Link
 from talos_stacks.topology.manifests import Manifests
-from talos_stacks.topology.migration import Move
+from talos_stacks.topology.migration import Migration
 from talos_stacks.topology.model import Data, Model
 from talos_stacks.topology.network import ClusterNetwork
 from talos_stacks.topology.node import Node, Platform
 from talos_stacks.topology.quorum import Loss
-from talos_stacks.topology.role import ROLES, OwnRole, OwnRoleName, Role
+from talos_stacks.topology.role import ROLES, CustomRoleName, OwnRole, Role
 from talos_stacks.topology.settings import (
     ApiServer,
     Architecture,
@@ -52,6 +53,7 @@ IMAGE_FACTORY = "https://factory.talos.dev"
 
 
 # Create a Topology only with ``load``, which also runs the rules. Other code assumes that they hold.
+@renamed(home_of="subnet_of", of_those_that_stay="without_inactive_nodes")
 class Topology(Model):
     """A Talos cluster."""
 
@@ -84,7 +86,7 @@ class Topology(Model):
     define it."""
     zones: dict[Name, Zone] = Field(default_factory=dict)
     """Failure zones by name. With two or more, etcd must keep quorum when any one zone is lost."""
-    roles: dict[OwnRoleName, OwnRole] = Field(default_factory=dict)
+    roles: dict[CustomRoleName, OwnRole] = Field(default_factory=dict)
     """Custom roles by name, in addition to the built-in controlplane, system and worker."""
     platform: Platform
     """The infrastructure that the nodes run on. `kind` determines the other keys."""
@@ -123,15 +125,15 @@ class Topology(Model):
         custom = info.data.get("roles", {})
         for node in nodes:
             if node.role not in ROLES:  # a custom role that failed validation is missing from info.data
-                node._own_role = custom.get(node.role, OwnRole()).named(node.role)
+                node._own_role = custom.get(node.role, OwnRole()).as_role(node.role)
         return nodes
 
     @property
     def known_roles(self) -> tuple[Role, ...]:
         """The built-in roles and the stack's custom roles."""
-        return (*ROLES.values(), *(custom.named(name) for name, custom in self.roles.items()))
+        return (*ROLES.values(), *(custom.as_role(name) for name, custom in self.roles.items()))
 
-    def of_those_that_stay(self) -> Topology:
+    def without_inactive_nodes(self) -> Topology:
         """Return a copy whose ``nodes`` excludes those that are retiring or that join in a later update."""
         later = self.move.later if self.move else ()
         nodes = tuple(node for node in self.nodes if not node.retire and node not in later)
@@ -145,11 +147,11 @@ class Topology(Model):
         return tuple(node for node in self._written if node.retire)
 
     @property
-    def move(self) -> Move | None:
+    def move(self) -> Migration | None:
         """The kubeadm migration, or None."""
         if self.kubeadm is None:
             return None
-        return Move(tuple(node for node in self._written or self.nodes if not node.retire), self.kubeadm)
+        return Migration(tuple(node for node in self._written or self.nodes if not node.retire), self.kubeadm)
 
     def place_of(self, node: Node) -> Path:
         """Return a node's path in the stack file. All nodes of a range share one path."""
@@ -274,14 +276,14 @@ class Topology(Model):
             return link.name
         return node.interface or self.network.interface or self.platform.default_interface
 
-    def home_of(self, address: IPv4Address | IPv6Address) -> IPv4Network | IPv6Network | None:
+    def subnet_of(self, address: IPv4Address | IPv6Address) -> IPv4Network | IPv6Network | None:
         """Return the subnet that contains an address: a zone's if possible, else a node network, else None."""
         routed = (network for zone in self.zones.values() for network in zone.networks)
         return next((network for network in routed if address in network), self.network.network_of(address))
 
     def with_prefix(self, address: IPv4Address | IPv6Address) -> str:
         """Return a node address with the prefix length of its subnet, such as ``192.168.1.121/24``."""
-        network = self.home_of(address)
+        network = self.subnet_of(address)
         if network is None:
             raise ValueError(f"{address} is not in any node network")
         return f"{address}/{network.prefixlen}"

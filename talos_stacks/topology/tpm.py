@@ -4,7 +4,7 @@ from talos_stacks.topology.node import Node
 from talos_stacks.topology.topology import Topology
 
 
-def unsealed(topology: Topology, node: Node) -> tuple[str, str] | None:
+def tpm_error(topology: Topology, node: Node) -> tuple[str, str] | None:
     """Return a message and a hint if the node cannot seal a key with a TPM, or None if it can."""
     image = topology.images.get(node.image)
     if not node.has_tpm:

@@ -13,9 +13,9 @@ from pydantic_core import CoreSchema
 from pydantic_core.core_schema import no_info_before_validator_function
 
 from talos_stacks.findings import show
-from talos_stacks.topology.addresses import is_nobodys
+from talos_stacks.topology.addresses import is_unassignable
 from talos_stacks.topology.endpoint import Endpoint
-from talos_stacks.topology.model import refuse
+from talos_stacks.topology.model import reject
 from talos_stacks.topology.versions import parse_contract, parse_version
 from talos_stacks.versions import Contract, Version
 
@@ -27,19 +27,19 @@ DOMAIN = rf"{LABEL}(\.{LABEL})*"
 def text(raw: object, what: str) -> str:
     """Return ``raw`` if it is a single non-empty line. ``what`` describes the expected value for the message."""
     if not isinstance(raw, str) or not raw.strip():
-        refuse(f"is not {what}", f"use {what}" + (" in quotes" if isinstance(raw, bool | int | float) else ""))
+        reject(f"is not {what}", f"use {what}" + (" in quotes" if isinstance(raw, bool | int | float) else ""))
     if len(raw.splitlines()) > 1:
-        refuse("has more than one line", f"use {what} on a single line", hidden=True)
+        reject("has more than one line", f"use {what} on a single line", hidden=True)
     return raw
 
 
-def matching(pattern: str, what: str, cure: str, wrong: str = "") -> Callable[[object], str]:
+def matching(pattern: str, what: str, hint: str, wrong: str = "") -> Callable[[object], str]:
     """Return a parser for text that matches ``pattern``. ``wrong`` overrides the message "is not ``what``"."""
 
     def parse(raw: object) -> str:
         value = text(raw, what)
         if not re.fullmatch(pattern, value):
-            refuse(wrong or f"is not {what}", cure)
+            reject(wrong or f"is not {what}", hint)
         return value
 
     return parse
@@ -52,23 +52,23 @@ def parse_ip(raw: object) -> IPv4Address | IPv6Address:
     try:
         address = ip_address(text(raw, "an IP address"))
     except ValueError:
-        refuse("is not a valid IP address", "use an address without a prefix length, such as 192.168.1.121")
+        reject("is not a valid IP address", "use an address without a prefix length, such as 192.168.1.121")
     if isinstance(address, IPv6Address) and address.ipv4_mapped:
-        refuse("is an IPv4-mapped IPv6 address", f"use {address.ipv4_mapped}")
+        reject("is an IPv4-mapped IPv6 address", f"use {address.ipv4_mapped}")
     _require_host_address(address)
     return address
 
 
 def _require_host_address(address: IPv4Address | IPv6Address) -> None:
-    if is_nobodys(address):
-        refuse("is a reserved, multicast or unspecified address", "use the address of a single host")
+    if is_unassignable(address):
+        reject("is a reserved, multicast or unspecified address", "use the address of a single host")
 
 
 def parse_address(raw: object) -> IPv4Address:
     """Parse an IPv4 address."""
     address = parse_ip(raw)
     if not isinstance(address, IPv4Address):
-        refuse("is an IPv6 address", "use an IPv4 address")
+        reject("is an IPv6 address", "use an IPv4 address")
     return address
 
 
@@ -80,11 +80,11 @@ def parse_any_network(raw: object) -> IPv4Network | IPv6Network:
     try:
         network = ip_network(value, strict=False)
     except ValueError:
-        refuse("is not a valid network", "use CIDR notation, such as 192.168.1.0/24")
+        reject("is not a valid network", "use CIDR notation, such as 192.168.1.0/24")
     if "/" not in value:
-        refuse("has no prefix length", "use CIDR notation, such as 192.168.1.0/24")
+        reject("has no prefix length", "use CIDR notation, such as 192.168.1.0/24")
     if ip_address(value.split("/")[0]) != network.network_address:
-        refuse("has host bits set", f"use {network}")
+        reject("has host bits set", f"use {network}")
     return network
 
 
@@ -92,7 +92,7 @@ def parse_network(raw: object) -> IPv4Network:
     """Parse an IPv4 network in CIDR notation."""
     network = parse_any_network(raw)
     if not isinstance(network, IPv4Network):
-        refuse("is an IPv6 network", "use an IPv4 network: nodes are reached over IPv4")
+        reject("is an IPv6 network", "use an IPv4 network: nodes are reached over IPv4")
     return network
 
 
@@ -103,7 +103,7 @@ def parse_host(raw: object) -> str:
         address = ip_address(value)
     except ValueError:
         if not is_domain(value):
-            refuse("is neither a DNS name nor an IP address", "use a value such as k8s.example.net or 192.168.1.1")
+            reject("is neither a DNS name nor an IP address", "use a value such as k8s.example.net or 192.168.1.1")
     else:
         _require_host_address(address)
     return value
@@ -120,16 +120,16 @@ def is_domain(value: str) -> bool:
     return len(value) <= 253 and bool(re.fullmatch(f"(?i:{DOMAIN})", value)) and not re.fullmatch(r"[0-9.]+", value)
 
 
-def url_of(raw: object, what: str, form: str) -> SplitResult:
+def parse_url(raw: object, what: str, form: str) -> SplitResult:
     """Split a URL. Reject one with user info, because credentials do not belong in a stack file."""
     value = text(raw, what)
     try:
         url = urlsplit(value)
         user, _ = url.username, url.port  # either may raise ValueError
     except ValueError:
-        refuse(f"is not {what}", form, hidden="@" in value)
+        reject(f"is not {what}", form, hidden="@" in value)
     if user is not None:
-        refuse("is a URL with credentials", f"remove the credentials, and {form}", hidden=True)
+        reject("is a URL with credentials", f"remove the credentials, and {form}", hidden=True)
     return url
 
 
@@ -139,16 +139,16 @@ def parse_https(raw: object) -> str:
     It is not normalized, because ``https://a/`` and ``https://a`` differ when compared as text, as token issuers are.
     """
     what, form = "an https:// URL", "use https://host or https://host:port"
-    url, value = url_of(raw, what, form), str(raw)
+    url, value = parse_url(raw, what, form), str(raw)
     if url.scheme != "https" or not url.hostname or url.query or url.fragment or re.search(r"\s", value):
-        refuse(f"is not {what}", form)
+        reject(f"is not {what}", form)
     return value
 
 
 def parse_proxy(raw: object) -> str:
     """Parse a proxy URL, which must include the port."""
     what, form = "a proxy URL", "use the form http://proxy.example.net:3128"
-    url = url_of(raw, what, form)
+    url = parse_url(raw, what, form)
     if (
         url.scheme not in ("http", "https")
         or not url.hostname
@@ -156,7 +156,7 @@ def parse_proxy(raw: object) -> str:
         or url.path not in ("", "/")
         or url.query
     ):
-        refuse(f"is not {what}", form)
+        reject(f"is not {what}", form)
     return str(raw)
 
 
@@ -165,24 +165,24 @@ def parse_endpoint(raw: object) -> Endpoint:
     if isinstance(raw, Endpoint):
         return raw
     form = "use the form https://host:6443"
-    url = url_of(raw, "an https:// URL", form)
+    url = parse_url(raw, "an https:// URL", form)
     if not str(raw).startswith("https://"):  # Talos writes the scheme in lowercase
-        refuse("is not an https:// URL", form)
+        reject("is not an https:// URL", form)
     if not url.hostname:
-        refuse("has no host", form)
+        reject("has no host", form)
     if not url.port:
-        refuse("has no port", f"{form} (the default would be 443, but Kubernetes listens on 6443)")
+        reject("has no port", f"{form} (the default would be 443, but Kubernetes listens on 6443)")
     if url.path not in ("", "/") or url.query or url.fragment:
-        refuse("has a path, query or fragment", form)
+        reject("has a path, query or fragment", form)
     host = url.netloc.rpartition(":")[0].strip("[]")
     if not _is_host(host):
-        refuse("has a host that is neither a DNS name nor a host IP address", form)
+        reject("has a host that is neither a DNS name nor a host IP address", form)
     return Endpoint(host, url.port, str(raw))
 
 
 def _is_host(host: str) -> bool:
     try:
-        return not is_nobodys(ip_address(host))
+        return not is_unassignable(ip_address(host))
     except ValueError:
         return is_domain(host)
 
@@ -208,7 +208,7 @@ def distinct(values: tuple[T, ...]) -> tuple[T, ...]:
     """Reject a list with a duplicate value, because most Talos lists would keep both."""
     duplicate = next((value for index, value in enumerate(values) if value in values[:index]), None)
     if duplicate is not None:
-        refuse(f"lists {show(duplicate)} twice", "remove the duplicate", hidden=True)
+        reject(f"lists {show(duplicate)} twice", "remove the duplicate", hidden=True)
     return values
 
 
@@ -244,7 +244,7 @@ OpenStackId = Annotated[
     *typed(matching(_ID, "an OpenStack ID", _ID_HINT), "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11", f"({_ID})"),
 ]
 Flag = StrictBool
-Whole = StrictInt
+Integer = StrictInt
 Name = Annotated[str, *typed(matching(LABEL, "a valid name", _NAME_HINT), "", LABEL)]
 Domain = Annotated[str, *typed(matching(DOMAIN, "a DNS name", "use a name such as cluster.local"), "cluster.local")]
 Interface = Annotated[
@@ -252,7 +252,7 @@ Interface = Annotated[
 ]
 Mac = Annotated[str, *typed(matching(_MAC, "a unicast MAC address", _MAC_HINT), "BC:24:11:00:00:01", _MAC)]
 AgeRecipient = Annotated[str, *typed(matching(_RECIPIENT, "an age recipient", _RECIPIENT_HINT), "", _RECIPIENT)]
-SnapshotPlace = Annotated[
+SnapshotLocation = Annotated[
     str, *typed(matching(_LOCATION, "a snapshot location", _LOCATION_HINT), "s3://backups/homelab")
 ]
 Host = Annotated[str, *typed(parse_host, "k8s.example.net")]

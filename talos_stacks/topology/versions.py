@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from talos_stacks.topology.model import refuse
+from talos_stacks.topology.model import reject
 from talos_stacks.versions import Contract, Version, read_contract, read_version
 
 
@@ -10,7 +10,7 @@ def parse_version(raw: object) -> Version:
     """Parse a release version such as ``v1.13.9``. The ``v`` is required, and numbers are rejected."""
     version = read_version(_require_string(raw, "vMAJOR.MINOR.PATCH"))
     if version is None:
-        refuse("is not a valid version", _format_hint(raw, read_version, "vMAJOR.MINOR.PATCH, such as v1.13.9"))
+        reject("is not a valid version", _format_hint(raw, read_version, "vMAJOR.MINOR.PATCH, such as v1.13.9"))
     return version
 
 
@@ -18,16 +18,16 @@ def parse_contract(raw: object) -> Contract:
     """Parse a contract such as ``v1.13``. It has no patch version, and numbers are rejected."""
     contract = read_contract(_require_string(raw, "vMAJOR.MINOR"))
     if contract is None:
-        refuse("is not a valid contract", _format_hint(raw, read_contract, "vMAJOR.MINOR, such as v1.13"))
+        reject("is not a valid contract", _format_hint(raw, read_contract, "vMAJOR.MINOR, such as v1.13"))
     return contract
 
 
 def _require_string(raw: object, form: str) -> str:
     """Return a version string. Reject the number that YAML makes of an unquoted version, where 1.10 becomes 1.1."""
     if isinstance(raw, bool | int | float):
-        refuse("is a number, not a version", f'use "{form}" in quotes (unquoted, 1.10 becomes 1.1)')
+        reject("is a number, not a version", f'use "{form}" in quotes (unquoted, 1.10 becomes 1.1)')
     if not isinstance(raw, str):
-        refuse("is not a valid version", f'use "{form}" in quotes')
+        reject("is not a valid version", f'use "{form}" in quotes')
     return raw
 
 

@@ -6,7 +6,7 @@ from typing import Annotated, Literal, Self
 from pydantic import AfterValidator, Field
 
 from talos_stacks.topology.disk import Disk
-from talos_stacks.topology.model import Model, refuse
+from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.types import Name, matching, typed
 
 _MAX_NAME_LENGTH = 34
@@ -15,8 +15,8 @@ _SIZE = r"[1-9][0-9]*(MB|GB|TB|MiB|GiB|TiB)"
 
 def _validate_name_length(name: str) -> str:
     if len(name) > _MAX_NAME_LENGTH:
-        cure = f"use at most {_MAX_NAME_LENGTH} characters"
-        refuse("is too long for a volume name, which becomes a partition label", cure)
+        hint = f"use at most {_MAX_NAME_LENGTH} characters"
+        reject("is too long for a volume name, which becomes a partition label", hint)
     return name
 
 

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 from pydantic import AfterValidator, Field, model_validator
 
 from talos_stacks.topology.ip_families import Gateways, Subnets
-from talos_stacks.topology.model import Data, Model, refuse
+from talos_stacks.topology.model import Data, Model, reject
 from talos_stacks.topology.types import (
     AnyAddress,
     Flag,
@@ -50,7 +50,7 @@ class Proxy(Model):
     @model_validator(mode="after")
     def _validate_not_empty(self) -> Proxy:
         if self.http is None and self.https is None:
-            refuse("has no proxy URL", "set http, https or both, or remove the key", hidden=True)
+            reject("has no proxy URL", "set http, https or both, or remove the key", hidden=True)
         return self
 
 

@@ -142,5 +142,5 @@ def campaign(cluster: Cluster, seed: int, report: Callable[[str], None]) -> Iter
     """Start a campaign on a new cluster whose machines boot and install quickly."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("LAB_SPEED", "100")
-        with cluster.living():
+        with cluster.deployed():
             yield Campaign(cluster, seed, report)

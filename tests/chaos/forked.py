@@ -40,9 +40,9 @@ class ForkedCluster(Cluster):
         self.save()
 
     @contextlib.contextmanager
-    def living(self) -> Iterator["ForkedCluster"]:
+    def deployed(self) -> Iterator["ForkedCluster"]:
         """Deploy the cluster, and record it as up to date."""
-        with super().living():
+        with super().deployed():
             self._run(run.adopt)
             yield self
 
@@ -127,7 +127,7 @@ def _run_in_lab(
 
 def _run_cli(output_file: Path, arguments: Sequence[str]) -> None:
     """Run ``talos-stacks`` with its standard output in a file."""
-    restore.HOLDS = 3.0  # Seconds. A lab elects a leader sooner than a real cluster.
+    restore.LEADERLESS_SECONDS = 3.0  # Seconds. A lab elects a leader sooner than a real cluster.
     with output_file.open("w") as out, contextlib.redirect_stdout(out):
         code = main(arguments)
     sys.exit(code)

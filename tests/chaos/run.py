@@ -16,25 +16,25 @@ from typing import Any
 
 import pulumi
 
-from components.resources.node import way_of
+from components.resources.node import upgrade_inputs
 from components.rollout.hooks import Rollout
 from talos_stacks.clients.kubernetes import nodes
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.polling import Patience
-from talos_stacks.clients.talos.pool import Fleet
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.lifecycle.node.task_inputs import control_plane_inputs
-from talos_stacks.lifecycle.node_removal.run import end
+from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider import refresh
-from talos_stacks.lifecycle.talos_upgrade.run import bring
-from talos_stacks.lifecycle.talos_upgrade.spec import Release
+from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
+from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.generation import arguments
-from talos_stacks.machineconfig.impact import effects_of
+from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machinery import Bundle, client_certificate, generate_configuration
-from talos_stacks.machinery.secrets import encoded
+from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.simulator.fake_providers.talos.configuration_apply import ConfigurationApply
 from talos_stacks.topology import Node
 from tests.e2e.support.kubernetes_api import leftovers_on
@@ -59,14 +59,14 @@ class Update:
         plan = make_plan(inputs.cluster, patches=inputs.patches)
         self._topology = topology = plan.topology
         self._configs = {
-            node.name: generate_configuration(arguments(topology, node, plan.patches[node.name], inputs.bundle))
+            node.name: generate_configuration(generate_args(topology, node, plan.patches[node.name], inputs.bundle))
             for node in topology.nodes
         }
         admin = client_certificate(inputs.bundle.os)
         self._identity = {
-            "caCertificate": encoded(inputs.bundle.os.crt),
-            "clientCertificate": encoded(admin.crt),
-            "clientKey": encoded(admin.key),
+            "caCertificate": encode_pem(inputs.bundle.os.crt),
+            "clientCertificate": encode_pem(admin.crt),
+            "clientKey": encode_pem(admin.key),
         }
         self._credentials = Credentials(*(pem.encode() for pem in (inputs.bundle.os.crt, admin.crt, admin.key)))
         self._state_file = inputs.state_file
@@ -76,7 +76,7 @@ class Update:
         schematics = {name: schematic.id for name, schematic in plan.schematics.items()}
         control_planes = control_plane_inputs(self._control_planes)
         self._installations = {
-            node.name: Release.of(way_of(topology, node, schematics[node.name], control_planes))
+            node.name: TalosInstallation.of(upgrade_inputs(topology, node, schematics[node.name], control_planes))
             for node in topology.nodes
         }
         self._rollout = Rollout(topology, schematics, pulumi.Output.from_input(self._credentials), leaving)
@@ -109,7 +109,7 @@ class Update:
         if node.name not in self._state:
             self._state[node.name] = {"address": str(node.address), "role": node.role}
             self._save_state()
-        upgrade = partial(bring, self._installations[node.name], self._credentials, pulumi.log.info)
+        upgrade = partial(upgrade_node, self._installations[node.name], self._credentials, pulumi.log.info)
         await self._step(node, "release", self._rollout.release_gates, lambda is_new: upgrade(adopt=is_new))
         report_impact = pulumi.ResourceHook("report impact", _ignore)
         await self._step(node, "text", self._rollout.configuration_gates(report_impact), lambda _: self._apply(node))
@@ -149,7 +149,7 @@ class Update:
         await resource.create(await resource.plan(None, inputs), inputs)
 
     async def _remove_node(self, name: str) -> None:
-        await end(self._membership(name), self._credentials, pulumi.log.info)
+        await remove_node(self._membership(name), self._credentials, pulumi.log.info)
         del self._state[name]
         self._save_state()
 
@@ -174,23 +174,25 @@ class Update:
     async def verify(self) -> None:
         """Raise AssertionError for any drift that a refresh would find, and for leftovers on the Nodes."""
         problems = [f"{name} is still in the state" for name in self._state if name not in self._configs]
-        async with Patience(timeout=self._topology.rollout.timeout).fleet(self._credentials) as fleet:
-            for differences in await asyncio.gather(*(self._differences(fleet, node) for node in self._topology.nodes)):
+        async with WaitOptions(timeout=self._topology.rollout.timeout).client_pool(self._credentials) as client_pool:
+            for differences in await asyncio.gather(
+                *(self._differences(client_pool, node) for node in self._topology.nodes)
+            ):
                 problems += differences
             control_planes = [Machine.of(node) for node in self._control_planes]
-            api = await ready_api(fleet, control_planes, control_planes[0], Patience(timeout=30))
+            api = await ready_api(client_pool, control_planes, control_planes[0], WaitOptions(timeout=30))
             leftovers = {node.name: leftovers_on(node) for node in await nodes.nodes(api)}
         problems += [f"Node {name}: {items}" for name, items in leftovers.items() if items]
         problems += [f"Node {name} is missing or unexpected" for name in leftovers.keys() ^ self._configs.keys()]
         assert not problems, "\n".join(problems)
 
-    async def _differences(self, fleet: Fleet, node: Node) -> list[str]:
+    async def _differences(self, client_pool: ClientPool, node: Node) -> list[str]:
         name, installation = node.name, self._installations[node.name]
         installed = await refresh.release(installation.machine, self._credentials)
         membership_drift = await refresh.membership(self._membership(name), self._credentials)
-        running = await (await fleet.client(node)).machine_configuration()
+        running = await (await client_pool.client(node)).machine_configuration()
         desired = {"version": installation.version, "schematic": installation.schematic}
-        changed = effects_of(running, self._configs[name], 14)
+        changed = effects_of_texts(running, self._configs[name], 14)
         return [
             f"{name}: {difference}"
             for difference in (installed if installed != desired else {}, membership_drift, *changed)

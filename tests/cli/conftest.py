@@ -41,7 +41,7 @@ def fake_nodes(checkout: Path, bundle: Bundle, monkeypatch: pytest.MonkeyPatch) 
     credentials = Credentials(bundle.os.crt.encode(), client.crt.encode(), client.key.encode())
     nodes = FakeNodes(checkout, bundle, credentials)
     monkeypatch.setattr("talos_stacks.cli.state.read", nodes.state)
-    monkeypatch.setattr("talos_stacks.cli.running_configs.ask", nodes.ask)
+    monkeypatch.setattr("talos_stacks.cli.running_configs.fetch_configs", nodes.ask)
     (checkout / "talosconfig").write_text(talosconfig("lab", bundle.os.crt, client))
     return nodes
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from talos_stacks.cli.rendered_configs import prepare
-from talos_stacks.cli.running_configs import Answer
+from talos_stacks.cli.running_configs import RunningConfig
 from talos_stacks.cli.stackfile import StackFile, read
 from talos_stacks.cli.state import State
 from talos_stacks.clients.talos import Credentials
@@ -33,10 +33,12 @@ class FakeNodes:
         prepared = prepare(stack, state=self.state(stack))
         self.texts.update({node.name: prepared.final(node) for node in prepared.nodes([])})
 
-    def ask(self, nodes: Sequence[Node], credentials: Credentials) -> tuple[Answer, ...]:
+    def ask(self, nodes: Sequence[Node], credentials: Credentials) -> tuple[RunningConfig, ...]:
         """Replace ``running_configs.ask``."""
         assert credentials.crt == self.credentials.crt
         return tuple(
-            Answer(node, self.texts[node.name]) if node.name in self.texts else Answer(node, error="it is off")
+            RunningConfig(node, self.texts[node.name])
+            if node.name in self.texts
+            else RunningConfig(node, error="it is off")
             for node in nodes
         )

@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import Any
 from urllib.parse import urlsplit
 
-from tests.serving import served
+from tests.serving import serve_in_thread
 
 TOKEN = "a-token-of-the-job"
 
@@ -77,5 +77,5 @@ def serving() -> Iterator[Api]:
 
         do_GET = do_POST = do_PUT = do_PATCH = _handle  # noqa: N815 - http.server requires these names
 
-    with served(HTTPServer(("127.0.0.1", 0), Handler)) as api.url:
+    with serve_in_thread(HTTPServer(("127.0.0.1", 0), Handler)) as api.url:
         yield api

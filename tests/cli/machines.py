@@ -56,7 +56,7 @@ class Commands:
     def patch_state(self, monkeypatch: pytest.MonkeyPatch) -> None:
         """Make the commands read the fake state."""
         credentials = self.lab.credentials()
-        stack_state = state.State(self.lab.secrets, credentials, self.config, client=credentials.crt)
+        stack_state = state.State(self.lab.secrets, credentials, self.config, client_certificate=credentials.crt)
         monkeypatch.setattr("talos_stacks.cli.state.read", lambda _: stack_state)
         monkeypatch.setenv("NO_COLOR", "1")
         monkeypatch.setenv("XDG_STATE_HOME", str(self.folder / "state"))

@@ -27,7 +27,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def audit_entries() -> list[dict[str, Any]]:
-    return [json.loads(line) for line in audit.file().read_text().splitlines()] if audit.file().exists() else []
+    return [json.loads(line) for line in audit.log_path().read_text().splitlines()] if audit.log_path().exists() else []
 
 
 def certificate(talosconfig: str) -> x509.Certificate:
@@ -66,9 +66,9 @@ def test_each_talosconfig_is_logged_without_secrets(capsys: pytest.CaptureFixtur
     assert (second["stack"], second["cluster"], second["nodes"]) == ("homelab", "homelab", ["talos-worker-01"])
     cert = certificate(capsys.readouterr().out.split("context: ")[-1].join(["context: ", ""]))
     assert int(second["serial"], 16) == cert.serial_number
-    text = audit.file().read_text()
+    text = audit.log_path().read_text()
     assert not [secret for secret in secrets_in(SECRETS) if secret in text]
-    assert audit.file().stat().st_mode & 0o777 == 0o600
+    assert audit.log_path().stat().st_mode & 0o777 == 0o600
 
 
 def test_output_file_is_readable_only_by_its_owner(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -161,15 +161,15 @@ def test_nameless_account_requires_the_user_option(
 
 
 def test_audit_log_permissions_are_tightened() -> None:
-    audit.file().parent.mkdir(parents=True)
-    audit.file().touch(0o644)
+    audit.log_path().parent.mkdir(parents=True)
+    audit.log_path().touch(0o644)
     assert main(["access", "--stack", "homelab"]) == 0
-    assert len(audit_entries()) == 1 and audit.file().stat().st_mode & 0o077 == 0
+    assert len(audit_entries()) == 1 and audit.log_path().stat().st_mode & 0o077 == 0
 
 
 def test_symlinked_audit_log_is_rejected(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    audit.file().parent.mkdir(parents=True)
-    audit.file().symlink_to(tmp_path / "elsewhere")
+    audit.log_path().parent.mkdir(parents=True)
+    audit.log_path().symlink_to(tmp_path / "elsewhere")
     assert main(["access", "--stack", "homelab"]) == 1
     out, err = capsys.readouterr()
     assert out == "" and "nothing was issued" in err and not (tmp_path / "elsewhere").exists()
@@ -179,7 +179,7 @@ def test_json_has_the_audit_entry_and_the_talosconfig(folder: Path, capsys: pyte
     assert main(["access", "--stack", "homelab", "--output", "json"]) == 0
     parsed = json.loads(capsys.readouterr().out)
     assert certificate(parsed.pop("talosconfig")).subject.rfc4514_string() == "O=os:reader"
-    assert parsed.pop("audit") == str(audit.file()) and parsed == audit_entries()[0]
+    assert parsed.pop("audit") == str(audit.log_path()) and parsed == audit_entries()[0]
     out = folder / "reader.yaml"
     assert main(["access", "--stack", "homelab", "--output", "json", "--out", str(out)]) == 0
     stdout = capsys.readouterr().out

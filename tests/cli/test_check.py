@@ -7,8 +7,8 @@ import pytest
 
 from talos_stacks.machineconfig.checks import CHECKS
 from tests.cli.conftest import ROOT, Run
-from tests.migration.kubeadm.authorities import pki, write
 from tests.migration.kubeadm.clusters import configuration
+from tests.migration.kubeadm.fake_pki import pki, write
 
 TAINT = 'machine:\n  nodeTaints:\n    gpu: "true:NoSchedule"\n'
 

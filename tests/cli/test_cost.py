@@ -53,7 +53,7 @@ def test_existing_foundation_resources_are_not_billed() -> None:
     raw["database"] = {"id": ID, "password": {"secret": ID}}
     raw["buckets"] = {"uploads": {"id": "of-before"}}
     raw["registry"]["id"] = raw["secrets"]["session-key"]["id"] = ID
-    assert list(scaleway.below(load_foundation(raw))) == []
+    assert list(scaleway.foundation_parts(load_foundation(raw))) == []
 
 
 def test_each_boot_image_is_on_the_bill_once() -> None:

@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.cli import running_configs
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.running_configs import Answer
+from talos_stacks.cli.running_configs import RunningConfig
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import Bundle, KeyPair, generate_secrets, talosconfig
 from tests.cli.conftest import Run
@@ -277,7 +277,7 @@ class TestRunningNodes:
     def test_unconfigured_node_error_names_the_command_to_run(
         self,
         applied: dict[str, str],
-        cure: str,
+        hint: str,
         run: Run,
         machines: dict[str, str],
         fake_nodes: FakeNodes,
@@ -287,12 +287,12 @@ class TestRunningNodes:
             "talos_stacks.cli.state.read", lambda stack: replace(fake_nodes.state(stack), applied=applied)
         )
         monkeypatch.setattr(
-            "talos_stacks.cli.running_configs.ask",
-            lambda nodes, _: [Answer(nodes[0], error="it is in maintenance mode", waits=True)],
+            "talos_stacks.cli.running_configs.fetch_configs",
+            lambda nodes, _: [RunningConfig(nodes[0], error="it is in maintenance mode", in_maintenance=True)],
         )
         _, _, err = run("diff", "--node", "lab-worker-01")
         assert err.startswith(
-            f"error: lab-worker-01: it is in maintenance mode; run `{cure}` to configure it (docs/operations"
+            f"error: lab-worker-01: it is in maintenance mode; run `{hint}` to configure it (docs/operations"
         )
 
     def test_no_summary_is_printed_if_all_nodes_are_unreachable(self, run: Run, machines: dict[str, str]) -> None:
@@ -320,12 +320,12 @@ class TestRunningNodes:
         path = tmp_path / "talosconfig"
         path.write_text(text)
         with pytest.raises(CliError, match="is not a talosconfig"):
-            running_configs.talosconfig(path)
+            running_configs.read_talosconfig(path)
 
 
 def test_talosconfig_provides_credentials(tmp_path: Path) -> None:
     path = tmp_path / "talosconfig"
     path.write_text(talosconfig("lab", "the ca", KeyPair("the crt", "the key")))
-    assert running_configs.talosconfig(path) == Credentials(b"the ca", b"the crt", b"the key")
+    assert running_configs.read_talosconfig(path) == Credentials(b"the ca", b"the crt", b"the key")
     with pytest.raises(CliError, match="No such file"):
-        running_configs.talosconfig(tmp_path / "none")
+        running_configs.read_talosconfig(tmp_path / "none")

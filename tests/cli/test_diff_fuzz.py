@@ -25,7 +25,7 @@ PLACES = [
     " spec: {{containers: [{{name: a, image: 'a:1'}}]}}}}]}}\n",
     'machine: {{kernel: {{modules: [{{name: a, parameters: ["{}"]}}]}}}}\n',
     'machine: {{network: {{extraHostEntries: [{{ip: 10.0.0.1, aliases: ["{}.example"]}}]}}}}\n',
-    'cluster: {{inlineManifests: [{{name: a, contents: '
+    "cluster: {{inlineManifests: [{{name: a, contents: "
     '"{{apiVersion: v1, kind: Namespace, metadata: {{name: {}}}}}"}}]}}\n',
     'cluster: {{extraManifests: ["https://a.example/{}", "https://b.example"]}}\n',
     'cluster: {{apiServer: {{env: {{X: "{}"}}, extraArgs: {{b: "{}"}}}}}}\n',

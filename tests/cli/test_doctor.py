@@ -14,13 +14,13 @@ from typing import Any
 import pytest
 
 from talos_stacks.cli import plugins as provider_plugins
-from talos_stacks.cli.doctor.machine import engine, environment, plugins
-from talos_stacks.cli.doctor.network import clock
-from talos_stacks.cli.doctor.proxy import proxy
-from talos_stacks.cli.doctor.results import Subject
+from talos_stacks.cli.doctor.machine import check_plugins, check_pulumi, check_virtualenv
+from talos_stacks.cli.doctor.network import check_factory_and_clock
+from talos_stacks.cli.doctor.proxy import check_proxy
+from talos_stacks.cli.doctor.results import CheckTarget
 from talos_stacks.topology import load
 from tests.cli.conftest import Run
-from tests.e2e.support.small import small
+from tests.e2e.support.small import small_cluster
 
 
 @pytest.fixture(autouse=True)
@@ -78,14 +78,14 @@ def test_plugin_is_found_on_path_or_in_the_cache_or_reported_missing(
         file.parent.mkdir(parents=True)
         file.touch(mode=0o755)
     monkeypatch.setenv("PATH", str(on_path.parent))
-    subject = Subject(checkout, None, load(small("openstack")))
-    talos, openstack = plugins(subject)
-    assert (talos.state, talos.says) == ("good", str(on_path))
-    assert openstack.state == "notice" and "5.5.3 is not installed; the first run downloads it" in openstack.says
-    assert "`make bundle`" in openstack.cure
+    subject = CheckTarget(checkout, None, load(small_cluster("openstack")))
+    talos, openstack = check_plugins(subject)
+    assert (talos.state, talos.message) == ("good", str(on_path))
+    assert openstack.state == "notice" and "5.5.3 is not installed; the first run downloads it" in openstack.message
+    assert "`make bundle`" in openstack.hint
     matching.parent.mkdir()
     older.rename(matching)
-    assert [(item.what, item.says) for item in plugins(subject)][1:] == [("plugin openstack", str(matching))]
+    assert [(item.name, item.message) for item in check_plugins(subject)][1:] == [("plugin openstack", str(matching))]
 
 
 @pytest.mark.parametrize(("off", "state"), [(0, "good"), (-400, "bad"), (400, "bad")])
@@ -102,8 +102,8 @@ def test_clock_skew_is_detected(off: int, state: str, tmp_path: Path, monkeypatc
 
     monkeypatch.setattr(urllib.request, "urlopen", lambda *_, **__: Response(headers=headers))
     monkeypatch.setattr("time.time", lambda: 1_800_000_000.0)
-    _, result = clock(Subject(tmp_path, None, None))
-    assert (result.what, result.state) == ("clock", state)
+    _, result = check_factory_and_clock(CheckTarget(tmp_path, None, None))
+    assert (result.name, result.state) == ("clock", state)
 
 
 @pytest.mark.parametrize(
@@ -112,14 +112,14 @@ def test_clock_skew_is_detected(off: int, state: str, tmp_path: Path, monkeypatc
 def test_version_other_than_the_pinned_one_is_reported(source: str, tmp_path: Path) -> None:
     (tmp_path / ".venv").symlink_to(sys.prefix)
     (tmp_path / "requirements.txt").write_text(f"talos-stacks{source}\n")
-    (result,) = environment(Subject(tmp_path, None, None))
-    assert result.state == "bad" and "requirements.txt pins 99.0" in result.says
+    (result,) = check_virtualenv(CheckTarget(tmp_path, None, None))
+    assert result.state == "bad" and "requirements.txt pins 99.0" in result.message
 
 
 def test_virtualenv_without_pip_is_reported(tmp_path):
     venv.create(tmp_path / ".venv", symlinks=True)
-    pip, _ = environment(Subject(tmp_path, None, None))
-    assert (pip.what, pip.state) == ("pip", "bad") and "-m ensurepip" in pip.cure
+    pip, _ = check_virtualenv(CheckTarget(tmp_path, None, None))
+    assert (pip.name, pip.state) == ("pip", "bad") and "-m ensurepip" in pip.hint
 
 
 def test_pulumi_on_path_without_state_migrations_is_reported(tmp_path, monkeypatch):
@@ -128,9 +128,9 @@ def test_pulumi_on_path_without_state_migrations_is_reported(tmp_path, monkeypat
         (tmp_path / name).write_text(f"#!/bin/sh\necho v{version}\n")
         (tmp_path / name).chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
-    monkeypatch.setattr("talos_stacks.cli.doctor.machine.installed", lambda _: tmp_path / "other")
-    used, on_path = engine(Subject(tmp_path, None, None))
-    assert (used.state, on_path.state) == ("good", "notice") and "is pulumi 3.259.0" in on_path.says
+    monkeypatch.setattr("talos_stacks.cli.doctor.machine.find_tool", lambda _: tmp_path / "other")
+    used, on_path = check_pulumi(CheckTarget(tmp_path, None, None))
+    assert (used.state, on_path.state) == ("good", "notice") and "is pulumi 3.259.0" in on_path.message
 
 
 @pytest.mark.parametrize(
@@ -146,4 +146,6 @@ def test_pulumi_on_path_without_state_migrations_is_reported(tmp_path, monkeypat
 )
 def test_proxy_for_the_nodes_or_for_pulumi_is_reported(variables, states, tmp_path, monkeypatch):
     monkeypatch.setattr(os, "environ", variables)
-    assert [result.state for result in proxy(Subject(tmp_path, None, load(small("proxmox"))))] == states
+    assert [
+        result.state for result in check_proxy(CheckTarget(tmp_path, None, load(small_cluster("proxmox"))))
+    ] == states

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.cli import draw, schema
-from talos_stacks.cli.diagram import CROWD, picture
+from talos_stacks.cli.diagram import MAX_BOXES, build_diagram
 from talos_stacks.cli.main import main
 from talos_stacks.cli.stackfile import read
 from talos_stacks.topology import load
@@ -19,12 +19,12 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 def test_committed_diagrams_match_the_stack_files() -> None:
-    current = draw.document([file for name in stacks(ROOT) if (file := read(name, ROOT)).has_cluster])
+    current = draw.render_page([file for name in stacks(ROOT) if (file := read(name, ROOT)).has_cluster])
     assert (ROOT / draw.DOCUMENT).read_text() == current, "docs/topologies.md is outdated; run make draw"
 
 
 def test_zone_shows_its_nodes_and_the_effect_of_losing_it() -> None:
-    diagram = picture(load(valid("three-sites")))
+    diagram = build_diagram(load(valid("three-sites")))
     lines = diagram.mermaid().splitlines()
     zone = lines.index('    subgraph zone2["dc3<br/>without it, 2 of 3 control planes remain"]')
     assert lines[zone + 1].strip() == 'controlplane2x0["dc3-cp-01<br/>10.3.0.11"]:::controlplane'
@@ -34,8 +34,8 @@ def test_zone_shows_its_nodes_and_the_effect_of_losing_it() -> None:
 
 def test_every_node_is_in_every_format() -> None:
     topology = load(valid("three-sites"))
-    diagram = picture(topology)
-    for form in (diagram.mermaid(), diagram.text(), json.dumps(diagram.value())):
+    diagram = build_diagram(topology)
+    for form in (diagram.mermaid(), diagram.text(), json.dumps(diagram.to_json())):
         for node in topology.nodes:
             assert form.count(f"{node.name}") >= 1
             assert str(node.address) in form
@@ -63,7 +63,7 @@ def test_every_node_is_in_every_format() -> None:
     ],
 )
 def test_api_endpoint_is_drawn(changes: dict[str, Any], description: str, arrow: str) -> None:
-    diagram = picture(stack(**changes))
+    diagram = build_diagram(stack(**changes))
     assert description in diagram.text()
     assert arrow in diagram.mermaid()
 
@@ -74,10 +74,10 @@ def test_many_workers_share_one_box() -> None:
     raw["nodes"] += [
         {**worker, "name": f"dc2-worker-{number:02}", "address": f"10.2.0.{100 + number}"} for number in range(6, 30)
     ]
-    text = picture(load(raw)).mermaid()
+    text = build_diagram(load(raw)).mermaid()
     assert 'worker1["29 workers<br/>dc2-worker-01 to dc2-worker-29"]:::worker' in text
     assert text.count(":::worker") == 5 + 1
-    assert CROWD < 29
+    assert MAX_BOXES < 29
 
 
 def test_text_and_json_cover_all_stacks_or_one(capsys: pytest.CaptureFixture[str]) -> None:

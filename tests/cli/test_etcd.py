@@ -7,8 +7,8 @@ import pytest
 from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.models import ClusterMember
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.encryption import Sealed
-from talos_stacks.simulator.machine.etcd_client import Gateway
+from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+from talos_stacks.simulator.machine.etcd_client import EtcdClient
 from tests.cli.machines import IDENTITY, Commands
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.test_etcd import state as etcd_state
@@ -23,7 +23,7 @@ def commands(cluster: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> C
     return runner
 
 
-def member(lab: Lab, name: str) -> Gateway:
+def member(lab: Lab, name: str) -> EtcdClient:
     """Return a direct client for a node's etcd, which bypasses the Talos API."""
     session = lab.named(name).session
     assert session and session.etcd
@@ -37,9 +37,9 @@ async def test_snapshot_is_encrypted_and_saved_to_the_backup_location(commands: 
     assert result["where"] == f"backups/{saved.name}" and saved.name.startswith("demo-")
     assert b"nobody may read" not in saved.read_bytes()
     with saved.open("rb") as file:
-        encrypted = Sealed(file, IDENTITY)
+        encrypted = SnapshotFile(file, IDENTITY)
         assert encrypted.check().sha256 == result["sha256"]
-        assert b"nobody may read" in b"".join([piece async for piece in encrypted.pieces()])
+        assert b"nobody may read" in b"".join([piece async for piece in encrypted.chunks()])
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,7 @@ async def test_out_file_is_replaced_atomically(commands: Commands) -> None:
     target.write_bytes(b"old")
     assert (await commands.run("etcd", "snapshot", "--out", str(target)))[0] == 0
     with target.open("rb") as file:
-        Sealed(file, IDENTITY).check()
+        SnapshotFile(file, IDENTITY).check()
     assert not list(commands.folder.glob(".mine*"))
 
 
@@ -75,7 +75,7 @@ async def test_decrypted_snapshot_is_private_and_never_overwrites(commands: Comm
     assert code == 0 and "sha256" in out, err
     assert plaintext.stat().st_mode & 0o777 == 0o600
     with plaintext.open("rb") as file:
-        assert Sealed(file, "").check().size == plaintext.stat().st_size
+        assert SnapshotFile(file, "").check().size == plaintext.stat().st_size
     code, _, err = await commands.run(*arguments)
     assert code == 1 and "clear.db: File exists" in err
 
@@ -161,7 +161,7 @@ async def is_healthy(lab: Lab, name: str) -> bool:
 
 async def test_key_is_created_once_and_stored_as_a_secret(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
     secrets: dict[str, str] = {}
-    monkeypatch.setattr("talos_stacks.cli.backend.config", lambda _: secrets)
+    monkeypatch.setattr("talos_stacks.cli.backend.secret_config", lambda _: secrets)
     monkeypatch.setattr("talos_stacks.cli.backend.set_secret", lambda _, key, value: secrets.update({key: value}))
     code, out, err = await commands.run("etcd", "key")
     assert code == 0 and list(secrets) == ["snapshotIdentity"]
@@ -242,7 +242,7 @@ async def is_leaderless(lab: Lab, name: str) -> bool:
 async def test_interrupted_restore_resumes_and_recovers_every_key(
     commands: Commands, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.restore.HOLDS", 2.0)
+    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.restore.LEADERLESS_SECONDS", 2.0)
     for number in range(100):
         await member(commands.lab, "cp1").put(f"canary/{number}", str(number).encode())
     good = commands.folder / "good.db.age"
@@ -262,7 +262,7 @@ async def test_interrupted_restore_resumes_and_recovers_every_key(
         patch.setattr("talos_stacks.cli.etcd.restore._Checkpoint.write", interrupt)
         await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr("talos_stacks.lifecycle.snapshots.restore.until_whole", interrupt)
+        patch.setattr("talos_stacks.lifecycle.snapshots.restore.wait_for_control_planes", interrupt)
         await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")
     commands.lab.faults.clear("cp2")
     code, out, err = await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")

@@ -25,7 +25,7 @@ def test_rotation_replaces_the_recipient_and_keeps_the_old_identity(
     with Path(shutil.copy(ROOT / "Pulumi.lab.yaml", tmp_path)).open("a") as file:
         file.write(f"    backup: {{ recipients: [{second_recipient}, {keys.recipient_of(old)}], to: backups }}\n")
     stack = stackfile.read("lab", tmp_path)
-    backend.create(stack)
+    backend.create_stack(stack)
     backend.set_secret(stack, IDENTITY, old)
 
     assert main(["etcd", "key", "--rotate", "--stack", "lab", "--project", str(tmp_path)]) == 0
@@ -35,6 +35,6 @@ def test_rotation_replaces_the_recipient_and_keeps_the_old_identity(
     assert new != keys.recipient_of(old)
     assert stackfile.read("lab", tmp_path).cluster["backup"]["recipients"] == [second_recipient, new]
     assert "AGE-SECRET-KEY" not in out + err + stack.path.read_text()
-    identities = keys.identities(backend.config(stack)[IDENTITY])
+    identities = keys.identities(backend.secret_config(stack)[IDENTITY])
     for recipient in keys.recipients([new, keys.recipient_of(old)]):
         assert pyrage.decrypt(pyrage.encrypt(b"snapshot", [recipient]), identities) == b"snapshot"

@@ -34,15 +34,15 @@ _REPLACE_HINT = "replace it with a regular file"
     ids=["dangling", "loop", "folder", "pipe", "unreadable", "empty"],
 )
 def test_irregular_stack_file_is_a_finding_of_its_stack(
-    make: Callable[[Path], object], message: str, cure: str, checkout: Path, run: Run
+    make: Callable[[Path], object], message: str, hint: str, checkout: Path, run: Run
 ) -> None:
     make(checkout / "Pulumi.odd.yaml")
     code, out, err = run("check")
     assert (code, err) == (2, "")
-    assert out == f"lab: no findings\nodd: 1 finding\n  Pulumi.odd.yaml: {message}; {cure}\n"
+    assert out == f"lab: no findings\nodd: 1 finding\n  Pulumi.odd.yaml: {message}; {hint}\n"
     for command in ("render", "draw", "explain"):
         arguments = ("lab-worker-01", "version") if command == "explain" else ()
-        assert run(command, "--stack", "odd", *arguments) == (1, "", f"error: Pulumi.odd.yaml: {message}; {cure}\n")
+        assert run(command, "--stack", "odd", *arguments) == (1, "", f"error: Pulumi.odd.yaml: {message}; {hint}\n")
 
 
 def test_permission_error_is_a_finding_of_its_stack(checkout: Path, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli.preview.engine import Digest, Step
+from talos_stacks.cli.preview.pulumi_preview import PulumiPreview, Step
 from talos_stacks.cli.state import State
 from talos_stacks.clients.kubernetes import Client
-from talos_stacks.clients.talos.members import View
+from talos_stacks.clients.talos.members import NodeView
 from talos_stacks.clients.talos.models import EtcdMember
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig_of
@@ -60,10 +60,11 @@ def cluster(fake_nodes: FakeNodes, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     async def api(*_: object) -> Client:
         return store.client()
 
-    async def views(*_: object) -> list[View]:
+    async def views(*_: object) -> list[NodeView]:
         members = tuple(EtcdMember(n, name, (), (), False) for n, name in enumerate(fake.members, 1))
         return [
-            View(name, "", True, members, n, in_file=name in CONTROL_PLANES) for n, name in enumerate(fake.members, 1)
+            NodeView(name, "", True, members, n, in_file=name in CONTROL_PLANES)
+            for n, name in enumerate(fake.members, 1)
         ]
 
     monkeypatch.setattr("talos_stacks.cli.kubeadm.cleanup.ready_api", api)
@@ -114,7 +115,7 @@ def test_token_is_replaced_only_without_other_pending_changes(
         cluster.store.put(f"{TOKENS}/bootstrap-token-newnew", "", **new)
         cluster.update_state(bundle=replace(cluster.state.bundle, bootstrap_token="newnew.0123456789abcdef"))
 
-    monkeypatch.setattr("talos_stacks.cli.kubeadm.finish.ask", lambda _: Digest(tuple(steps), (), ()))
+    monkeypatch.setattr("talos_stacks.cli.kubeadm.finish.run_preview", lambda _: PulumiPreview(tuple(steps), (), ()))
     monkeypatch.setattr("talos_stacks.cli.kubeadm.finish.rotate", rotate)
     code, _, err = run("kubeadm", "finish", "--stack", "lab", "--yes")
     assert code == 1 and "`make up STACK=lab`, then this command again" in err

@@ -9,7 +9,7 @@ import pytest
 
 from talos_stacks.machinery import read_secrets_yaml
 from tests.cli.conftest import Run
-from tests.migration.kubeadm.authorities import TOKEN, packed, pki, write
+from tests.migration.kubeadm.fake_pki import TOKEN, packed, pki, write
 
 Secrets = dict[str, str]
 
@@ -24,7 +24,7 @@ def secrets(checkout: Path, files: Mapping[str, str], monkeypatch: pytest.Monkey
     """Write `pki` and `token` into the project, and return the stack's fake secrets."""
     write({**{f"pki/{name}": text for name, text in files.items()}, "token": f"{TOKEN}\n"}, checkout)
     stored: Secrets = {}
-    monkeypatch.setattr("talos_stacks.cli.backend.config", lambda _: stored)
+    monkeypatch.setattr("talos_stacks.cli.backend.secret_config", lambda _: stored)
     monkeypatch.setattr("talos_stacks.cli.backend.set_secret", lambda _, key, value: stored.update({key: value}))
     return stored
 

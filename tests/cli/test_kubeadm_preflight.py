@@ -169,7 +169,7 @@ def test_cluster_and_files_give_the_same_report(
     async def none(_: object) -> dict[str, str]:
         return {}
 
-    monkeypatch.setattr(reading, "_client", lambda _: golden.living())
+    monkeypatch.setattr(reading, "_client", lambda _: golden.mock_api_client())
     monkeypatch.setattr(https, "certificates", none)
     (checkout / "admin.conf").write_text(kubeconfig(bundle))
     evidence = str(golden.CORP / "evidence.yaml")

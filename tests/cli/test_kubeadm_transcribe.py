@@ -83,7 +83,7 @@ def test_output_passes_check_once_the_blanks_are_filled_in(texts: Mapping[str, s
 
 
 def test_realistic_cluster_matches_the_golden_files_and_passes_check(checkout: Path, run: Run) -> None:
-    for path, text in golden.made().items():
+    for path, text in golden.generate().items():
         assert path.read_text() == text, f"{path.name} differs: make golden, and read the difference"
     code, _, err = run("kubeadm", "transcribe", str(golden.CORP), "--name", "corp", "--out", ".")
     assert (code, err) == (0, "wrote 5 files to .; next: `talos-stacks check --stack corp`\n")
@@ -196,7 +196,7 @@ def test_cluster_is_only_read_and_gives_the_same_files(
         *("--platform", "bare-metal", "--out", "."),
     )
     assert code == 0 and {item.partition(" ")[0] for item in requests} == {"GET"}
-    for path, text in golden.made().items():
+    for path, text in golden.generate().items():
         if path.suffix != ".txt":
             assert (checkout / path.relative_to(golden.FOLDER)).read_text() == text
 

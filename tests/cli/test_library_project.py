@@ -29,7 +29,7 @@ def test_state_is_read_from_cluster_component_only():
         resource(CLUSTER, outputs={"kubeconfig": secret("of this cluster")}),
         resource(f"{CLUSTER}${SECRETS}", outputs=secrets_outputs(bundle)),
     ]
-    result = state.of(STACK, resources, {})
+    result = state.from_resources(STACK, resources, {})
     assert (result.bundle.cluster_id, result.kubeconfig) == (bundle.cluster_id, "of this cluster")
 
 
@@ -38,7 +38,7 @@ def test_destroy_keeps_protection_of_user_resources(monkeypatch):
     ours = [resource(types, protect=True) for types in (f"{CLUSTER}${SECRETS}", f"{foundation}:network/vpc:Vpc")]
     kept = [resource(types, protect=True) for types in ("example:index:Database", f"{foundation}:object/bucket:Bucket")]
     monkeypatch.setattr(backend, "resources", lambda _: [*ours, *kept])
-    assert state.protected(STACK) == [entry["urn"] for entry in ours]
+    assert state.protected_urns(STACK) == [entry["urn"] for entry in ours]
 
 
 def test_declaring_the_plugin_marks_a_project(tmp_path):

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.checks.configuration import Final, made
+from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
 from talos_stacks.machineconfig.placeholder import placeholder
 from tests.cli.charts import Charts
 from tests.cli.conftest import ROOT, Run
@@ -77,8 +77,8 @@ def test_rendered_chart_is_used_until_its_settings_change(run: Run, checkout: Pa
 
     set_charts(checkout, hello={**hello, "values": {"greeting": "hunter2"}})
     code, output, _ = run("check", "--stack", "lab")
-    cure = "run `talos-stacks manifests update`"
-    assert code == 2 and f"{RENDERED}/hello.yaml was rendered with other settings: values; {cure}" in output
+    hint = "run `talos-stacks manifests update`"
+    assert code == 2 and f"{RENDERED}/hello.yaml was rendered with other settings: values; {hint}" in output
     assert "hunter2" not in output
 
 
@@ -187,8 +187,8 @@ def test_staging_embeds_cni_cloud_controller_storage_and_runtimes(run: Run, chec
     assert run("manifests", "update", "--stack", "staging")[0] == 0
     plan = make_plan(cluster, patches=checkout / "patches")
     node = plan.topology.nodes[0]
-    final = made(plan.topology, node, plan.patches[node.name])
-    assert isinstance(final, Final)
+    final = build_final_config(plan.topology, node, plan.patches[node.name])
+    assert isinstance(final, FinalConfig)
     texts = [item["contents"] for item in final.find("cluster", "inlineManifests")]
     objects = {(item["kind"], item["metadata"]["name"]): item for text in texts for item in yaml.safe_load_all(text)}
     assert {("RuntimeClass", "gvisor"), ("RuntimeClass", "kata")} < objects.keys()

@@ -1,14 +1,14 @@
 """The findings of `talos-stacks status` for nodes that are open to the Internet."""
 
 from talos_stacks.cli.status.gateway import OpenPorts, findings
-from talos_stacks.clients.talos.node_status import Report
+from talos_stacks.clients.talos.node_status import NodeReport
 from talos_stacks.topology import load
 from tests.topology.stacks import valid
 
 
 def test_exposed_node_in_maintenance_mode_is_flagged() -> None:
     topology = load(valid("scaleway"))
-    reports = {"cp-01": Report(), "worker-01": Report(maintenance=True)}
+    reports = {"cp-01": NodeReport(), "worker-01": NodeReport(maintenance=True)}
     risk = "worker-01: is in maintenance mode, and accepts a machine config from anyone who finds its port"
     all_open = dict.fromkeys(("172.16.20.11", "172.16.20.21"), "2026-08-01T10:00:00Z")
     exposed, flagged = findings("demo", topology, OpenPorts(all_open), reports)

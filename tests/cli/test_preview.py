@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from talos_stacks.cli.preview import markdown
-from talos_stacks.cli.preview.changes import ConfigChange, Preview, VersionChange, preview
-from talos_stacks.cli.preview.engine import Digest, ask
+from talos_stacks.cli.preview.changes import ConfigChange, Preview, VersionChange, build_preview
+from talos_stacks.cli.preview.pulumi_preview import PulumiPreview, run_preview
 from talos_stacks.cli.preview.text import lines
 from talos_stacks.cli.stackfile import read
 from talos_stacks.machineconfig.impact import Impact
@@ -19,13 +19,13 @@ RECORDED = Path(__file__).with_name("drift.json")
 """A shortened `pulumi preview --refresh --json` from the lab, after manual changes: lab-worker-02 got another kubelet
 and another Talos version, and lab-worker-01 was reset."""
 EDITED = ("disableManifestsDirectory: true", "disableManifestsDirectory: false")
-NO_STEPS = Digest((), (), ())
+NO_STEPS = PulumiPreview((), (), ())
 
 
 def summarize(fake_nodes: FakeNodes, *, query_nodes: bool = True) -> Preview:
     """Return the summary of a Pulumi preview without steps."""
     stack = read("lab", fake_nodes.checkout)
-    return preview(stack, NO_STEPS, fake_nodes.state(stack), query_nodes=query_nodes)
+    return build_preview(stack, NO_STEPS, fake_nodes.state(stack), query_nodes=query_nodes)
 
 
 def use_fake_pulumi(output: Path, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -33,7 +33,7 @@ def use_fake_pulumi(output: Path, folder: Path, monkeypatch: pytest.MonkeyPatch)
     script = folder / "pulumi"
     script.write_text(f"#!/bin/sh\ncat {output}\n")
     script.chmod(0o755)
-    monkeypatch.setattr("talos_stacks.cli.preview.engine.engine", lambda: script)
+    monkeypatch.setattr("talos_stacks.cli.preview.pulumi_preview.pulumi_executable", lambda: script)
 
 
 @pytest.fixture
@@ -50,7 +50,7 @@ def test_refresh_is_summarized_as_version_changes_and_rejoining_nodes(
     checkout: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     use_fake_pulumi(RECORDED, tmp_path, monkeypatch)
-    summary = Preview.of("lab", ask(read("lab", checkout), "--refresh"))
+    summary = Preview.of("lab", run_preview(read("lab", checkout), "--refresh"))
     kubelet, worker = "ghcr.io/siderolabs/kubelet", ("lab-worker-02",)
     assert summary.kubernetes == (VersionChange(f"{kubelet}:v1.36.1", f"{kubelet}:v1.36.2", worker),)
     assert summary.talos == (VersionChange("v1.13.8 (613e1592)", "v1.13.9 (613e1592)", worker),)
@@ -64,7 +64,7 @@ def test_exit_code_error_is_shown_only_without_other_errors(reasons, checkout, t
     diagnostics = [{"severity": "error", "message": f"error: {message}\n"} for message in (*reasons, exited)]
     (tmp_path / "preview.json").write_text(json.dumps({"diagnostics": diagnostics}))
     use_fake_pulumi(tmp_path / "preview.json", tmp_path, monkeypatch)
-    assert list(ask(read("lab", checkout)).errors) == (reasons or [exited])
+    assert list(run_preview(read("lab", checkout)).errors) == (reasons or [exited])
 
 
 def test_severity_prefix_is_printed_once(checkout, tmp_path, monkeypatch):
@@ -74,7 +74,7 @@ def test_severity_prefix_is_printed_once(checkout, tmp_path, monkeypatch):
     ]
     (tmp_path / "preview.json").write_text(json.dumps({"diagnostics": diagnostics}))
     use_fake_pulumi(tmp_path / "preview.json", tmp_path, monkeypatch)
-    summary = Preview.of("lab", ask(read("lab", checkout)))
+    summary = Preview.of("lab", run_preview(read("lab", checkout)))
     assert list(lines(summary)) == ["error: a message", "warning: a message"]
 
 

@@ -9,9 +9,9 @@ import pytest
 from cryptography import x509
 
 from talos_stacks.cli import state
-from talos_stacks.cli.cluster_context import taken, topology_of
+from talos_stacks.cli.cluster_context import accepted_credentials, load_topology
 from talos_stacks.cli.main import main
-from talos_stacks.cli.running_configs import Answer
+from talos_stacks.cli.running_configs import RunningConfig
 from talos_stacks.cli.stackfile import read
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.lifecycle.rotation import generate
@@ -40,7 +40,7 @@ def state_of(bundle: Bundle, *, generated: int, done: int) -> tuple[dict[str, An
         "tokenFirst": bundle.bootstrap_token,
     }
     counts = {"talos": generated, "kubernetes": 0, "token": 1}
-    rotated = generate.made({}, {**counts, **first})
+    rotated = generate.generate_secrets({}, {**counts, **first})
     export = exported(bundle, client_certificate(bundle.os))
     export["deployment"]["resources"] += [
         APPLIED,
@@ -85,16 +85,16 @@ def test_credentials_that_nodes_accept_are_used_during_rotation(
     write_state(engine, export)
     pairs = rotated["talosPairs"]
 
-    def ask(nodes: Sequence[Node], credentials: Credentials) -> tuple[Answer, ...]:
+    def ask(nodes: Sequence[Node], credentials: Credentials) -> tuple[RunningConfig, ...]:
         assert all(pair["crt"] in credentials.ca.decode() for pair in pairs), "a node may present any of them"
         is_accepted = any(is_issued_by(credentials.crt, pairs[int(number)]) for number in accepted)
-        return tuple(Answer(node, error="" if is_accepted else "closed the connection") for node in nodes)
+        return tuple(RunningConfig(node, error="" if is_accepted else "closed the connection") for node in nodes)
 
-    monkeypatch.setattr("talos_stacks.cli.running_configs.ask", ask)
+    monkeypatch.setattr("talos_stacks.cli.running_configs.fetch_configs", ask)
     stack = read("lab", checkout)
     stack_state = state.read(stack)
     assert stack_state.rotating == ("talos",)
-    assert is_issued_by(taken(topology_of(stack).nodes, stack_state).crt, pairs[called_with])
+    assert is_issued_by(accepted_credentials(load_topology(stack).nodes, stack_state).crt, pairs[called_with])
 
 
 def test_access_is_rejected_during_rotation(engine: Path, checkout: Path, capsys: pytest.CaptureFixture[str]) -> None:

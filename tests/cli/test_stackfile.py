@@ -6,8 +6,8 @@ import pytest
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import read
-from talos_stacks.findings import NOTHING, Finding, path_of
-from talos_stacks.pulumi_cli.tools import PULUMI, binary
+from talos_stacks.findings import NOTHING, Finding, parse_path
+from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
 from talos_stacks.topology.stackfile import StackFileError
 from talos_stacks.topology.stackfile import names as stacks
 
@@ -83,7 +83,7 @@ def test_real_pulumi_parses_values_as_the_tables_expect(tmp_path: Path) -> None:
     environment = settings | {"PULUMI_CONFIG_PASSPHRASE": "x", "PULUMI_SKIP_UPDATE_CHECK": "true"}
 
     def pulumi(*arguments: str) -> str:
-        command = [str(binary(PULUMI)), *arguments, "--non-interactive"]
+        command = [str(ensure_tool(PULUMI)), *arguments, "--non-interactive"]
         return subprocess.run(command, cwd=tmp_path, env=environment, check=True, capture_output=True, text=True).stdout
 
     pulumi("stack", "init", "a")
@@ -104,7 +104,7 @@ def test_merge_keys_are_supported(tmp_path: Path) -> None:
 def test_finding_gets_the_line_of_its_value_or_nearest_parent(tmp_path: Path) -> None:
     parsed = read("a", write_stack(tmp_path, f"{CLUSTER}    nodes:\n      - name: x\n        role: worker\n"))
     for path, line in {"nodes[0].role": 7, "nodes[0].address": 6, "nodes[4].role": 5, "zones": 2, "cluster": 2}.items():
-        place = parsed.located(Finding.at(path_of(path), NOTHING, "", "")).place
+        place = parsed.locate(Finding.at(parse_path(path), NOTHING, "", "")).location
         assert (place.file, place.line) == ("Pulumi.a.yaml", line)
 
 
@@ -174,8 +174,8 @@ def test_stack_names_come_from_file_names(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("key", "cure"), [("talos", "v1.10.0"), ("kubernetes", "v1.10.0"), ("contract", "v1.10")])
-def test_version_parsed_as_a_number_suggests_the_full_form(tmp_path: Path, key: str, cure: str) -> None:
+def test_version_parsed_as_a_number_suggests_the_full_form(tmp_path: Path, key: str, hint: str) -> None:
     file = read("a", write_stack(tmp_path, f"{CLUSTER}    versions: {{{key}: 1.10}}\n"))
-    assert [str(fault) for fault in file.faults] == [
-        f"versions.{key}: 1.10 is read by Pulumi as 1.1; use the full version with a leading v, such as {cure}"
+    assert [str(fault) for fault in file.misread_values] == [
+        f"versions.{key}: 1.10 is read by Pulumi as 1.1; use the full version with a leading v, such as {hint}"
     ]

@@ -14,7 +14,7 @@ from talos_stacks.cli import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import read
 from talos_stacks.machinery import Bundle, KeyPair, client_certificate, generate_secrets
-from talos_stacks.pulumi_cli.tools import PULUMI, cache
+from talos_stacks.pulumi_cli.tools import PULUMI, cache_folder
 
 SIGNATURE = "4dabf18193072939515e22adb298388d"
 
@@ -114,7 +114,7 @@ def test_outdated_pulumi_on_path_falls_back_to_the_cached_one(
     bundle = generate_secrets("v1.6")
     (engine / "stack").write_text(json.dumps(exported(bundle, client_certificate(bundle.os))))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    shutil.copytree(engine, cache() / f"pulumi-{PULUMI.version}")
+    shutil.copytree(engine, cache_folder() / f"pulumi-{PULUMI.version}")
     (engine / "pulumi").write_text('#!/bin/sh\n[ "$1" = version ] && echo v3.100.0\n')
     assert state.read(read("lab", checkout)).bundle == bundle
 
@@ -135,7 +135,10 @@ def test_expiring_certificate_is_replaced_with_one_for_an_hour(days: int, engine
     (engine / "stack").write_text(json.dumps(exported(bundle, old)))
     (engine / "config").write_text("{}")
     stack_state = state.read(read("lab", checkout))
-    assert stack_state.client == old.crt.encode() and stack_state.credentials.crt != stack_state.client
+    assert (
+        stack_state.client_certificate == old.crt.encode()
+        and stack_state.credentials.crt != stack_state.client_certificate
+    )
     cert = x509.load_pem_x509_certificate(stack_state.credentials.crt)
     cert.verify_directly_issued_by(x509.load_pem_x509_certificate(bundle.os.crt.encode()))
     assert cert.subject.rfc4514_string() == "O=os:admin"

@@ -13,7 +13,7 @@ import pytest_asyncio
 
 from talos_stacks.cli import state
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.rendered_configs import Prepared
+from talos_stacks.cli.rendered_configs import PreparedStack
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from tests.cli.conftest import ROOT
@@ -22,7 +22,7 @@ from tests.lifecycle.kubernetes_upgrade.test_run import MACHINES, api
 from tests.simulator.machine.lab import Lab, bring_up, etcd, running, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
-FINAL = Prepared.final
+FINAL = PreparedStack.final
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -45,10 +45,10 @@ def commands(up: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Comman
     runner.patch_state(monkeypatch)
     applied = {name: configuration(up, name) for name in ("cp1", "cp2", "cp3", "w1")}
     stack_state = replace(state.read(None), configurations=applied)  # type: ignore[arg-type]  # nothing is read
-    monkeypatch.setattr("talos_stacks.cli.backend.revealed", lambda _: ())
-    monkeypatch.setattr("talos_stacks.cli.state.of", lambda *_: stack_state)
+    monkeypatch.setattr("talos_stacks.cli.backend.decrypted_resources", lambda _: ())
+    monkeypatch.setattr("talos_stacks.cli.state.from_resources", lambda *_: stack_state)
     monkeypatch.setattr("talos_stacks.cli.state.read", lambda _: stack_state)
-    monkeypatch.setattr("talos_stacks.cli.rendered_configs.Prepared.final", lambda _, node: applied[node.name])
+    monkeypatch.setattr("talos_stacks.cli.rendered_configs.PreparedStack.final", lambda _, node: applied[node.name])
     shutil.rmtree(runner.folder / "patches")
     shutil.copytree(ROOT / "patches", runner.folder / "patches", ignore=shutil.ignore_patterns("node", "zone"))
     return runner
@@ -60,7 +60,7 @@ def configuration(lab: Lab, name: str) -> str:
 
 async def test_watch_refreshes_until_interrupted(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
     shown = Mock(side_effect=[None, None, CliError("enough")])
-    monkeypatch.setattr("talos_stacks.cli.status.display.say_json", shown)
+    monkeypatch.setattr("talos_stacks.cli.status.display.print_json", shown)
     since = len(commands.lab.journal.entries)
     await commands.run("status", "--watch", "--interval", "0", "--output", "json")
     calls = [(item["machine"], item.get("method")) for item in commands.lab.journal.entries[since:]]
@@ -114,7 +114,7 @@ async def test_pending_kubernetes_change_and_interrupted_upgrade_are_listed(
 ) -> None:
     commands.cluster["versions"]["kubernetes"] = "v1.35.4"
     newer = {name: configuration(commands.lab, name).replace(":v1.35.0", ":v1.35.4") for name in MACHINES}
-    monkeypatch.setattr(Prepared, "final", lambda _, node: newer[node.name])
+    monkeypatch.setattr(PreparedStack, "final", lambda _, node: newer[node.name])
     nodes = (await api(commands.lab)).nodes
     await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: Marker(Phase.INSTALLED, "1", "image").text}}})
     result = await commands.json("status", code=2)
@@ -200,7 +200,7 @@ async def test_reader_role_sees_everything_but_machine_configs(
 async def test_status_works_despite_errors_in_the_files(
     commands: Commands, monkeypatch: pytest.MonkeyPatch, text: str
 ) -> None:
-    monkeypatch.setattr(Prepared, "final", FINAL)
+    monkeypatch.setattr(PreparedStack, "final", FINAL)
     (commands.folder / "patches/all/99-fault.yaml.j2").write_text(text)
     result = await commands.json("status", code=2)
     assert any(line.startswith("the files have errors") for line in result["findings"])

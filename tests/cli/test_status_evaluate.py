@@ -1,29 +1,29 @@
 """How `talos-stacks status` evaluates the observed state."""
 
-from talos_stacks.cli.status.collect import Seen
-from talos_stacks.cli.status.desired import Wanted
+from talos_stacks.cli.status.collect import ClusterObservation
+from talos_stacks.cli.status.desired import DesiredState
 from talos_stacks.cli.status.evaluate import _cluster_findings, _pending_changes
-from talos_stacks.clients.talos.etcd_maintenance import Upkeep
-from talos_stacks.clients.talos.members import Etcd, View
+from talos_stacks.clients.talos.etcd_maintenance import EtcdReport
+from talos_stacks.clients.talos.members import EtcdCluster, NodeView
 from talos_stacks.clients.talos.models import EtcdMember
-from talos_stacks.clients.talos.node_status import Report
+from talos_stacks.clients.talos.node_status import NodeReport
 from talos_stacks.topology import load
 from tests.topology.stacks import valid
 
 
-def etcd_findings(report: Report) -> list[str]:
+def etcd_findings(report: NodeReport) -> list[str]:
     """Return the etcd findings for a single control plane whose etcd state is unknown."""
-    view = View("cp-01", "192.168.1.121", up=None, said="etcd has no leader")
-    observed = Seen({"cp-01": report}, Upkeep(Etcd.of([view]), {}, None), {})
+    view = NodeView("cp-01", "192.168.1.121", up=None, problem="etcd has no leader")
+    observed = ClusterObservation({"cp-01": report}, EtcdReport(EtcdCluster.of([view]), {}, None), {})
     return [line for line in _cluster_findings(load(valid()), observed) if "cp-01 is unknown" in line]
 
 
 def test_unreachable_node_is_not_reported_again_for_etcd() -> None:
-    assert etcd_findings(Report("no connection")) == []
+    assert etcd_findings(NodeReport("no connection")) == []
 
 
 def test_unknown_etcd_state_of_a_reachable_node_is_reported() -> None:
-    assert etcd_findings(Report(version="v1.13.9")) == [
+    assert etcd_findings(NodeReport(version="v1.13.9")) == [
         "etcd: the state of cp-01 is unknown: etcd has no leader; check its console"
     ]
 
@@ -32,15 +32,19 @@ def test_remaining_kubeadm_nodes_are_listed_with_their_replacements() -> None:
     topology = load(valid("kubeadm"))
     members = tuple(EtcdMember(n, name, (), (), False) for n, name in enumerate(("cp-1", "master-2", "else"), 1))
     views = [
-        View(item.hostname, "", True, members, item.id, in_file=item.hostname == "cp-1")  # kubeadm's are not queried
+        NodeView(
+            item.hostname, "", True, members, item.id, in_file=item.hostname == "cp-1"
+        )  # kubeadm's are not queried
         for item in members
     ]
-    observed = Seen({}, Upkeep(Etcd.of(views), {}, None), {}, foreign=frozenset({"node-1.example.net"}))
+    observed = ClusterObservation(
+        {}, EtcdReport(EtcdCluster.of(views), {}, None), {}, foreign=frozenset({"node-1.example.net"})
+    )
     unknown_members = [
         line for line in _cluster_findings(topology, observed) if line.startswith("etcd: unknown member")
     ]
     assert len(unknown_members) == 1 and "unknown member else" in unknown_members[0]
-    assert list(_pending_changes(Wanted(topology.model_copy(update={"nodes": ()}), None, {}), observed)) == [
+    assert list(_pending_changes(DesiredState(topology.model_copy(update={"nodes": ()}), None, {}), observed)) == [
         "master-2: still runs kubeadm; cp-2 replaces it",
         "node-1.example.net: still runs kubeadm; worker-1 replaces it",
     ]

@@ -2,7 +2,7 @@ import io
 
 import pytest
 
-from talos_stacks.cli.terminal import paint
+from talos_stacks.cli.terminal import colorize
 
 
 class Terminal(io.StringIO):
@@ -27,5 +27,5 @@ def test_color_is_used_only_on_terminals_that_allow_it(
     monkeypatch.setenv("TERM", "xterm")
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
-    assert paint("a", "red", stream) == ("\x1b[31ma\x1b[0m" if colored else "a")
-    assert paint("", "red", stream) == ""
+    assert colorize("a", "red", stream) == ("\x1b[31ma\x1b[0m" if colored else "a")
+    assert colorize("", "red", stream) == ""

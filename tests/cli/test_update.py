@@ -16,7 +16,7 @@ from talos_stacks.cli.update.changes import commit, staged
 from talos_stacks.cli.update.plan import plan_update
 from talos_stacks.cli.update.requirements import merge_requirements
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.checks.configuration import made
+from talos_stacks.machineconfig.checks.configuration import build_final_config
 from talos_stacks.project_lock import ProjectLock, digest
 from talos_stacks.topology import stackfile
 from tests.cli.conftest import Run
@@ -46,7 +46,9 @@ def configs(project: Path) -> dict[str, str]:
     """Return the final machine configs of the project's only stack, which must be valid."""
     (name,) = stackfile.names(project)
     plan = make_plan(stackfile.read(name, project).config["cluster"], patches=project / "patches")
-    return {node.name: made(plan.topology, node, plan.patches[node.name]).text for node in plan.topology.nodes}
+    return {
+        node.name: build_final_config(plan.topology, node, plan.patches[node.name]).text for node in plan.topology.nodes
+    }
 
 
 def own_patches(project: Path) -> set[str]:

@@ -6,7 +6,7 @@ from functools import cache
 
 from jinja2 import Undefined
 
-from talos_stacks.machineconfig.templates.allowed_attributes import names_of
+from talos_stacks.machineconfig.templates.allowed_attributes import allowed_names
 from talos_stacks.machineconfig.templates.context import context
 from talos_stacks.machineconfig.templates.sandbox import Sandbox
 from talos_stacks.topology import load
@@ -33,7 +33,7 @@ def variables():
         path, value = queue.popleft()
         queue.extend((f"{path}[]", item) for item in _items(value))
         if type(value).__module__.startswith("talos_stacks") and path_by_class.setdefault(type(value), path) == path:
-            for name in sorted(names_of(type(value))):
+            for name in sorted(allowed_names(type(value))):
                 attribute = _SANDBOX.getattr(value, name)
                 if not isinstance(attribute, Undefined):
                     yield f"{path}.{name}"

@@ -20,7 +20,7 @@ from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import to_properties
 from talos_stacks.pulumi_state import SIGNATURE_KEY
-from tests.topology.test_foundation import TOLD
+from tests.topology.test_foundation import FOUNDATION_OUTPUTS
 
 KUBECONFIG = """apiVersion: v1
 kind: Config
@@ -142,11 +142,11 @@ class Mocks(mocks.Mocks):
         if kind == "Schematic":
             return hashlib.sha256(args.inputs["schematic"].encode()).hexdigest(), state
         if kind == "RotatedSecrets":
-            state |= generate.made({}, plain(args.inputs))
+            state |= generate.generate_secrets({}, plain(args.inputs))
         if kind == "Kubeconfig":
             state["kubeconfigRaw"] = KUBECONFIG
         if kind == "StackReference":
-            state |= {"outputs": {"foundation": TOLD}, "secretOutputNames": []}
+            state |= {"outputs": {"foundation": FOUNDATION_OUTPUTS}, "secretOutputNames": []}
         return f"{args.name}-id", state
 
     def call(self, args: mocks.MockCallArgs) -> tuple[dict[Any, Any], list[tuple[str, str]]]:

@@ -7,11 +7,11 @@ import pytest
 from google.protobuf.json_format import MessageToDict
 
 from components.nodes import PLATFORMS
-from components.nodes.disks import too_small
+from components.nodes.disks import check_disk_sizes
 from talos_stacks.topology import load
 from tests.components.mocked import requests
 from tests.components.test_imports import SECRETS
-from tests.e2e.support.small import small
+from tests.e2e.support.small import small_cluster
 
 SIZES: dict[str, dict[str, Callable[[int], dict[str, Any]]]] = {
     "bare-metal": {},
@@ -30,7 +30,7 @@ SIZES: dict[str, dict[str, Callable[[int], dict[str, Any]]]] = {
 
 
 def with_worker(kind: str, settings: dict[str, Any]) -> Any:
-    cluster = small(kind)
+    cluster = small_cluster(kind)
     cluster["nodes"][1] |= settings
     return cluster
 
@@ -48,7 +48,7 @@ def state(cluster: Any) -> list[dict[str, Any]]:
 
 
 def shrink_errors(kind: str, cluster: Any, deployed: list[dict[str, Any]]) -> list[str]:
-    return [str(finding) for finding in too_small(PLATFORMS[kind](), load(cluster), deployed)]
+    return [str(finding) for finding in check_disk_sizes(PLATFORMS[kind](), load(cluster), deployed)]
 
 
 def test_sizes_cover_every_platform() -> None:
@@ -70,7 +70,7 @@ def test_disk_can_grow_but_not_shrink(kind: str, key: str) -> None:
 
 def test_platform_wide_size_is_reported_at_its_key() -> None:
     deployed = state(with_worker("scaleway", {"rootVolume": {"size": 30}}))
-    (line,) = shrink_errors("scaleway", small("scaleway"), deployed)
+    (line,) = shrink_errors("scaleway", small_cluster("scaleway"), deployed)
     assert line.startswith("platform.rootVolume.size: 20 is less than the current size on small-worker (30)")
 
 

@@ -10,7 +10,7 @@ from pulumi.runtime.proto import engine_pb2
 
 from components.sdk_patches import REQUIRED_VERSION, require_pulumi_version
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.pulumi_cli.tools import PULUMI, dotted
+from talos_stacks.pulumi_cli.tools import PULUMI, format_version
 from tests.checkout import ROOT
 
 
@@ -71,7 +71,7 @@ def test_old_pulumi_version_is_rejected_with_hint(
 
 
 def test_minimum_version_is_the_same_everywhere() -> None:
-    minimum = dotted(PULUMI.oldest)
+    minimum = format_version(PULUMI.oldest)
     assert f">={minimum}" == REQUIRED_VERSION
     for project in ("Pulumi.yaml", "talos_stacks/cli/new/project/Pulumi.yaml"):
         assert load((ROOT / project).read_text())[0]["requiredPulumiVersion"] == REQUIRED_VERSION

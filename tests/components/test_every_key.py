@@ -17,7 +17,7 @@ from google.protobuf.json_format import MessageToDict
 from components.changes.analysis import Severity, analyze
 from components.changes.change import StackChange
 from components.nodes import PLATFORMS
-from components.state.deployed import Record
+from components.state.deployed import DeployedState
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
@@ -170,10 +170,10 @@ def effect(kind: str, key: str) -> str:
     ]
     if texts[0] != texts[1]:
         return "configuration"
-    record = Record()
+    record = DeployedState()
     record.read(pulumi.StateMigrationArgs(PARENT, copy.deepcopy(old_state)))
     has_new_source = new_plan.topology.secrets.import_from not in (None, old_plan.topology.secrets.import_from)
-    imported = SecretsSource(Path(), authorities=frozenset({"another"})) if has_new_source else None
+    imported = SecretsSource(Path(), ca_certificates=frozenset({"another"})) if has_new_source else None
     change = StackChange(record, new_plan, PLATFORMS[kind]().WORDS, imported)
     if any(analyze(change, severity) for severity in Severity):
         return "message"

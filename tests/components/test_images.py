@@ -3,12 +3,12 @@
 import pulumi
 import pytest
 
-from components.images import confirmed
+from components.images import verify_schematic_id
 
 
 def test_different_schematic_id_fails_the_update() -> None:
     with pytest.raises(
         pulumi.RunError, match=r"schematic aa: the Image Factory returned the ID bb, .* check `imageFactory`"
     ):
-        confirmed("aa", "bb")
-    assert confirmed("aa", "aa") == "aa"
+        verify_schematic_id("aa", "bb")
+    assert verify_schematic_id("aa", "aa") == "aa"

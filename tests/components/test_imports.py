@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from components.nodes.imports import Adoption, differences, refused
+from components.nodes.imports import ResourceImporter, check_unchanged, diff_inputs
 from tests.components.mocked import Request, requests
-from tests.e2e.support.small import small
+from tests.e2e.support.small import small_cluster
 
 _SCALEWAY_SECRETS = (f"scaleway{owner}{key}Key" for owner in ("", "Cluster") for key in ("Access", "Secret"))
 SECRETS = dict.fromkeys(("proxmoxApiToken", "openstackSecret", *_SCALEWAY_SECRETS), "none")
@@ -18,7 +18,7 @@ CONTROL_PLANE, WORKER = "small-controlplane", "small-worker"
 
 def cluster_with_imports(kind: str) -> Any:
     """Return the small cluster with an existing control plane to import."""
-    cluster = small(kind)
+    cluster = small_cluster(kind)
     cluster["nodes"][0] |= {
         "proxmox": {"adopt": True, "vmId": 500, "host": "pve2"},
         "openstack": {"adopt": ONE, "port": TWO},
@@ -72,12 +72,12 @@ def instance_state(**inputs: Any) -> list[dict[str, Any]]:
 
 def test_machine_in_state_is_not_imported_again() -> None:
     state = instance_state(networks=[{"port": TWO}], configDrive=True)
-    options = Adoption(state).options("Instance", CONTROL_PLANE, THREE, ["networks[0].port"])
+    options = ResourceImporter(state).options("Instance", CONTROL_PLANE, THREE, ["networks[0].port"])
     assert (options.import_, options.ignore_changes) == (None, [])
 
 
 def test_unreadable_inputs_stay_ignored_after_removing_adopt() -> None:
-    adoption = Adoption(instance_state(networks=[{"fixedIpV4": "10.30.0.111"}], flavorName="m1.large"))
+    adoption = ResourceImporter(instance_state(networks=[{"fixedIpV4": "10.30.0.111"}], flavorName="m1.large"))
     options = adoption.options("Instance", CONTROL_PLANE, None, ["configDrive", "networks[0].port", "flavorName"])
     assert (options.import_, options.ignore_changes) == (None, ["configDrive", "networks[0].port"])
 
@@ -86,7 +86,7 @@ def errors_for_change(old: Any, new: Any) -> str:
     """Return the errors for a change to the imported control plane."""
     arguments: Any = SimpleNamespace(old_inputs=old, new_inputs=new)
     keys = {"memory.dedicated": ("memory",), "disks": ("platform", "datastore")}
-    return "\n".join(map(str, refused(CONTROL_PLANE, ("nodes", 0), arguments, keys, {"tags"})))
+    return "\n".join(map(str, check_unchanged(CONTROL_PLANE, ("nodes", 0), arguments, keys, {"tags"})))
 
 
 def test_change_to_imported_machine_is_rejected_with_location() -> None:
@@ -109,4 +109,4 @@ def test_change_to_imported_machine_is_rejected_with_location() -> None:
 
 
 def test_false_none_and_zero_inputs_are_equal() -> None:
-    assert list(differences({"a": False, "only": 1}, {"a": None, "b": 0, "__defaults": ["b"]})) == []
+    assert list(diff_inputs({"a": False, "only": 1}, {"a": None, "b": 0, "__defaults": ["b"]})) == []

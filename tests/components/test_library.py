@@ -37,7 +37,7 @@ from talos_stacks.topology.state_check import ONLY_STATE
 from tests.checkout import ROOT
 from tests.components import test_foundation, test_scaleway
 from tests.components.mocked import KUBECONFIG, plain, requests, run_program
-from tests.e2e.support.small import small
+from tests.e2e.support.small import small_cluster
 from tests.topology.stacks import cluster as read_cluster
 from tests.topology.test_foundation import staging
 
@@ -123,7 +123,7 @@ def test_topology_and_secrets_are_read_from_either_namespace(namespace):
     mocks = preview(
         lambda: Cluster("main", ClusterArgs.from_config()),
         project="infra",
-        config={f"{namespace}:cluster": small("proxmox")},
+        config={f"{namespace}:cluster": small_cluster("proxmox")},
         secrets={f"{namespace}:proxmoxApiToken": "root@pam!talos=mine"},
     )
     assert plain(mocks.registered["proxmoxve", "proxmox"]["apiToken"]) == "root@pam!talos=mine"
@@ -136,7 +136,7 @@ def test_missing_config_key_is_reported_with_stack_file():
 
 def test_missing_secret_hint_includes_foreign_namespace():
     with pytest.raises(pulumi.RunError, match="pulumi config set --secret talos-stacks:proxmoxApiToken --stack lab"):
-        preview(lambda: Cluster("main", ClusterArgs(small("proxmox"))), project="infra")
+        preview(lambda: Cluster("main", ClusterArgs(small_cluster("proxmox"))), project="infra")
 
 
 def test_constructor_raises_all_errors_before_registering():
@@ -188,7 +188,7 @@ def test_parent_is_part_of_cluster_urn():
 
 def test_depends_on_delays_every_resource_of_cluster():
     def program():
-        Cluster("main", ClusterArgs(small("proxmox")), pulumi.ResourceOptions(depends_on=[Widget("vlan")]))
+        Cluster("main", ClusterArgs(small_cluster("proxmox")), pulumi.ResourceOptions(depends_on=[Widget("vlan")]))
 
     resources = preview(program, secrets=PROXMOX_TOKEN).requests
     first, cluster, *children = (request for (kind, _), request in resources.items() if kind != "Stack")
@@ -211,7 +211,7 @@ def test_depending_on_cluster_waits_for_its_children():
 
 def test_protect_is_inherited_by_every_resource():
     def program():
-        Cluster("main", ClusterArgs(small("proxmox")), pulumi.ResourceOptions(protect=True))
+        Cluster("main", ClusterArgs(small_cluster("proxmox")), pulumi.ResourceOptions(protect=True))
 
     resources = preview(program, secrets=PROXMOX_TOKEN).requests
     assert {kind for (kind, _), request in resources.items() if not request.protect} <= {"Stack"}
@@ -227,7 +227,7 @@ def test_user_providers_replace_defaults_and_their_credentials(is_inherited, mon
             options = pulumi.ResourceOptions(
                 parent=pulumi.ComponentResource("example:index:Site", "site", None, options)
             )
-        Cluster("main", ClusterArgs(small("proxmox")), options)
+        Cluster("main", ClusterArgs(small_cluster("proxmox")), options)
 
     resources = preview(program).requests
     assert {name for kind, name in resources if kind in ("proxmoxve", "talos")} == {"mine"}
@@ -291,7 +291,7 @@ def test_boot_images_have_unique_names_and_use_topology_factory():
 
 
 def test_legacy_cluster_constructor_registers_same_resources():
-    topology = small("bare-metal")
+    topology = small_cluster("bare-metal")
 
     async def program():
         with pytest.warns(DeprecationWarning, match=r"use Cluster\(name, args, opts\)"):
@@ -314,7 +314,7 @@ def test_legacy_building_block_constructors_keep_names_and_provider():
             config = MachineConfig(rendered.topology, node, secrets.bundle, rendered.filled_patches(node), options)
         assert "type: controlplane" in await config.text.future()
 
-    resources = preview(program, config={"talos-stacks:cluster": small("bare-metal")}).requests
+    resources = preview(program, config={"talos-stacks:cluster": small_cluster("bare-metal")}).requests
     (schematic,) = (request for (kind, _), request in resources.items() if kind == "Schematic")
     assert schematic.name.startswith("schematic-") and schematic.parent.endswith("::boot-images")
     assert "::mine::" in schematic.provider and "::mine::" in resources["Secrets", "machine-secrets"].provider

@@ -11,7 +11,7 @@ from talos_stacks.machinery import generate_secrets, read_secrets_yaml
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from tests.components.mocked import requests
 from tests.components.test_options import cluster
-from tests.migration.kubeadm.authorities import TOKEN, pki, write
+from tests.migration.kubeadm.fake_pki import TOKEN, pki, write
 
 
 def import_id(source: str, **secrets: str) -> str:

@@ -7,7 +7,15 @@ import pulumi
 import pytest
 
 from components.nodes import PLATFORMS as COMPONENTS
-from components.nodes.base import Disk, Known, NodeArgs, NodeComponent, PlatformArgs, ProvisionedNode, Words
+from components.nodes.base import (
+    NodeArgs,
+    NodeComponent,
+    OutputsLookup,
+    PlatformArgs,
+    PlatformMessages,
+    ProvisionedNode,
+    ResizableDisk,
+)
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
@@ -32,7 +40,7 @@ class CloudMachine(NodeComponent):
     def __init__(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("talos-stacks:cloud:Node", name, None, opts)
         assert isinstance(args.node, CloudNode)
-        server = Server(name, args.node.flavor, pulumi.ResourceOptions(parent=self, hooks=args.gates))
+        server = Server(name, args.node.flavor, pulumi.ResourceOptions(parent=self, hooks=args.hooks))
         self.provisioned = ProvisionedNode(name, server.address, resources=(server,), component=self)
 
 
@@ -55,11 +63,11 @@ ADDRESSES = {"cp-01": "198.51.100.11", "worker-01": "198.51.100.21"}
 class Cloud:
     """The platform module."""
 
-    WORDS = Words(leaves=", and its server is deleted", readdressed="")
+    WORDS = PlatformMessages(after_removal=", and its server is deleted", address_change="")
     Platform = CloudPlatform
     Node = CloudMachine
 
-    def disks(self, topology: Topology, node: NodeModel, known: Known) -> Iterable[Disk]:
+    def disks(self, topology: Topology, node: NodeModel, known: OutputsLookup) -> Iterable[ResizableDisk]:
         return ()
 
     def environment(self, topology: Topology) -> Mapping[str, str | None]:

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from components.nodes.openstack import environment
-from components.plan import contradictions
+from components.plan import check_environment
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.topology import load
@@ -190,7 +190,7 @@ def test_volumes_are_attached_to_their_server() -> None:
 
 @pytest.mark.parametrize("stack", ["openstack", "openstack-every-key"])
 def test_conflicting_provider_variables_are_rejected_by_name(stack: str) -> None:
-    errors = contradictions(environment(load(valid(stack))), dict.fromkeys(PROVIDER_VARIABLES, "elsewhere"))
+    errors = check_environment(environment(load(valid(stack))), dict.fromkeys(PROVIDER_VARIABLES, "elsewhere"))
     assert sorted(error.split()[3] for error in errors) == sorted(PROVIDER_VARIABLES)
     assert "elsewhere" not in "".join(errors)
 
@@ -201,7 +201,7 @@ def test_variables_matching_the_stack_are_allowed() -> None:
         "OS_REGION_NAME": "RegionOne",
         "OS_USERNAME": "talos",
     }
-    assert not contradictions(environment(load(valid("openstack-every-key"))), variables)
+    assert not check_environment(environment(load(valid("openstack-every-key"))), variables)
 
 
 def test_provider_authenticates_as_user_or_application_credential() -> None:

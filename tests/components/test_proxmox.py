@@ -6,7 +6,7 @@ import pulumi
 from google.protobuf.json_format import MessageToDict
 
 from components.nodes.base import PlatformArgs
-from components.nodes.proxmox.platform import elsewhere
+from components.nodes.proxmox.platform import describe_migrated_vms
 from talos_stacks.topology import load
 from tests.components.mocked import registered, requests
 from tests.topology.stacks import valid
@@ -78,7 +78,7 @@ def test_migrated_vm_is_reported_with_its_host() -> None:
 
     state = [vm("cp-01", "pve"), vm("worker-01", "pve2"), vm("gone", "pve3")]
     args = PlatformArgs(load(valid()), {}, {}, pulumi.Config("talos-stacks"), state)
-    (line,) = elsewhere(args)
+    (line,) = describe_migrated_vms(args)
     assert line.startswith("the VM of worker-01 is on pve2, but the stack file says pve; it is not moved")
 
 

@@ -8,20 +8,20 @@ import pytest
 from google.protobuf.json_format import MessageToDict
 
 from components.nodes import PLATFORMS
-from components.nodes.reboots import Reboots, rebooting
-from talos_stacks.simulator.fake_providers.difference import changed
+from components.nodes.reboots import RebootWarnings, reboot_causes
+from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.proxmoxve.vm_changes import needs_reboot
 from talos_stacks.topology import load
 from tests.components.mocked import requests
 from tests.components.test_imports import SECRETS
-from tests.e2e.support.small import small
+from tests.e2e.support.small import small_cluster
 
 DISK = {"slot": 1, "size": 100}
 
 
 def machine(kind: str, settings: dict[str, Any]) -> Any:
     """Return the inputs of the worker's machine."""
-    cluster = small(kind)
+    cluster = small_cluster(kind)
     cluster["nodes"][1] |= settings
     if "pci" in settings:
         cluster["platform"]["pciMappings"] = ["gpu0"]
@@ -48,14 +48,14 @@ def test_only_changes_that_reboot_a_vm_are_reported(settings: dict[str, Any], ke
         machine("proxmox", {"volumes": {"local": DISK}}),
         machine("proxmox", {"volumes": {"local": DISK}, **settings}),
     )
-    assert rebooting(old, new, PLATFORMS["proxmox"]().WORDS.reboots) == keys
-    assert bool(needs_reboot(old, new, changed(old, new))) is bool(keys), "the fake provider must agree"
+    assert reboot_causes(old, new, PLATFORMS["proxmox"]().WORDS.reboots) == keys
+    assert bool(needs_reboot(old, new, changed_properties(old, new))) is bool(keys), "the fake provider must agree"
 
 
 @pytest.mark.parametrize(("kind", "settings"), [("openstack", {"flavor": "m1.huge"}), ("scaleway", {"type": "PRO2-S"})])
 def test_resizing_a_server_reboots_it(kind: str, settings: dict[str, Any]) -> None:
     causes = PLATFORMS[kind]().WORDS.reboots
-    assert rebooting(machine(kind, {}), machine(kind, settings), causes) == settings.keys()
+    assert reboot_causes(machine(kind, {}), machine(kind, settings), causes) == settings.keys()
 
 
 async def test_rebooting_only_control_plane_warns_of_api_outage(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -64,13 +64,13 @@ async def test_rebooting_only_control_plane_warns_of_api_outage(monkeypatch: pyt
     monkeypatch.setattr("pulumi.log.warn", warnings.append)
     monkeypatch.setattr("pulumi.ResourceHook", lambda name, run, options: hooks.append(run))
     monkeypatch.setattr("pulumi.runtime.is_dry_run", lambda: True)
-    reboots = Reboots(load(small("proxmox")), {"cpu.cores": "cores", "memory": "memory"})
+    reboots = RebootWarnings(load(small_cluster("proxmox")), {"cpu.cores": "cores", "memory": "memory"})
     for name, old, new in (
         ("small-controlplane", {"cpu": {"cores": 2}}, {"cpu": {"cores": 4}}),
         ("small-worker", {"memory": {"dedicated": 4096}}, {"memory": {"dedicated": 8192}}),
     ):
         await hooks[0](SimpleNamespace(name=name, old_inputs=old, new_inputs=new))
-    reboots.sum_up([])
+    reboots.warn_after_preview([])
     while not warnings:
         await asyncio.sleep(0)
     assert warnings == [

@@ -9,8 +9,8 @@ import pulumi
 import pytest
 
 from components.nodes.scaleway import environment, platform, port_forwards, route
-from components.nodes.scaleway.images import available, in_use
-from components.plan import contradictions
+from components.nodes.scaleway.images import images_in_use, require_available
+from components.plan import check_environment
 from talos_stacks.topology import load
 from tests.components.mocked import registered, requests
 from tests.topology.stacks import valid
@@ -85,9 +85,9 @@ def test_image_has_its_node_architecture() -> None:
 
 
 def test_image_in_error_state_is_rejected() -> None:
-    assert available(IMAGE, ("i1", "available")) == "i1"
+    assert require_available(IMAGE, ("i1", "available")) == "i1"
     with pytest.raises(pulumi.RunError, match=rf"^image {IMAGE} is in state error at Scaleway.* `pulumi state taint`"):
-        available(IMAGE, ("i1", "error"))
+        require_available(IMAGE, ("i1", "error"))
 
 
 def test_old_image_is_kept_while_an_instance_uses_it() -> None:
@@ -106,8 +106,8 @@ def test_old_image_is_kept_while_an_instance_uses_it() -> None:
         resource("Image", "unused", "i2"),
         resource("Server", "cp-01", "s1", image="i1"),
     ]
-    assert list(in_use(state)) == [("old", "https://factory/old")]
-    assert list(in_use(())) == []
+    assert list(images_in_use(state)) == [("old", "https://factory/old")]
+    assert list(images_in_use(())) == []
 
 
 def test_every_resource_sets_project_and_location() -> None:
@@ -214,7 +214,9 @@ def test_exposed_unconfigured_nodes_cause_a_warning(monkeypatch: pytest.MonkeyPa
 
     def warned(mode: object, state: Sequence[Mapping[str, Any]]) -> list[str]:
         warnings.clear()
-        port_forwards.warn(load(valid("scaleway", lambda raw: raw["platform"].update(talosApi={"open": mode}))), state)
+        port_forwards.warn_of_exposure(
+            load(valid("scaleway", lambda raw: raw["platform"].update(talosApi={"open": mode}))), state
+        )
         return [*warnings]
 
     assert warned("during-up", []) == [f"platform.talosApi.open: cp-01 and worker-01: {risk}"]
@@ -234,14 +236,14 @@ def test_volumes_are_attached_at_first_boot() -> None:
 
 @pytest.mark.parametrize("stack", ["scaleway", "scaleway-every-key"])
 def test_conflicting_provider_variables_are_rejected_by_name(stack: str) -> None:
-    errors = contradictions(environment(load(valid(stack))), dict.fromkeys(PROVIDER_VARIABLES, "elsewhere"))
+    errors = check_environment(environment(load(valid(stack))), dict.fromkeys(PROVIDER_VARIABLES, "elsewhere"))
     assert sorted(error.split()[3] for error in errors) == sorted(PROVIDER_VARIABLES)
     assert "elsewhere" not in "".join(errors)
 
 
 def test_variables_matching_the_stack_are_allowed() -> None:
     variables = {"SCW_DEFAULT_PROJECT_ID": PROJECT, "SCW_DEFAULT_ZONE": "fr-par-1", "SCW_DEFAULT_REGION": "fr-par"}
-    assert not contradictions(environment(load(valid("scaleway"))), variables)
+    assert not check_environment(environment(load(valid("scaleway"))), variables)
 
 
 async def test_removing_volume_from_running_instance_is_rejected() -> None:
@@ -250,5 +252,5 @@ async def test_removing_volume_from_running_instance_is_rejected() -> None:
         return pulumi.ResourceHookArgs("urn", "id", "cp-01", "type", *inputs)
 
     with pytest.raises(pulumi.RunError, match=r"^cannot remove a volume from cp-01 while Talos has it mounted"):
-        await platform.tell(change(["a", "b"], ["a"]))
-    await platform.tell(change(["a"], ["a", "b"]))
+        await platform.reject_volume_removal(change(["a", "b"], ["a"]))
+    await platform.reject_volume_removal(change(["a"], ["a", "b"]))

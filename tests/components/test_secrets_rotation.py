@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from components.secrets_rotation import is_rotation_due
-from components.state.deployed import Record
+from components.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.components.mocked import Inputs, Request, plain, registered, requests
 
@@ -87,4 +87,9 @@ def test_token_rotation_adds_a_new_bootstrap_token() -> None:
     ],
 )
 def test_rotation_is_due_until_all_nodes_have_the_new_secrets(requested, done, is_due):
-    assert is_rotation_due(load(cluster(**requested)), Record(rotations=requested, rotated=done)) is is_due
+    assert (
+        is_rotation_due(
+            load(cluster(**requested)), DeployedState(started_rotations=requested, completed_rotations=done)
+        )
+        is is_due
+    )

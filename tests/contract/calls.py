@@ -84,7 +84,7 @@ _HARMLESS: Mapping[str, Call] = {
     "config": lambda client, _: client.machine_configuration(),
     "configs": lambda client, _: client.machine_configurations(),
     "boot_id": lambda client, _: client.boot_id(),
-    "clock": lambda client, _: clocks.of_machine(client),
+    "clock": lambda client, _: clocks.node_time(client),
     "has_db": lambda client, _: client.has("/var/lib/etcd/member/snap/db"),
     "has_dir": lambda client, _: client.has("/var"),
     "schematic": lambda client, _: client.schematic(),

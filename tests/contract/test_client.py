@@ -87,7 +87,7 @@ def schematic(wire):
 
 
 def component(wire):
-    return models.Running(spec(wire)["image"], resources(wire)[0]["metadata"]["version"])
+    return models.ComponentImage(spec(wire)["image"], resources(wire)[0]["metadata"]["version"])
 
 
 def kubeconfig(_):
@@ -128,7 +128,7 @@ def alarms(wire):
 def applied(wire):
     answer = message(wire)
     mode = ApplyMode[answer.get("mode", "REBOOT")]
-    return models.Applied(mode, answer.get("mode_details", ""), tuple(answer.get("warnings", ())))
+    return models.ApplyResult(mode, answer.get("mode_details", ""), tuple(answer.get("warnings", ())))
 
 
 WITHOUT_RESULT = ("pull_ok", "bootstrap", "bootstrap_recover", "defragment", "disarm", "forfeit")

@@ -14,7 +14,7 @@ from tests.contract.calls import ADMIN, ETCD_BACKUP, OPERATOR, READER, Inputs
 from tests.contract.phases import DOWN, MAINTENANCE, Phase, observe_phase, recorded_phases
 from tests.contract.recorder import record
 from tests.contract.recordings import HANG, STATES, Document, find, load, outcome
-from tests.simulator.machine.lab import Lab, at_rest, until
+from tests.simulator.machine.lab import Lab, has_booted, until
 
 _TIMEOUT = 60.0  # seconds
 (_SCHEMATIC,) = Registry().schematics
@@ -63,7 +63,7 @@ class Walk:
     async def _join(self, second: Machine, third: Machine, worker: Machine) -> None:
         await self._configure(second)
         await self._configure(worker)
-        await until(lambda: at_rest(second) and self._lab.events("etcd-voting"), "two voting members")
+        await until(lambda: has_booted(second) and self._lab.events("etcd-voting"), "two voting members")
         self._lab.faults.set(third.name, "etcd-behind")
         await self._configure(third)
         await until(partial(self._is_settled_learner, third), "a learner on a node that is ready")
@@ -73,7 +73,7 @@ class Walk:
 
     async def _lose_etcd(self, first: Machine, second: Machine, third: Machine) -> None:
         kill = third.session.etcd.process.kill
-        with self._lab.clock.held():  # the service does not restart
+        with self._lab.clock.paused():  # the service does not restart
             await self._record("controlplane-etcd-killed-during-snapshot", third, during_snapshot=kill)
             await kill()
             await until(partial(self._etcd_is, third, "Waiting"), "etcd waits for its restart")
@@ -131,7 +131,7 @@ class Walk:
         await self._until_all_are_ready()
 
     async def _until_all_are_ready(self) -> None:
-        for machine in self._lab.world.machines.values():
+        for machine in self._lab.simulation.machines.values():
             await until(partial(self._is_ready, machine), f"{machine.name} is ready")
 
     def _configuration(self, machine: Machine) -> str:
@@ -155,7 +155,7 @@ class Walk:
 
     async def _is_ready(self, machine: Machine) -> bool:
         status = await self._query(machine, Client.machine_status)
-        if status is None or not status.ready or not at_rest(machine):
+        if status is None or not status.ready or not has_booted(machine):
             return False
         return machine.session.kubeapi is None or machine.session.kubeapi.running
 

@@ -22,7 +22,7 @@ def fast_clock() -> Iterator[None]:
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     """The example stack ``lab``, deployed."""
     rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
-    with rehearsal.living():
+    with rehearsal.deployed():
         yield rehearsal
 
 

@@ -24,7 +24,7 @@ SYSCTL_PATCH = "machine:\n  sysctls:\n    vm.max_map_count: '262144'\n"
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("commands"))
     rehearsal.patch("worker/71-secret.yaml.j2", SECRET_PATCH)
-    with rehearsal.living():
+    with rehearsal.deployed():
         yield rehearsal
 
 
@@ -197,14 +197,14 @@ def test_reader_talosconfig_can_query_but_not_reboot(
     assert (line["user"], line["stack"], line["role"], line["lifetime"]) == ("jane", "lab", "os:reader", 900)
     key = yaml.safe_load(out.read_text())["contexts"]["reader@lab"]["key"]
     assert key not in audit_text and key not in result.stderr
-    assert not [file for file, text in lab.printed() if key in text]
+    assert not [file for file, text in lab.text_files() if key in text]
     audit.unlink()
 
 
 def test_access_fails_with_wrong_passphrase(lab: Rehearsal) -> None:
     wrong_passphrase = ["env", "-u", "PULUMI_CONFIG_PASSPHRASE_FILE", "PULUMI_CONFIG_PASSPHRASE=wrong"]
     command = [sys.executable, "-m", "talos_stacks.cli", "access", "--project", str(lab.project), "--stack", "lab"]
-    result = lab.ended(*wrong_passphrase, *command)
+    result = lab.execute(*wrong_passphrase, *command)
     assert (result.returncode, result.stdout) == (1, "")
     assert "error: the stack lab cannot be read: the passphrase is wrong" in result.stderr
     assert not (lab.run.folder / "user-state/talos-stacks/audit.jsonl").exists()

@@ -27,7 +27,7 @@ def snapshot(tmp_path_factory: pytest.TempPathFactory, identity: str) -> Path:
     del old.topology["nodes"][3:]  # Keep the control planes.
     old.topology["backup"] = {"recipients": [keys.recipient_of(identity)], "to": "s3://never-in-a-lab"}
     old.save()
-    with old.living():
+    with old.deployed():
         with old.monitor(write_canaries, talos_identity(old.run.folder), FIRST_ADDRESS):
             original = Path(json.loads(old.cli("etcd", "snapshot", "--output", "json"))["where"])
         assert old.cli("etcd", "key") == old.cli("etcd", "key"), "the lab must keep the key that it generated"

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from tests.e2e.support.killing import Progress, kill_when, recover, state_file
-from tests.e2e.support.rehearsal import Rehearsal, name_of
+from tests.e2e.support.rehearsal import Rehearsal, kind_and_name
 
 pytestmark = pytest.mark.stack
 USER = "User app"
@@ -15,7 +15,7 @@ USER = "User app"
 
 @pytest.fixture(scope="module")
 def foundation(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
-    with Rehearsal(tmp_path_factory.mktemp("foundation"), "staging-foundation").living() as rehearsal:
+    with Rehearsal(tmp_path_factory.mktemp("foundation"), "staging-foundation").deployed() as rehearsal:
         yield rehearsal
 
 
@@ -71,7 +71,7 @@ def test_password_rotation_killed_between_user_and_secret_resumes(foundation: Re
     current = password_in_state(foundation)
     assert user == digest(current) and current != before, "the user must keep the password from before the kill"
     assert digests_at_scaleway(foundation) == (user, [user])
-    output += "".join(text for _, text in foundation.printed()) + state_file(foundation).read_text()
+    output += "".join(text for _, text in foundation.text_files()) + state_file(foundation).read_text()
     output += json.dumps(foundation.outputs(secrets=True))
     assert before not in output and current not in output, "the password must be readable only with the stack's key"
 
@@ -86,11 +86,11 @@ def test_password_rotation_updates_user_and_secret_in_one_update(foundation: Reh
 
 def test_destroy_keeps_data_resources_and_up_recreates_the_rest(foundation: Rehearsal) -> None:
     foundation.cli("destroy", "--yes")
-    remaining = {name_of(resource["urn"]) for resource in foundation.state()}
+    remaining = {kind_and_name(resource["urn"]) for resource in foundation.state()}
     assert {"Instance instance", "Bucket uploads", "PrivateNetwork network", "Version password"} <= remaining
     assert not {"Guard guard", "GatewayNetwork gateway", "Namespace registry", "Secret session-key"} & remaining
     set_password_version(foundation, 4)
     foundation.up()
     current = digest(password_in_state(foundation))
     assert digests_at_scaleway(foundation) == (current, [current])
-    assert remaining < {name_of(resource["urn"]) for resource in foundation.state()}
+    assert remaining < {kind_and_name(resource["urn"]) for resource in foundation.state()}

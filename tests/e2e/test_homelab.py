@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from tests.e2e.support.killing import background_up, up_log
-from tests.e2e.support.rehearsal import LONGEST_RUN, Json, Rehearsal, name_of
+from tests.e2e.support.rehearsal import LONGEST_RUN, Json, Rehearsal, kind_and_name
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
@@ -26,14 +26,14 @@ EXTRA_CONTROL_PLANES = [
 @pytest.fixture(scope="module")
 def homelab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("homelab"), "homelab")
-    with rehearsal.living():
+    with rehearsal.deployed():
         yield rehearsal
 
 
 def inputs(rehearsal: Rehearsal, kind: str) -> dict[str, Json]:
     """Return the inputs of all resources of a kind, by resource name."""
     resources = (resource for resource in rehearsal.state() if resource["type"].endswith(f":{kind}"))
-    return {name_of(resource["urn"]).split(maxsplit=1)[1]: resource["inputs"] for resource in resources}
+    return {kind_and_name(resource["urn"]).split(maxsplit=1)[1]: resource["inputs"] for resource in resources}
 
 
 def test_every_vm_has_the_settings_that_talos_needs(homelab: Rehearsal) -> None:

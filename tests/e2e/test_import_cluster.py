@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.support.rehearsal import Rehearsal
-from tests.e2e.support.small import small
+from tests.e2e.support.small import small_cluster
 from tests.e2e.support.talos_api import create_cluster_manually
 from tests.waiting import eventually
 
@@ -17,7 +17,7 @@ DISRUPTIVE_EVENTS = {"etcd-bootstrap", "etcd-left", "installed", "reboot", "boot
 
 
 def test_first_update_after_import_changes_no_node(rehearsal: Rehearsal, tmp_path: Path) -> None:
-    rehearsal.topology = small("bare-metal")
+    rehearsal.topology = small_cluster("bare-metal")
     rehearsal.save()
     rehearsal.start()
     addresses = {node["name"]: node["address"] for node in rehearsal.topology["nodes"]}

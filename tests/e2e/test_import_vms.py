@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.e2e.support.rehearsal import Rehearsal, name_of
-from tests.e2e.support.small import small
+from tests.e2e.support.rehearsal import Rehearsal, kind_and_name
+from tests.e2e.support.small import small_cluster
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -29,9 +29,9 @@ def delete_from_state(rehearsal: Rehearsal, *kinds: str) -> None:
 
 
 def test_proxmox_vms_are_imported_unchanged(rehearsal: Rehearsal) -> None:
-    rehearsal.topology = small("proxmox")
+    rehearsal.topology = small_cluster("proxmox")
     rehearsal.save()
-    with rehearsal.living():
+    with rehearsal.deployed():
         delete_from_state(rehearsal, "VmLegacy")
         since = len(rehearsal.journal())
         for node in rehearsal.topology["nodes"]:
@@ -52,17 +52,17 @@ def test_proxmox_vms_are_imported_unchanged(rehearsal: Rehearsal) -> None:
         rehearsal.save()
         assert rehearsal.steps() == {}
         assert [entry for entry in rehearsal.journal()[since:] if entry["event"] in DISRUPTIVE_EVENTS] == []
-        assert "VmLegacy small-worker" in {name_of(resource["urn"]) for resource in rehearsal.state()}
+        assert "VmLegacy small-worker" in {kind_and_name(resource["urn"]) for resource in rehearsal.state()}
         assert rehearsal.journal("violation") == []
 
 
 def test_openstack_server_is_imported_with_its_volume(rehearsal: Rehearsal) -> None:
-    rehearsal.topology = small("openstack")
+    rehearsal.topology = small_cluster("openstack")
     worker = rehearsal.node("small-worker")
     worker["volumes"] = {"data": {"size": 100}}
     rehearsal.save()
-    with rehearsal.living():
-        ids = {name_of(resource["urn"]): resource.get("id") for resource in rehearsal.state()}
+    with rehearsal.deployed():
+        ids = {kind_and_name(resource["urn"]): resource.get("id") for resource in rehearsal.state()}
         delete_from_state(rehearsal, "Instance", "Port", "Volume")
         since = len(rehearsal.journal())
         for node in rehearsal.topology["nodes"]:

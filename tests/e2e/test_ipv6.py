@@ -49,7 +49,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     names = (*(f"lab-controlplane-0{number}" for number in (1, 2, 3)), "lab-worker-01")
     addresses = {name: f"fd00:6::{number}" for number, name in enumerate(names, 11)}
     rehearsal = with_addresses(tmp_path_factory.mktemp("cluster"), NETWORK, addresses)
-    with rehearsal.living():
+    with rehearsal.deployed():
         yield rehearsal
 
 
@@ -79,7 +79,7 @@ def test_talos_upgrade_reaches_every_node(cluster: Rehearsal) -> None:
 def test_real_api_server_accepts_ipv6_as_primary_family(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LAB_KUBERNETES", "real")
     addresses = {"lab-controlplane-01": ["fd00:6::11", "10.6.0.11"], "lab-worker-01": ["fd00:6::21", "10.6.0.21"]}
-    with with_addresses(tmp_path, DUAL_STACK, addresses).living() as cluster:
+    with with_addresses(tmp_path, DUAL_STACK, addresses).deployed() as cluster:
         expected, kubeconfig = {name: sorted(pair) for name, pair in addresses.items()}, cluster.kubeconfig()
         eventually(lambda: cluster.call(node_addresses, kubeconfig) == expected, within=60, what="dual-stack Nodes")
         assert cluster.steps() == {} and cluster.journal("violation") == []

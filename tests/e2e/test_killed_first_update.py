@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.e2e.support.killing import Progress, checkpoint, kill_when, locks, read_progress, recover, state_file
-from tests.e2e.support.rehearsal import Rehearsal, name_of
+from tests.e2e.support.rehearsal import Rehearsal, kind_and_name
 
 pytestmark = pytest.mark.stack
 
@@ -171,7 +171,7 @@ def assert_converged(rehearsal: Rehearsal, secrets: Any) -> None:
 def certificates(rehearsal: Rehearsal) -> Any:
     """Return the CA certificates, which the state holds in plaintext, or None before the secrets exist."""
     for resource in checkpoint(rehearsal).get("resources") or []:
-        if name_of(resource["urn"]) == SECRETS:
+        if kind_and_name(resource["urn"]) == SECRETS:
             certs = resource["outputs"]["machineSecrets"]["certs"]
             return {name: certs[name]["cert"] for name in ("etcd", "k8s", "k8sAggregator", "os")}
     return None

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from talos_stacks.machinery.pki import SERVER
-from talos_stacks.simulator.machine.pki import Authority
+from talos_stacks.machinery.pki import SERVER_AUTH
+from talos_stacks.simulator.machine.pki import CertificateAuthority
 from tests.e2e.support.etcd_api import kubeadm_identity, remove_member
 from tests.e2e.support.kubeadm import (
     MAX_API_GAP,
@@ -34,9 +34,9 @@ def without_localhost_sans(migration: Rehearsal, configuration: Json) -> None:
 def add_localhost_sans(migration: Rehearsal, old_node: Json) -> None:
     """Reissue the certificate of an API server, which reloads it without a restart."""
     pki = migration.run.folder / "machines/kubeadm" / old_node["name"] / "etc/kubernetes/pki"
-    authority = Authority((pki / "ca.crt").read_bytes(), (pki / "ca.key").read_bytes())
+    authority = CertificateAuthority((pki / "ca.crt").read_bytes(), (pki / "ca.key").read_bytes())
     hosts = ["kubernetes.default.svc", old_node["address"], "10.5.0.5", "localhost", "127.0.0.1"]
-    pair = authority.issue("kube-apiserver", [SERVER], hosts=hosts)
+    pair = authority.issue("kube-apiserver", [SERVER_AUTH], hosts=hosts)
     (pki / "apiserver.key").write_bytes(pair.key)
     (pki / "apiserver.crt").write_bytes(pair.crt)
 

@@ -8,9 +8,9 @@ import yaml
 
 from tests.e2e.support.kubeadm import migration_topology
 from tests.e2e.support.rehearsal import Rehearsal
-from tests.migration.kubeadm import authorities
+from tests.migration.kubeadm import fake_pki
 from tests.migration.kubeadm.clusters import arguments, configuration
-from tests.migration.kubeadm.test_pki import WRONG
+from tests.migration.kubeadm.test_pki import INVALID_PKI
 
 pytestmark = pytest.mark.stack
 UNSUPPORTED: dict[str, Any] = {
@@ -34,7 +34,7 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal.save()
     rehearsal.start()
     try:
-        rehearsal.pulumi("config", "set", "--secret", "bootstrapToken", authorities.TOKEN)
+        rehearsal.pulumi("config", "set", "--secret", "bootstrapToken", fake_pki.TOKEN)
         yield rehearsal
     finally:
         rehearsal.down()
@@ -42,7 +42,7 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
 
 @pytest.fixture(scope="module")
 def pki() -> dict[str, str]:
-    return authorities.pki()
+    return fake_pki.pki()
 
 
 @pytest.fixture
@@ -57,7 +57,7 @@ def lab(started: Rehearsal, pki: dict[str, str]) -> Rehearsal:
         "serviceSubnets": ["10.202.0.0/16"],
         "dnsDomain": "corp.test",
     }
-    authorities.write(pki, started.project / "pki")
+    fake_pki.write(pki, started.project / "pki")
     return started
 
 
@@ -120,12 +120,12 @@ def test_waived_setting_passes_and_preview_lists_differences(lab: Rehearsal) -> 
     "cases",
     [
         ("a chain", "an encrypted key", "sa.pub of another cluster"),
-        *(pytest.param((case,), marks=pytest.mark.exhaustive) for case in WRONG),
+        *(pytest.param((case,), marks=pytest.mark.exhaustive) for case in INVALID_PKI),
     ],
     ids=", ".join,
 )
 def test_invalid_pki_is_rejected_by_file_name(lab: Rehearsal, pki: dict[str, str], cases: tuple[str, ...]) -> None:
     for case in cases:
-        authorities.write(WRONG[case][0](pki), lab.project / "pki")
+        fake_pki.write(INVALID_PKI[case][0](pki), lab.project / "pki")
     output = preview(lab)
-    assert [case for case in cases if f"secrets.importFrom: pki {WRONG[case][1]}" not in output] == []
+    assert [case for case in cases if f"secrets.importFrom: pki {INVALID_PKI[case][1]}" not in output] == []

@@ -48,7 +48,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal.node("lab-worker-01")["otherLinks"] = STORAGE
     rehearsal.topology["rollout"] = {"timeout": 60, "workersAtOnce": 2}
     rehearsal.save()
-    with rehearsal.living():
+    with rehearsal.deployed():
         yield rehearsal
 
 

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.stack
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
     rehearsal.topology["rollout"] = {"timeout": 60}
-    with rehearsal.living():
+    with rehearsal.deployed():
         yield rehearsal
 
 

@@ -19,7 +19,7 @@ def openstack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     for number, node in enumerate(rehearsal.topology["nodes"], 11):
         node["address"] = [node["address"], f"fd00:20::{number}"]
     rehearsal.save()
-    with rehearsal.living():
+    with rehearsal.deployed():
         yield rehearsal
 
 

@@ -37,7 +37,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     (rehearsal.project / ".venv").symlink_to(sys.prefix)
     shutil.rmtree(rehearsal.project / "patches/node")  # These belong to another stack.
     rehearsal.patch("worker/71-secret.yaml.j2", SECRET_PATCH)
-    with rehearsal.living():
+    with rehearsal.deployed():
         yield rehearsal
 
 
@@ -57,7 +57,7 @@ def run_job(
     """Run a job in the lab. Return its result, and the comments and issues that it wrote."""
     runner = f"cd {lab.project} && PYTHONPATH={CHECKOUT} exec {sys.executable} -m tests.e2e.support.pipeline"
     command = f"{runner} {folder / 'texts.json'} {host} {shlex.join(arguments)}"
-    result = lab.ended("sh", "-c", command)
+    result = lab.execute("sh", "-c", command)
     texts = (folder / "texts.json").read_text()
     EXPOSED.extend([("logs", (result.stdout + result.stderr).encode()), ("comments", texts.encode())])
     return result, json.loads(texts)
@@ -138,7 +138,7 @@ def test_drift_job_opens_an_issue(lab: Rehearsal, secrets: dict[bytes, str], tmp
 
 def test_no_pipeline_artifact_contains_a_secret(lab: Rehearsal, secrets: dict[bytes, str]) -> None:
     stack = read("lab", lab.project)
-    page = html_summary.write(lab.run, stack, html_summary.Subject.of(stack), 1.0, failed=False)
+    page = html_summary.write(lab.run, stack, html_summary.RehearsalInputs.of(stack), 1.0, failed=False)
     assert page is not None
     exposed = [*EXPOSED, *((path.name, path.read_bytes()) for path in (page, *lab.project.glob("*.md")))]
     assert {"rehearsal-lab.html", "drift.md", "logs", "comments"} <= {name for name, _ in exposed}

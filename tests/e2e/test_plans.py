@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from talos_stacks.machinery import generate_secrets
-from talos_stacks.machinery.identity import end_of
+from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.machinery.pki import client_certificate
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from tests.e2e.support.certificates import export_state, replace_client_certificates, talos_client_pair
@@ -50,7 +50,7 @@ def lab(tmp_path_factory):
 
 
 def pipeline(lab, command):
-    result = lab.ended(str(lab.project / "pipelines/run"), command, "lab")
+    result = lab.execute(str(lab.project / "pipelines/run"), command, "lab")
     assert result.returncode == 0, result.stdout + result.stderr
     return result.stdout + result.stderr
 
@@ -66,7 +66,7 @@ def expire_certificates(lab):
 
 
 def is_renewed(lab):
-    return end_of(talos_client_pair(export_state(lab)).crt) > datetime.now(UTC) + timedelta(days=364)
+    return certificate_expiry(talos_client_pair(export_state(lab)).crt) > datetime.now(UTC) + timedelta(days=364)
 
 
 def test_imported_stack_gets_an_update_plan_that_leaves_the_secrets_alone(lab):

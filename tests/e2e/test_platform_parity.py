@@ -6,16 +6,16 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig import Plan, make_plan
-from talos_stacks.machineconfig.charts import with_head
-from talos_stacks.machineconfig.checks.configuration import Final, made
-from talos_stacks.machineconfig.paths import leaves, written
+from talos_stacks.machineconfig.charts import with_header
+from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
+from talos_stacks.machineconfig.paths import format_config_path, leaves
 from talos_stacks.topology import load
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.components.mocked import Request, requests
 from tests.e2e.support.killing import kill_and_recover
 from tests.e2e.support.kubernetes_api import scheduling_summary
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
-from tests.e2e.support.small import small
+from tests.e2e.support.small import small_cluster
 
 CONTROL_PLANE, WORKER = NODES = ("small-controlplane", "small-worker")
 PLATFORM_FIELDS = {
@@ -50,17 +50,21 @@ spec:
 
 @cache
 def plan_for(kind: str) -> Plan:
-    return make_plan(small(kind), patches=CHECKOUT / "patches")
+    return make_plan(small_cluster(kind), patches=CHECKOUT / "patches")
 
 
 @cache
 def configuration(kind: str, name: str) -> dict[str, Any]:
     """Return every value of a node's final machine config, by path."""
     plan = plan_for(kind)
-    final = made(plan.topology, plan.topology.node(name), plan.patches[name])
-    assert isinstance(final, Final)
+    final = build_final_config(plan.topology, plan.topology.node(name), plan.patches[name])
+    assert isinstance(final, FinalConfig)
     documents = final.configuration.documents
-    return {written(document.title, path): value for document in documents for path, value in leaves(document.values)}
+    return {
+        format_config_path(document.title, path): value
+        for document in documents
+        for path, value in leaves(document.values)
+    }
 
 
 def paths_that_differ(kind: str) -> set[str]:
@@ -85,7 +89,7 @@ def test_every_platform_field_differs_on_some_platform() -> None:
 def registrations(kind: str) -> dict[tuple[str, str], Request]:
     """Return the registration of each of the cluster's resources."""
     secrets = dict.fromkeys((*plan_for(kind).secrets, *PLATFORMS[kind].secrets), "made up")
-    return requests(small(kind), secrets=secrets, preview=True)
+    return requests(small_cluster(kind), secrets=secrets, preview=True)
 
 
 def hook_names(request: Request) -> set[str]:
@@ -104,13 +108,13 @@ def test_resources_have_the_same_hooks_on_every_platform(kind: str) -> None:
 
 
 def deploy_with_cni_chart(rehearsal: Rehearsal, kind: str) -> None:
-    rehearsal.topology = small(kind)
+    rehearsal.topology = small_cluster(kind)
     rehearsal.topology["network"]["cni"] = "none"
     if kind == "scaleway":  # The first update must reach the nodes through port forwards that it creates itself.
         rehearsal.topology["platform"]["talosApi"] = {"open": True}
     chart = {"repository": "https://charts.example.net", "version": "1.0.0", "digest": f"sha256:{'0' * 64}"}
     rehearsal.topology["manifests"]["charts"] = {"network": chart}
-    rehearsal.patch("manifests/small/network.yaml", with_head(load(rehearsal.topology), "network", CNI_MANIFEST))
+    rehearsal.patch("manifests/small/network.yaml", with_header(load(rehearsal.topology), "network", CNI_MANIFEST))
     rehearsal.save()
     rehearsal.start()
     rehearsal.up()
@@ -142,7 +146,7 @@ def assert_destroys_cleanly(rehearsal: Rehearsal, kind: str) -> None:
 @pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", sorted({*PLATFORMS} - {"scaleway"}))  # test_staging.py kills updates on Scaleway.
 def test_killed_first_update_resumes_and_patch_rolls_out_in_order(rehearsal: Rehearsal, kind: str) -> None:
-    rehearsal.topology = small(kind)
+    rehearsal.topology = small_cluster(kind)
     rehearsal.save()
     rehearsal.start()
     kill_and_recover(rehearsal, "configuration")

@@ -29,7 +29,7 @@ for host in sys.argv[2:]:
 @pytest.fixture(scope="module")
 def prod(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("prod"), "prod")
-    with rehearsal.living():
+    with rehearsal.deployed():
         yield rehearsal
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.e2e.support.rehearsal import Rehearsal
-from tests.e2e.support.small import small
+from tests.e2e.support.small import small_cluster
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -11,7 +11,7 @@ MACS = {"small-controlplane": "BC:24:11:00:01:11", "small-worker": "BC:24:11:00:
 
 
 def test_recreated_vm_keeps_its_dhcp_address(rehearsal: Rehearsal) -> None:
-    rehearsal.topology = small("proxmox")
+    rehearsal.topology = small_cluster("proxmox")
     rehearsal.topology["platform"]["dhcp"] = True
     rehearsal.topology["network"]["vip"] = "10.30.0.5"
     del rehearsal.topology["network"]["gateway"]
@@ -19,7 +19,7 @@ def test_recreated_vm_keeps_its_dhcp_address(rehearsal: Rehearsal) -> None:
         node["mac"] = MACS[node["name"]]
     rehearsal.save()
     addresses = {node["name"]: node["address"] for node in rehearsal.topology["nodes"]}
-    with rehearsal.living():
+    with rehearsal.deployed():
         assert {entry["ip"] for entry in rehearsal.journal("vip-taken")} == {"10.30.0.5"}
         rehearsal.node("small-worker")["bios"] = "seabios"  # Changing the firmware replaces the VM.
         rehearsal.save()

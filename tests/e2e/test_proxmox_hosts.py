@@ -7,7 +7,7 @@ import yaml
 
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from tests.e2e.support.rehearsal import Json, Rehearsal
-from tests.e2e.support.small import small
+from tests.e2e.support.small import small_cluster
 
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
@@ -21,7 +21,7 @@ CONTROL_PLANE, WORKER, GPU = "small-controlplane", "small-worker", "small-gpu"
 
 def three_host_topology() -> Json:
     """Return the small cluster with one VM on each host, two schematics, Secure Boot and TPMs."""
-    topology: Json = small("proxmox")
+    topology: Json = small_cluster("proxmox")
     topology["versions"]["talos"] = "v1.14.1"
     topology["images"] = {
         "default": {"secureBoot": True},
@@ -46,7 +46,7 @@ def test_vms_spread_over_hosts_and_stay_where_they_were_migrated(
     rehearsal.topology = three_host_topology()
     rehearsal.save()
     store = Store(rehearsal.run.folder / "proxmox.json")
-    with rehearsal.living():
+    with rehearsal.deployed():
         proxmox = store.read()
         assert {vm["name"]: vm["node"] for vm in proxmox["vms"].values()} == {
             CONTROL_PLANE: "pve1",
@@ -54,7 +54,7 @@ def test_vms_spread_over_hosts_and_stay_where_they_were_migrated(
             GPU: "pve3",
         }
         assert len(proxmox["files"]) == 2, "each image must be downloaded once for all hosts"
-        with store.change() as proxmox:  # Migrate a VM, as Proxmox HA does when a host goes down.
+        with store.transaction() as proxmox:  # Migrate a VM, as Proxmox HA does when a host goes down.
             proxmox["vms"]["121"]["node"] = "pve3"
         rehearsal.node(WORKER)["memory"] += 1024
         rehearsal.save()

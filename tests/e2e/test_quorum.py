@@ -29,7 +29,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
     rehearsal.topology["nodes"].pop()
     rehearsal.save()
-    with rehearsal.living():
+    with rehearsal.deployed():
         rehearsal.topology["rollout"] = {"applyMode": "reboot", "timeout": SHORT_TIMEOUT}
         rehearsal.save()
         remove_third_member(rehearsal)

@@ -15,7 +15,7 @@ import pytest
 import yaml
 
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.machineconfig.charts import with_head
+from talos_stacks.machineconfig.charts import with_header
 from talos_stacks.topology import load
 from tests.e2e.support.killing import Progress, kill_and_recover, kill_when, recover
 from tests.e2e.support.kubernetes_api import config_maps, overwrite_config_map, pin_pods, unpin_pods
@@ -51,7 +51,7 @@ def embed_manifests(rehearsal: Rehearsal) -> None:
         name: yaml.safe_dump(CONFIG_MAP | {"metadata": {"name": name}, "data": EMBEDDED[name]}) for name in EMBEDDED
     }
     rehearsal.patch("manifests/own/folder.yaml", texts["folder"])
-    rehearsal.patch("manifests/lab/chart.yaml", with_head(load(rehearsal.topology), "chart", texts["chart"]))
+    rehearsal.patch("manifests/lab/chart.yaml", with_header(load(rehearsal.topology), "chart", texts["chart"]))
 
 
 def inline_manifests(**data_by_name: Json) -> str:
@@ -80,7 +80,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory, real_kubernetes: None) -> 
     add_load_balancer(rehearsal)
     embed_manifests(rehearsal)
     rehearsal.save()
-    with rehearsal.living():
+    with rehearsal.deployed():
         yield rehearsal
 
 
@@ -255,7 +255,7 @@ def test_upgrades_killed_after_every_step_install_each_node_once(rehearsal: Rehe
     rehearsal.topology["versions"] = {"talos": "v1.12.4", "kubernetes": "v1.34.4", "contract": "v1.12"}
     add_load_balancer(rehearsal)
     rehearsal.save()
-    with rehearsal.living(), assert_available(rehearsal, rehearsal.kubeconfig(), restarts=3 * 3):
+    with rehearsal.deployed(), assert_available(rehearsal, rehearsal.kubeconfig(), restarts=3 * 3):
         for key, version in (("talos", "v1.13.10"), ("talos", "v1.14.0"), ("kubernetes", "v1.35.4")):
             since = len(rehearsal.journal())
             rehearsal.topology["versions"][key] = version

@@ -10,9 +10,9 @@ import sys
 import pytest
 import yaml
 
-from talos_stacks.simulator.exec import entering
+from talos_stacks.simulator.exec import wrap_command
 from talos_stacks.simulator.machine.invariants import QUORUM, TWO_DOWN
-from talos_stacks.simulator.run import FOREIGN, TRUST
+from talos_stacks.simulator.run import CA_BUNDLE_VARIABLES, EXCLUDED_PREFIXES
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
 from tests.real.settings import NODES
 from tests.real.steps import STEPS
@@ -39,9 +39,9 @@ def run_suite(lab, stdin=subprocess.DEVNULL, **variables):
     extra_keys = {key: topology[key] for key in ("imageFactory", "images")} | {"rollout": {"timeout": 90}}
     (folder / "cluster.yaml").write_text(yaml.safe_dump(extra_keys))
     environment = {
-        name: value for name, value in os.environ.items() if not name.lower().startswith(("real_", *FOREIGN))
+        name: value for name, value in os.environ.items() if not name.lower().startswith(("real_", *EXCLUDED_PREFIXES))
     }
-    environment |= dict.fromkeys(TRUST, str(lab.run.bundle)) | {
+    environment |= dict.fromkeys(CA_BUNDLE_VARIABLES, str(lab.run.bundle)) | {
         "REAL_CONTROL_PLANES": ",".join(control_planes),
         "REAL_WORKER": worker,
         "REAL_SUBNET": topology["network"]["nodes"],
@@ -56,7 +56,7 @@ def run_suite(lab, stdin=subprocess.DEVNULL, **variables):
         "REAL_PLUGIN": "fake",
         "REAL_FOLDER": str(folder / "work"),
     }
-    command = entering(lab.run, [sys.executable, "-m", "tests.real"])
+    command = wrap_command(lab.run, [sys.executable, "-m", "tests.real"])
     return subprocess.run(
         command, cwd=CHECKOUT, env=environment | variables, stdin=stdin, capture_output=True, text=True, check=False
     )

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.pulumi_cli.shims import script
+from talos_stacks.pulumi_cli.shims import write_script
 from talos_stacks.simulator import plugins
 from tests.components import test_every_key as every_key
 from tests.e2e.support.rehearsal import Rehearsal, first_json
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.stack
 def find_plugin(name: str) -> str:
     """Return the path of a provider plugin, or skip the test."""
     program = f"pulumi-resource-{name}"
-    newest = max(plugins.installed().glob(f"*/{program}"), key=lambda path: path.stat().st_mtime, default=None)
+    newest = max(plugins.user_plugin_folder().glob(f"*/{program}"), key=lambda path: path.stat().st_mtime, default=None)
     return str(shutil.which(program) or newest or pytest.skip(f"{program} is neither on PATH nor installed"))
 
 
@@ -78,7 +78,7 @@ def test_real_plugin_previews_a_new_stack_without_diagnostics(
         lab.start()
         if lab.foundation:
             lab.up("--stack", lab.foundation)
-        script(lab.run.bin / f"pulumi-resource-{plugin}", [program])
+        write_script(lab.run.bin / f"pulumi-resource-{plugin}", [program])
         preview = first_json(lab.pulumi("preview", "--json", "--non-interactive"))
     finally:
         lab.down()

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from tests.compatibility.releases import FORMAT_1, FORMAT_2, RELEASES, unpack
-from tests.e2e.support.rehearsal import Rehearsal, first_json, name_of
+from tests.e2e.support.rehearsal import Rehearsal, first_json, kind_and_name
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
@@ -49,7 +49,7 @@ def preview(lab):
     steps = first_json(lab.pulumi("preview", "--json", "--non-interactive"))["steps"]
     assert steps
     assert [(step["op"], step["urn"]) for step in steps if "replace" in step["op"] or "delete" in step["op"]] == []
-    return [name_of(step["urn"]) for step in steps if step["op"] != "same"]
+    return [kind_and_name(step["urn"]) for step in steps if step["op"] != "same"]
 
 
 @pytest.mark.parametrize("release", RELEASES)

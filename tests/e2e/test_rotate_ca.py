@@ -20,7 +20,7 @@ ROTATED = "RotatedSecrets rotated-secrets"
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
     rehearsal.topology["rollout"] = {"timeout": 60, "workersAtOnce": 2}
-    with rehearsal.living():
+    with rehearsal.deployed():
         yield rehearsal
 
 

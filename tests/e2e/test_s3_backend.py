@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.pulumi_cli.tools import binary
-from talos_stacks.simulator.exec import entering
+from talos_stacks.pulumi_cli.tools import ensure_tool
+from talos_stacks.simulator.exec import wrap_command
 from talos_stacks.simulator.tools import VERSITYGW
 from tests.e2e.support.killing import background_up, kill_when, lock_holder, locks, state_file
 from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal
-from tests.e2e.support.small import small
+from tests.e2e.support.small import small_cluster
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
@@ -37,7 +37,7 @@ CHANGE = "machine:\n  env:\n    CHANGE: '{}'\n"
 def stored(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     """A small deployed cluster whose state is in a bucket."""
     rehearsal = Rehearsal(tmp_path_factory.mktemp("stored"))
-    rehearsal.topology = small("bare-metal")
+    rehearsal.topology = small_cluster("bare-metal")
     rehearsal.save()
     rehearsal.start()
     # The server stores the bucket in the lab's state folder, where the kill helpers read the state and the locks.
@@ -47,7 +47,7 @@ def stored(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
         for name, value in VARIABLES.items():
             patch.setenv(name, value)
         server = subprocess.Popen(
-            entering(rehearsal.run, [*_server_command(scratch), str(root)]),
+            wrap_command(rehearsal.run, [*_server_command(scratch), str(root)]),
             env=os.environ
             | {"ROOT_ACCESS_KEY": VARIABLES["AWS_ACCESS_KEY_ID"], "ROOT_SECRET_KEY": VARIABLES["AWS_SECRET_ACCESS_KEY"]}
             | {"VGW_PORT": ENDPOINT, "VGW_REGION": REGION},
@@ -69,11 +69,11 @@ def _server_command(folder: Path) -> list[str]:
     for name in ("sidecar", "versions"):
         (folder / name).mkdir()
     options = ["--sidecar", str(folder / "sidecar"), "--versioning-dir", str(folder / "versions")]
-    return [str(binary(VERSITYGW)), "posix", *options]
+    return [str(ensure_tool(VERSITYGW)), "posix", *options]
 
 
 def bucket(stored: Rehearsal, *arguments: str) -> "subprocess.CompletedProcess[str]":
-    return stored.ended(sys.executable, "-m", "tests.e2e.support.bucket", *arguments)
+    return stored.execute(sys.executable, "-m", "tests.e2e.support.bucket", *arguments)
 
 
 def recover(stored: Rehearsal, *options: str, fails: bool = False) -> str:

@@ -10,11 +10,11 @@ from secrets import token_hex
 
 import pytest
 
-from talos_stacks.machinery.secrets import encoded
-from talos_stacks.simulator.plugins import real_plugins
+from talos_stacks.machinery.secrets import encode_pem
+from talos_stacks.simulator.plugins import uses_real_plugins
 from tests.e2e.support.leaks import UNKNOWN_KEY, ProcessWatcher, leaks, leftover_files, secrets_of
 from tests.e2e.support.rehearsal import CHECKOUT, UP, Rehearsal
-from tests.migration.kubeadm.authorities import packed, pki
+from tests.migration.kubeadm.fake_pki import packed, pki
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
@@ -27,7 +27,7 @@ REGISTRY = """machine:
   env:
     CHANGE: "{change}"
 """
-VERBOSE = ("--logtostderr", "-v=9", *(() if real_plugins() else ("--logflow",)))
+VERBOSE = ("--logtostderr", "-v=9", *(() if uses_real_plugins() else ("--logflow",)))
 """The most verbose logging of Pulumi and this project's plugins. The real Talos plugin would log its inputs."""
 
 
@@ -102,9 +102,9 @@ def test_successful_updates_expose_no_secret(watched: WatchedStack) -> None:
 
 
 def test_nodes_have_imported_secrets_and_workers_no_ca_key(watched: WatchedStack) -> None:
-    keys = [encoded(watched.pki[name]) for name in ("ca.key", "etcd/ca.key", "front-proxy-ca.key", "sa.key")]
+    keys = [encode_pem(watched.pki[name]) for name in ("ca.key", "etcd/ca.key", "front-proxy-ca.key", "sa.key")]
     for node, text in watched.rehearsal.configurations().items():
-        assert encoded(watched.pki["ca.crt"]) in text and f"token: {watched.token}" in text
+        assert encode_pem(watched.pki["ca.crt"]) in text and f"token: {watched.token}" in text
         assert [key in text for key in keys] == ["controlplane" in node] * len(keys)
 
 

@@ -25,7 +25,7 @@ def test_secrets_stay_readable_while_encryption_is_turned_on(
     topology["apiServer"] = {"encryption": "none"}
     topology["nodes"] = [node for node in topology["nodes"] if node["role"] == "controlplane"]
     rehearsal.save()
-    with rehearsal.living():
+    with rehearsal.deployed():
         urls = [f"https://{node['address']}:6443" for node in topology["nodes"]]
         with rehearsal.monitor(monitor_secret_access, rehearsal.kubeconfig(), urls) as access:
             for phase in ("reads", "writes"):

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.machinery import Bundle, generate_secrets
-from talos_stacks.machinery.identity import end_of
+from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.machinery.pem import read_key
 from talos_stacks.machinery.pki import client_certificate
 from tests.e2e.support.certificates import contains_pair, export_state, replace_client_certificates, talos_client_pair
@@ -38,7 +38,7 @@ def single(tmp_path_factory: pytest.TempPathFactory, bundle: Bundle) -> Iterator
     rehearsal.topology["nodes"] = rehearsal.topology["nodes"][:1]
     rehearsal.topology["secrets"] = {"importFrom": "secrets.yaml"}
     rehearsal.save()
-    with rehearsal.living():
+    with rehearsal.deployed():
         yield rehearsal
 
 
@@ -120,8 +120,8 @@ def test_expired_client_certificates_are_renewed_without_changing_the_node(singl
     assert {entry["event"] for entry in entries} <= {"call"}, "nothing may happen on the node"
     assert {entry["method"] for entry in entries} <= READ_ONLY
     state, next_year = export_state(single), datetime.now(UTC) + timedelta(days=364)
-    assert end_of(talos_client_pair(state).crt) > next_year
-    assert end_of(Identity.of(single.kubeconfig()).crt.decode()) > next_year
+    assert certificate_expiry(talos_client_pair(state).crt) > next_year
+    assert certificate_expiry(Identity.of(single.kubeconfig()).crt.decode()) > next_year
     resources = json.loads(state)["deployment"]["resources"]
     for pair in (expired, administrator):
         assert [resource["urn"] for resource in resources if contains_pair(resource, pair)] == []

@@ -147,7 +147,7 @@ def test_ports_are_closed_after_a_failed_update(staging: Rehearsal) -> None:
 def test_cloud_secret_key_is_in_no_leftover_file(staging: Rehearsal) -> None:
     secret_key = staging.pulumi("config", "get", "scalewaySecretKey").strip()
     assert len(secret_key) == 36
-    assert not [path for path, text in staging.printed() if secret_key in text]
+    assert not [path for path, text in staging.text_files() if secret_key in text]
 
 
 @pytest.fixture(scope="module")
@@ -163,7 +163,7 @@ def extra_node(staging: Rehearsal, outside: None) -> None:
 @pytest.mark.usefixtures("larger")
 def test_preview_of_new_node_warns_of_missing_default_route(staging: Rehearsal) -> None:
     for pushed in (False, True):
-        with scaleway.made(staging.run).change() as state:
+        with scaleway.inventory_store(staging.run).transaction() as state:
             (gateway_network,) = (
                 resource for resource in state["things"].values() if resource["kind"] == "gateway network"
             )

@@ -7,12 +7,12 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.machineconfig import Patch, PlanError, make_plan
-from talos_stacks.machineconfig.generation import arguments
-from talos_stacks.machineconfig.placeholder import filled
+from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machinery import Bundle, generate_configuration, generate_secrets
 from talos_stacks.machinery import ConfigError as MachineryError
 from talos_stacks.machinery.problems import Problem
-from talos_stacks.simulator.machine.configuration import RefusedError, check
+from talos_stacks.simulator.machine.configuration import ConfigRejectedError, validate_config
 
 CANARY = "hunter2-canary"
 
@@ -21,7 +21,7 @@ class LeakError(AssertionError):
     """Some output contains a secret."""
 
 
-class LateRefusalError(AssertionError):
+class LateRejectionError(AssertionError):
     """The preview succeeded, but the node rejects the resulting config."""
 
 
@@ -50,25 +50,27 @@ def _attempt(raw: Any, root: Path) -> bool:
     topology = plan.topology
     _assert_no_leak(*plan.warnings, repr(plan))
     values = dict.fromkeys(plan.secrets, CANARY)
-    rendered = {name: [filled(patch, values) for patch in patches] for name, patches in plan.patches.items()}
+    rendered = {
+        name: [resolve_patch_secrets(patch, values) for patch in patches] for name, patches in plan.patches.items()
+    }
     _assert_no_leak(repr(rendered))
     secrets = bundle(str(topology.versions.contract))
     for node in topology.nodes:
         patches = rendered[node.name]
         uses_secret = any(patch.is_secret for patch in patches)
         try:
-            text = generate_configuration(arguments(topology, node, patches, secrets))
-            _, node_warnings = check(text)
-        except (MachineryError, RefusedError) as error:
+            text = generate_configuration(generate_args(topology, node, patches, secrets))
+            _, node_warnings = validate_config(text)
+        except (MachineryError, ConfigRejectedError) as error:
             # A secret's value is unknown during preview, so only errors about that value may appear this late.
             if uses_secret and all(_is_about_the_secret(problem, patches) for problem in _problems(error)):
                 continue
-            raise LateRefusalError(f"{node.name}: {error}") from None
+            raise LateRejectionError(f"{node.name}: {error}") from None
         _assert_no_leak(*node_warnings)
     return True
 
 
-def _problems(error: MachineryError | RefusedError) -> tuple[Problem, ...]:
+def _problems(error: MachineryError | ConfigRejectedError) -> tuple[Problem, ...]:
     cause = error if isinstance(error, MachineryError) else error.__cause__
     assert isinstance(cause, MachineryError)
     return cause.problems

@@ -5,7 +5,7 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Anything, ListOf, MapOf, Release, Scalar, Struct, Type
+from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, AnyMap, ListOf, MapOf, Release, Scalar, Struct, Type
 
 SECRET = "{{ secret('pw') | flow }}"
 _EMBEDDED_SECRET = "x-{{ secret('pw') }}.y"
@@ -98,7 +98,7 @@ def values(draw: st.DrawFn, kind: Type, release: Release, depth: int = 0) -> Any
     """Draw a value of a schema type, occasionally with an invalid key or type."""
     if isinstance(kind, Scalar):
         return draw(scalars(kind.name))
-    if isinstance(kind, Anything) or depth >= _MAX_DEPTH:
+    if isinstance(kind, AnyMap) or depth >= _MAX_DEPTH:
         return draw(st.sampled_from([{}, {"a": "b"}, {"apiVersion": "v1", "kind": "Pod"}]))
     if isinstance(kind, ListOf):
         return [draw(values(kind.item, release, depth + 1)) for _ in range(draw(st.integers(0, 2)))]

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.machineconfig.checks import configuration
-from tests.fuzz.attempt import LateRefusalError, attempt
+from tests.fuzz.attempt import LateRejectionError, attempt
 from tests.machineconfig.stacks import PATCHES, raw, write
 
 SECRET = "machine: {sysctls: {a: {{ secret('pw') | flow }}}}\n"
@@ -21,7 +21,7 @@ def attempt_without_validation(folder: Path, monkeypatch: pytest.MonkeyPatch, **
 
 
 def test_late_rejection_is_detected_despite_unrelated_secret(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(LateRefusalError, match="nodeLabels"):
+    with pytest.raises(LateRejectionError, match="nodeLabels"):
         attempt_without_validation(tmp_path, monkeypatch, secret=SECRET, wrong="machine: {nodeLabels: {'a b': ''}}\n")
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 from hypothesis import strategies as st
 
-from talos_stacks.topology.node_ranges import in_full
+from talos_stacks.topology.node_ranges import expand_nodes
 from tests.topology.stacks import FOLDERS, cluster, clusters, stack_files
 
 KeyPath = tuple[str | int, ...]
@@ -63,7 +63,7 @@ def bases() -> dict[str, Any]:
 
 
 def _reduce_nodes(raw: Any) -> Any:
-    raw = copy.deepcopy(in_full(raw).cluster)
+    raw = copy.deepcopy(expand_nodes(raw).cluster)
     counts: dict[tuple[str | None, ...], int] = defaultdict(int)
     nodes = []
     for node in raw["nodes"]:

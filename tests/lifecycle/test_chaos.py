@@ -13,14 +13,14 @@ import pytest
 
 from talos_stacks.clients.kubernetes import DrainError, KubernetesError
 from talos_stacks.clients.talos import NotReady, TalosError
-from talos_stacks.clients.talos.polling import Patience
-from talos_stacks.lifecycle.errors import Refused
-from talos_stacks.lifecycle.node.staged_config import configure, let_pods_come
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from tests.lifecycle.node.test_staged_config import changed, has_config
 from tests.lifecycle.node_removal.test_run import Removal
 from tests.lifecycle.talos_upgrade.test_interrupted import killed
 from tests.lifecycle.talos_upgrade.test_run import PLANES, TalosUpgrade
-from tests.simulator.machine.lab import Lab, at_rest, until
+from tests.simulator.machine.lab import Lab, has_booted, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.exhaustive]
 
@@ -73,15 +73,15 @@ class Configuration(TalosUpgrade):
 
     async def run(self) -> None:
         text = changed(self, self.version)
-        await configure(self.release, text, self.lab.credentials(), self.messages.append)
-        await let_pods_come(self.release, self.lab.credentials(), Patience(timeout=self.release.timeout))
+        await stage_and_reboot(self.release, text, self.lab.credentials(), self.messages.append)
+        await uncordon_node(self.release, self.lab.credentials(), WaitOptions(timeout=self.release.timeout))
 
     async def converge(self) -> None:
         """Do what the next update does, whose health gate first waits for the node."""
-        await until(partial(at_rest, self.machine), "the node to recover")
+        await until(partial(has_booted, self.machine), "the node to recover")
         self.release = replace(self.release, timeout=LONG)
         if has_config(self, self.version):
-            await let_pods_come(self.release, self.lab.credentials(), Patience())
+            await uncordon_node(self.release, self.lab.credentials(), WaitOptions())
         else:
             await self.run()
         assert has_config(self, self.version) and await self.leftovers() == []
@@ -102,7 +102,7 @@ async def recover(lab: Lab, name: str) -> None:
     lab.faults.clear(name)
     machine = lab.named(name)
     try:
-        await until(partial(at_rest, machine), "the node to recover", within=4)
+        await until(partial(has_booted, machine), "the node to recover", within=4)
     except AssertionError:
         await machine.power_off()
         await machine.power_on()
@@ -118,14 +118,14 @@ async def one_round(lab: Lab, random: Random) -> str:
         lab.faults.set(faulty, fault, **arguments)
     try:
         outcome = "killed" if await killed(operation, after) else "succeeded"
-    except (DrainError, KubernetesError, NotReady, Refused, TalosError) as error:
+    except (DrainError, KubernetesError, NotReady, OperationError, TalosError) as error:
         assert fault, operation.messages
         outcome = str(error)
     summary = f"{kind.__name__} of {name}; {fault or 'no fault'} {dict(arguments)} at {faulty}; {outcome}"
     if fault:
         await recover(lab, faulty)
     await operation.converge()
-    await until(lambda: all(at_rest(lab.named(node)) for node in MACHINES), f"all nodes to recover after {summary}")
+    await until(lambda: all(has_booted(lab.named(node)) for node in MACHINES), f"all nodes to recover after {summary}")
     return summary
 
 

@@ -5,8 +5,8 @@ from pathlib import Path
 from ruamel.yaml import YAML
 
 from talos_stacks.machineconfig import Patch
-from talos_stacks.machineconfig.generation import arguments
-from talos_stacks.machineconfig.placeholder import all_shown, placeholder_bundle, shown
+from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.placeholder import placeholder_bundle, with_all_markers, with_markers
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.topology import Topology, load
 from tests.machineconfig.stacks import PATCHES, render_cluster
@@ -39,7 +39,7 @@ def renderings() -> dict[Path, str]:
     files = {}
     for stack, topology in stacks().items():
         for name, patches in patches_of(topology).items():
-            text = "".join(f"---\n# patches/{patch.source}\n{shown(patch.text)}" for patch in patches)
+            text = "".join(f"---\n# patches/{patch.source}\n{with_markers(patch.text)}" for patch in patches)
             files[FOLDER / stack / f"{name}.yaml"] = text
     return files
 
@@ -49,8 +49,8 @@ def finals() -> dict[Path, str]:
     files = {}
     for stack, topology in stacks().items():
         for name, patches in patches_of(topology).items():
-            args = arguments(topology, topology.node(name), patches, placeholder_bundle())
-            text = all_shown(generate_configuration(args))
+            args = generate_args(topology, topology.node(name), patches, placeholder_bundle())
+            text = with_all_markers(generate_configuration(args))
             files[FINAL / stack / f"{name}.yaml"] = text
     return files
 

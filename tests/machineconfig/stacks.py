@@ -7,10 +7,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.findings import Finding, FindingsError, said_once
+from talos_stacks.findings import Finding, FindingsError, merge_by_node
 from talos_stacks.machineconfig import Patch, PlanError, make_plan
 from talos_stacks.machineconfig.checks import patch_findings
-from talos_stacks.machineconfig.checks.waivers import waived
+from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.plan import render_stack
 from talos_stacks.machineconfig.render import render_node as rendered_node
 from talos_stacks.machineconfig.sources import Sources
@@ -141,7 +141,7 @@ def render_cluster(topology: Topology, *, root: Path) -> dict[str, tuple[Patch, 
 
 def check_patches(topology: Topology, patches: Mapping[str, Sequence[Patch]]) -> tuple[Finding, ...]:
     """Run the patch checks, without the final config checks."""
-    return said_once(finding for finding in patch_findings(topology, patches) if not waived(topology, finding))
+    return merge_by_node(finding for finding in patch_findings(topology, patches) if not is_waived(topology, finding))
 
 
 def rendered(topology: Topology, name: str, root: Path = PATCHES) -> tuple[Patch, ...]:
@@ -149,7 +149,7 @@ def rendered(topology: Topology, name: str, root: Path = PATCHES) -> tuple[Patch
     return render_node(topology, topology.node(name), root=root)
 
 
-def refused(topology: Topology, name: str, root: Path) -> tuple[Finding, ...]:
+def render_errors(topology: Topology, name: str, root: Path) -> tuple[Finding, ...]:
     """Return the findings from a rendering that must fail."""
     try:
         rendered(topology, name, root)
@@ -158,13 +158,13 @@ def refused(topology: Topology, name: str, root: Path) -> tuple[Finding, ...]:
     raise AssertionError("the rendering did not fail")
 
 
-def found(topology: Topology, root: Path) -> list[str]:
+def patch_check_lines(topology: Topology, root: Path) -> list[str]:
     """Return the patch check findings for all nodes as text, without the check ids."""
     patches = {node.name: rendered(topology, node.name, root) for node in topology.nodes}
     return [str(replace(finding, check="")) for finding in check_patches(topology, patches)]
 
 
-def refused_and_warned(folder: Path, files: dict[str, str], **changes: Any) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def errors_and_warnings(folder: Path, files: dict[str, str], **changes: Any) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the errors and the warnings for a stack that has ``files`` in addition to the built-in patches."""
     root = folder / "patches"
     shutil.copytree(PATCHES, root, dirs_exist_ok=True)

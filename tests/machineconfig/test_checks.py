@@ -7,17 +7,17 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig import Patch
-from talos_stacks.machineconfig.model import withheld
-from talos_stacks.machineconfig.placeholder import filled
+from talos_stacks.machineconfig.model import redact_finding
+from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.topology import load
 from tests.machineconfig.stacks import (
     BARE_METAL,
     OLD,
     PATCHES,
     check_patches,
-    found,
+    errors_and_warnings,
+    patch_check_lines,
     raw,
-    refused_and_warned,
     rendered,
     stack,
     write,
@@ -48,7 +48,7 @@ def test_built_in_patches_have_no_findings(tmp_path: Path) -> None:
         {"network__timeServers": ["time.example.net"], "network__discovery": False},
     ]
     for change in changes:
-        assert found(stack(**change), PATCHES) == []
+        assert patch_check_lines(stack(**change), PATCHES) == []
 
 
 @pytest.mark.parametrize(
@@ -61,7 +61,7 @@ def test_built_in_patches_have_no_findings(tmp_path: Path) -> None:
     ],
 )
 def test_unreadable_patch_is_rejected(tmp_path: Path, text: str, finding: str) -> None:
-    lines = found(stack(), write(tmp_path, {"all/70-x.yaml": text}))
+    lines = patch_check_lines(stack(), write(tmp_path, {"all/70-x.yaml": text}))
     assert len(lines) == 1
     assert lines[0].startswith(f"patches/all/70-x.yaml:{finding}")
 
@@ -69,7 +69,7 @@ def test_unreadable_patch_is_rejected(tmp_path: Path, text: str, finding: str) -
 @pytest.mark.parametrize("value", ["*hunter2", "a: [", "{{ hunter2 }}", "\t|", "x\n- y"])
 def test_any_secret_value_keeps_the_patch_valid_yaml(tmp_path: Path, value: str) -> None:
     write(tmp_path, {"all/70-x.yaml.j2": 'machine: {env: {a: {{ secret("pw") }}}}\n'})
-    patches = [filled(patch, {"pw": value}) for patch in rendered(stack(), "cp1", tmp_path)]
+    patches = [resolve_patch_secrets(patch, {"pw": value}) for patch in rendered(stack(), "cp1", tmp_path)]
     assert check_patches(stack(), {"cp1": patches}) == ()
 
 
@@ -77,12 +77,12 @@ JSON_PATCH = '[{"op": "replace", "path": "/machine/install/disk", "value": "/dev
 
 
 def test_json_patch_is_allowed_with_single_document_contract(tmp_path: Path) -> None:
-    assert found(stack(versions=OLD), write(tmp_path, {"all/70-x.yaml": JSON_PATCH})) == []
+    assert patch_check_lines(stack(versions=OLD), write(tmp_path, {"all/70-x.yaml": JSON_PATCH})) == []
 
 
 def test_duplicate_document_in_one_file_is_rejected(tmp_path: Path) -> None:
     text = volume("data") + "---\n" + volume("data")
-    (line,) = found(stack(), with_patches(tmp_path, {"all/70-x.yaml": text}))
+    (line,) = patch_check_lines(stack(), with_patches(tmp_path, {"all/70-x.yaml": text}))
     assert line == (
         "patches/all/70-x.yaml:6 (cp1, w1): UserVolumeConfig data is already defined in this layer,"
         " at patches/all/70-x.yaml:1; merge the two documents"
@@ -90,14 +90,14 @@ def test_duplicate_document_in_one_file_is_rejected(tmp_path: Path) -> None:
 
 
 def test_two_v1alpha1_documents_in_one_file_are_rejected(tmp_path: Path) -> None:
-    (line,) = found(stack(), with_patches(tmp_path, {"all/70-x.yaml": "machine: {}\n---\ncluster: {}\n"}))
+    (line,) = patch_check_lines(stack(), with_patches(tmp_path, {"all/70-x.yaml": "machine: {}\n---\ncluster: {}\n"}))
     assert "the v1alpha1 document is already defined" in line
 
 
 def test_same_document_in_different_layers_is_merged(tmp_path: Path) -> None:
     narrower = volume("data", "provisioning: {diskSelector: {match: system_disk}}")
     root = with_patches(tmp_path, {"all/70-x.yaml": volume("data"), "node/cp1/70-x.yaml": narrower})
-    assert found(stack(), root) == []
+    assert patch_check_lines(stack(), root) == []
 
 
 def test_deleted_document_causes_no_conflict(tmp_path: Path) -> None:
@@ -106,16 +106,16 @@ def test_deleted_document_causes_no_conflict(tmp_path: Path) -> None:
         "node/cp1/70-y.yaml": volume("data", "$patch: delete"),
         "node/cp1/71-z.yaml": "apiVersion: v1alpha1\nkind: ExistingVolumeConfig\nname: data\n",
     }
-    assert found(stack(), with_patches(tmp_path, files)) == []
+    assert patch_check_lines(stack(), with_patches(tmp_path, files)) == []
 
 
 def test_second_bare_metal_interface_may_use_a_selector(tmp_path: Path) -> None:
-    assert found(stack(**BARE_METAL), with_patches(tmp_path, {"node/cp1/70-nic.yaml": SELECTED})) == []
+    assert patch_check_lines(stack(**BARE_METAL), with_patches(tmp_path, {"node/cp1/70-nic.yaml": SELECTED})) == []
 
 
 def test_selector_with_node_address_conflicts_with_named_interface(tmp_path: Path) -> None:
     text = SELECTED.replace("mtu: 9000", "addresses: [192.168.1.121/24]")
-    (line,) = found(stack(**BARE_METAL), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text}))
+    (line,) = patch_check_lines(stack(**BARE_METAL), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text}))
     assert "names enp3s0" in line
 
 
@@ -125,8 +125,8 @@ def test_same_selector_twice_is_allowed_unless_settings_overlap(tmp_path: Path) 
         "all/70-nic.yaml": entry % "dhcp: false, addresses: [10.9.0.1/24], vlans: [{vlanId: 5}]",
         "node/cp1/70-nic.yaml": entry % "mtu: 9000, addresses: [10.9.0.2/24], vlans: [{vlanId: 6}]",
     }
-    assert found(stack(**BARE_METAL), with_patches(tmp_path, files)) == []
-    (line,) = found(
+    assert patch_check_lines(stack(**BARE_METAL), with_patches(tmp_path, files)) == []
+    (line,) = patch_check_lines(
         stack(**BARE_METAL), with_patches(tmp_path, {"node/cp1/71-nic.yaml": entry % "vlans: [{vlanId: 6, mtu: 9000}]"})
     )
     assert "both set vlans (first at patches/node/cp1/70-nic.yaml:1)" in line
@@ -134,13 +134,13 @@ def test_same_selector_twice_is_allowed_unless_settings_overlap(tmp_path: Path) 
 
 def test_duplicate_cert_san_is_allowed(tmp_path: Path) -> None:
     files = {"controlplane/70-x.yaml": "machine: {certSANs: [192.168.1.121, lb.example.net]}\n"}
-    assert found(stack(), with_patches(tmp_path, files)) == []
+    assert patch_check_lines(stack(), with_patches(tmp_path, files)) == []
 
 
 @pytest.mark.parametrize("name", ["0.0.0.0", "'::'", "224.0.0.1", "10.0.0.0/24", "https://x", "a b", "x:6443", "1.2.3"])
 @pytest.mark.parametrize("place", ["machine: {certSANs: [%s]}\n", "cluster: {apiServer: {certSANs: [%s]}}\n"])
 def test_invalid_cert_san_warns(place: str, name: str, tmp_path: Path) -> None:
-    refused, (line,) = refused_and_warned(tmp_path, {"controlplane/70-x.yaml": place % name})
+    refused, (line,) = errors_and_warnings(tmp_path, {"controlplane/70-x.yaml": place % name})
     assert refused == () and line.startswith(f"patches/controlplane/70-x.yaml:1 (cp1): {name.strip(chr(39))} in ")
     assert "is neither a DNS name nor a host address" in line and line.endswith("[certificate-name]")
 
@@ -148,7 +148,7 @@ def test_invalid_cert_san_warns(place: str, name: str, tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["127.0.0.1", "'::1'", "localhost", "'*.Example.net'", "10.0.0.7"])
 def test_valid_cert_san_has_no_finding(name: str, tmp_path: Path) -> None:
     files = {"controlplane/70-x.yaml": f"machine: {{certSANs: [{name}]}}\n"}
-    assert refused_and_warned(tmp_path, files) == ((), ())
+    assert errors_and_warnings(tmp_path, files) == ((), ())
 
 
 FOR_CONTROL_PLANES = "cluster: {proxy: {disabled: true}, apiServer: {certSANs: [a.example.net]}}\n"
@@ -158,13 +158,13 @@ FOR_CONTROL_PLANES = "cluster: {proxy: {disabled: true}, apiServer: {certSANs: [
 def test_control_plane_setting_is_allowed_in_a_shared_layer(level: str, tmp_path: Path) -> None:
     root = with_patches(tmp_path, {f"{level}/70-x.yaml": FOR_CONTROL_PLANES})
     nodes = [node | {"zone": "a"} for node in raw()["nodes"]]
-    assert found(stack(zones={"a": {}}, nodes=nodes), root) == []
+    assert patch_check_lines(stack(zones={"a": {}}, nodes=nodes), root) == []
 
 
 @pytest.mark.parametrize("level", ["worker", "node/w1"])
 def test_control_plane_setting_in_a_worker_layer_is_rejected(level: str, tmp_path: Path) -> None:
     root = with_patches(tmp_path, {f"{level}/70-x.yaml": FOR_CONTROL_PLANES})
-    first, second = found(stack(), root)
+    first, second = patch_check_lines(stack(), root)
     assert first.startswith(f"patches/{level}/70-x.yaml:1 (w1): ")
     assert "cluster.apiServer is a control plane setting, and workers ignore it" in first
     assert "cluster.proxy is a control plane setting" in second
@@ -172,7 +172,7 @@ def test_control_plane_setting_in_a_worker_layer_is_rejected(level: str, tmp_pat
 
 def test_control_plane_secret_must_not_reach_workers(tmp_path: Path) -> None:
     text = "cluster: {inlineManifests: [{name: a, contents: {{ secret('a') | flow }}}]}\n"
-    (line,) = found(stack(), with_patches(tmp_path, {"all/70-x.yaml.j2": text}))
+    (line,) = patch_check_lines(stack(), with_patches(tmp_path, {"all/70-x.yaml.j2": text}))
     assert line == (
         "patches/all/70-x.yaml.j2:1 (w1): cluster.inlineManifests is a control plane setting, and this patch would"
         " give its secret to a worker; move it to a patch in controlplane/"
@@ -188,24 +188,24 @@ def test_control_plane_secret_must_not_reach_workers(tmp_path: Path) -> None:
     ],
 )
 def test_unassigned_node_network_address_is_rejected(tmp_path: Path, text: str) -> None:
-    (line,) = found(stack(), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text}))
+    (line,) = patch_check_lines(stack(), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text}))
     assert "sets the address 192.168.1.77/24, but the stack file specifies 192.168.1.121; remove it from the" in line
 
 
 def test_address_in_another_network_is_allowed(tmp_path: Path) -> None:
     text = "machine: {network: {interfaces: [{interface: eth1, addresses: [10.9.0.1/24]}]}}\n"
-    assert found(stack(), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text})) == []
+    assert patch_check_lines(stack(), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text})) == []
 
 
 def test_dhcp_on_the_static_interface_is_rejected(tmp_path: Path) -> None:
     text = "machine: {network: {interfaces: [{interface: eth0, dhcp: true}, {interface: eth1, dhcp: true}]}}\n"
-    (line,) = found(stack(), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text}))
+    (line,) = patch_check_lines(stack(), with_patches(tmp_path, {"node/cp1/70-nic.yaml": text}))
     assert "enables DHCP on eth0, which gets 192.168.1.121 from the stack file; remove it" in line
 
 
 def test_disabling_dhcp_is_rejected_for_leased_addresses(tmp_path: Path) -> None:
     text = "machine: {network: {interfaces: [{interface: eth1, dhcp: false}]}}\n"
-    (line,) = found(load(valid("scaleway")), with_patches(tmp_path, {"node/cp-01/70-nic.yaml": text}))
+    (line,) = patch_check_lines(load(valid("scaleway")), with_patches(tmp_path, {"node/cp-01/70-nic.yaml": text}))
     assert "disables DHCP on eth1, which gets 172.16.20.11 from DHCP; remove it" in line
 
 
@@ -218,13 +218,15 @@ def test_disabling_dhcp_is_rejected_for_leased_addresses(tmp_path: Path) -> None
     ],
 )
 def test_vip_on_a_worker_is_rejected(tmp_path: Path, text: str) -> None:
-    (line,) = (line for line in found(stack(), with_patches(tmp_path, {"all/70-vip.yaml": text})) if "(w1)" in line)
+    (line,) = (
+        line for line in patch_check_lines(stack(), with_patches(tmp_path, {"all/70-vip.yaml": text})) if "(w1)" in line
+    )
     assert "(w1): assigns the VIP 192.168.1.120 to a worker; move it to a patch in controlplane/" in line
 
 
 def test_different_vip_is_rejected(tmp_path: Path) -> None:
     text = "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 192.168.1.99}}]}}\n"
-    (line,) = found(stack(), with_patches(tmp_path, {"controlplane/70-vip.yaml": text}))
+    (line,) = patch_check_lines(stack(), with_patches(tmp_path, {"controlplane/70-vip.yaml": text}))
     assert "sets the VIP 192.168.1.99, but the stack file specifies 192.168.1.120" in line
 
 
@@ -232,7 +234,7 @@ HOSTNAME = 'apiVersion: v1alpha1\nkind: HostnameConfig\nauto: "off"\nhostname: c
 
 
 def test_hostname_document_is_rejected_before_contract_1_12(tmp_path: Path) -> None:
-    (line,) = found(stack(versions=OLD), with_patches(tmp_path, {"node/cp1/70-h.yaml": HOSTNAME}))
+    (line,) = patch_check_lines(stack(versions=OLD), with_patches(tmp_path, {"node/cp1/70-h.yaml": HOSTNAME}))
     assert "HostnameConfig requires contract v1.12 or later (using v1.11)" in line
 
 
@@ -241,7 +243,7 @@ def test_hostname_document_is_rejected_before_contract_1_12(tmp_path: Path) -> N
     [(HOSTNAME.replace("cp1", "cp9"), {}), ("machine: {network: {hostname: cp9}}\n", {"versions": OLD})],
 )
 def test_different_hostname_is_rejected(tmp_path: Path, text: str, changes: dict[str, Any]) -> None:
-    (line,) = found(stack(**changes), with_patches(tmp_path, {"node/cp1/70-h.yaml": text}))
+    (line,) = patch_check_lines(stack(**changes), with_patches(tmp_path, {"node/cp1/70-h.yaml": text}))
     assert "sets the hostname cp9, but the stack file names the node cp1" in line
 
 
@@ -249,12 +251,12 @@ ARGUMENTS = "machine:\n  install:\n    extraKernelArgs: [net.ifnames=0]\n"
 
 
 def test_install_kernel_arguments_are_allowed_in_older_contracts(tmp_path: Path) -> None:
-    assert found(stack(versions=OLD), with_patches(tmp_path, {"controlplane/70-k.yaml": ARGUMENTS})) == []
+    assert patch_check_lines(stack(versions=OLD), with_patches(tmp_path, {"controlplane/70-k.yaml": ARGUMENTS})) == []
 
 
 def test_kernel_arguments_are_allowed_without_the_uki_cmdline(tmp_path: Path) -> None:
     patches = with_patches(tmp_path, {"controlplane/70-k.yaml": ARGUMENTS + "    grubUseUKICmdline: false\n"})
-    assert found(stack(), patches) == []
+    assert patch_check_lines(stack(), patches) == []
 
 
 LABELS = (
@@ -269,7 +271,7 @@ LABELS = (
 
 
 def test_only_restricted_worker_labels_are_rejected(tmp_path: Path) -> None:
-    lines = found(stack(), with_patches(tmp_path, {"worker/70-l.yaml": LABELS}))
+    lines = patch_check_lines(stack(), with_patches(tmp_path, {"worker/70-l.yaml": LABELS}))
     assert lines == [
         "patches/worker/70-l.yaml:3 (w1): a worker may not set the label node-role.kubernetes.io/worker on itself,"
         " so none of its labels would apply; set it through the Kubernetes API after the node joins,"
@@ -279,34 +281,39 @@ def test_only_restricted_worker_labels_are_rejected(tmp_path: Path) -> None:
 
 def test_control_planes_may_set_any_label_or_taint(tmp_path: Path) -> None:
     text = LABELS + '  nodeTaints: {gpu: "true:NoSchedule"}\n'
-    assert found(stack(), with_patches(tmp_path, {"controlplane/70-l.yaml": text})) == []
+    assert patch_check_lines(stack(), with_patches(tmp_path, {"controlplane/70-l.yaml": text})) == []
 
 
 def test_etcd_on_a_worker_is_rejected(tmp_path: Path) -> None:
     text = "cluster:\n  etcd:\n    extraArgs: {a: {$patch: delete}}\n"
-    lines = found(stack(), with_patches(tmp_path, {"all/70-e.yaml": text}))
+    lines = patch_check_lines(stack(), with_patches(tmp_path, {"all/70-e.yaml": text}))
     assert [line for line in lines if "70-e.yaml:2 (w1): cluster.etcd is not allowed on a worker" in line]
 
 
 def test_deleting_a_label_on_all_nodes_is_allowed(tmp_path: Path) -> None:
     text = "machine: {nodeLabels: {node.kubernetes.io/exclude-from-external-load-balancers: {$patch: delete}}}\n"
-    assert found(stack(allowSchedulingOnControlPlanes=True), with_patches(tmp_path, {"all/70-l.yaml": text})) == []
+    assert (
+        patch_check_lines(stack(allowSchedulingOnControlPlanes=True), with_patches(tmp_path, {"all/70-l.yaml": text}))
+        == []
+    )
 
 
 def test_real_secret_value_is_checked_but_never_shown(tmp_path: Path) -> None:
     text = 'machine: {network: {interfaces: [{interface: eth0, addresses: ["{{ secret("ip") }}/24"]}]}}\n'
     write(tmp_path, {"node/cp1/70-nic.yaml.j2": text})
-    assert found(stack(), tmp_path) == []
+    assert patch_check_lines(stack(), tmp_path) == []
     patches = rendered(stack(), "cp1", tmp_path)
-    (finding,) = check_patches(stack(), {"cp1": [filled(patch, {"ip": "192.168.1.77"}) for patch in patches]})
+    (finding,) = check_patches(
+        stack(), {"cp1": [resolve_patch_secrets(patch, {"ip": "192.168.1.77"}) for patch in patches]}
+    )
     assert finding.message == "sets the address 192.168.1.77/24, but the stack file specifies 192.168.1.121"
-    redacted = str(withheld(finding, "is refused", patches))
+    redacted = str(redact_finding(finding, "is refused", patches))
     assert redacted.startswith("patches/node/cp1/70-nic.yaml.j2:1 (cp1): is refused; give ip a value of the form")
 
 
 def test_all_findings_are_reported_at_once(tmp_path: Path) -> None:
     files = {"all/70-a.yaml": "a: [\n", "worker/70-b.yaml": LABELS, "controlplane/70-c.yaml": ARGUMENTS}
-    assert len(found(stack(), with_patches(tmp_path, files))) == 3
+    assert len(patch_check_lines(stack(), with_patches(tmp_path, files))) == 3
 
 
 def test_finding_on_many_nodes_abbreviates_the_names() -> None:
@@ -318,18 +325,18 @@ def test_finding_on_many_nodes_abbreviates_the_names() -> None:
     topology = stack(nodes=[controlplane, *nodes])
     patch = Patch("all/10-a.yaml", "a: [\n")
     (finding,) = check_patches(topology, {node.name: (patch,) for node in topology.nodes})
-    assert str(finding.place).endswith("(cp1, w0 and 4 more)")
+    assert str(finding.location).endswith("(cp1, w0 and 4 more)")
 
 
 def test_aescbc_key_is_allowed_only_as_a_secret_reference(tmp_path: Path) -> None:
     reference = 'cluster:\n  aescbcEncryptionSecret: {{ secret("old") | flow }}\n'
     root = with_patches(tmp_path / "a", {"controlplane/77-old.yaml.j2": reference})
-    assert found(stack(), root) == []
-    resolved = [filled(patch, {"old": "hunter2"}) for patch in rendered(stack(), "cp1", root)]
+    assert patch_check_lines(stack(), root) == []
+    resolved = [resolve_patch_secrets(patch, {"old": "hunter2"}) for patch in rendered(stack(), "cp1", root)]
     assert check_patches(stack(), {"cp1": resolved}) == ()
     plaintext = with_patches(
         tmp_path / "b", {"controlplane/77-old.yaml": "cluster: {aescbcEncryptionSecret: hunter2}\n"}
     )
-    (line,) = found(stack(), plaintext)
+    (line,) = patch_check_lines(stack(), plaintext)
     assert 'to keep reading data encrypted with it, use {{ secret("...") | flow }}' in line
     assert "hunter2" not in line

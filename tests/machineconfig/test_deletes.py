@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.checks.configuration import Final, made
-from tests.machineconfig.stacks import IN_DOCUMENTS, OLD, PATCHES, raw, refused_and_warned
+from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
+from tests.machineconfig.stacks import IN_DOCUMENTS, OLD, PATCHES, errors_and_warnings, raw
 
 VOLUME = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: a\n$patch: delete\n"
 
@@ -15,8 +15,8 @@ VOLUME = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: a\n$patch: delete\
 def texts(patches: Path, **changes: Any) -> list[str]:
     """Return the final configs of all nodes."""
     plan = make_plan(raw(**changes), patches=patches)
-    finals = [made(plan.topology, node, plan.patches[node.name]) for node in plan.topology.nodes]
-    return [final.text for final in finals if isinstance(final, Final)]
+    finals = [build_final_config(plan.topology, node, plan.patches[node.name]) for node in plan.topology.nodes]
+    return [final.text for final in finals if isinstance(final, FinalConfig)]
 
 
 IN_FIELDS = (
@@ -40,14 +40,14 @@ ANYWHERE = (
 )
 def test_deleting_an_absent_value_changes_nothing(text: str, versions: dict[str, Any], tmp_path: Path) -> None:
     changes = {**versions, "network__timeServers": []}
-    assert refused_and_warned(tmp_path, {"all/70-x.yaml": text}, **changes) == ((), ())
+    assert errors_and_warnings(tmp_path, {"all/70-x.yaml": text}, **changes) == ((), ())
     assert texts(tmp_path / "patches", **changes) == texts(PATCHES, **changes)
 
 
 def test_built_in_document_can_be_deleted_in_its_layer(tmp_path: Path) -> None:
     rule = "apiVersion: v1alpha1\nkind: NetworkRuleConfig\nname: kubernetes-api\n$patch: delete\n"
     firewall = {"talosApi": ["10.9.0.0/24"], "kubernetesApi": ["10.9.0.0/24"]}
-    refused = refused_and_warned(tmp_path, {"all/70-x.yaml": rule}, firewall=firewall)[0]
+    refused = errors_and_warnings(tmp_path, {"all/70-x.yaml": rule}, firewall=firewall)[0]
     assert {line.rpartition(" ")[2] for line in refused} == {"[firewall-locks-out]", "[unapplied-firewall]"}
 
 
@@ -55,7 +55,7 @@ def test_load_balancer_exclusion_label_can_be_deleted_everywhere(tmp_path: Path)
     label = "node.kubernetes.io/exclude-from-external-load-balancers"
     text = f"machine: {{nodeLabels: {{{label}: {{$patch: delete}}}}}}\n"
     assert label in "".join(texts(PATCHES))
-    assert refused_and_warned(tmp_path, {"all/70-x.yaml": text}) == ((), ())
+    assert errors_and_warnings(tmp_path, {"all/70-x.yaml": text}) == ((), ())
     assert label not in "".join(texts(tmp_path / "patches"))
 
 
@@ -71,6 +71,6 @@ def test_load_balancer_exclusion_label_can_be_deleted_everywhere(tmp_path: Path)
 def test_deleting_a_section_that_moved_to_a_document_warns(section: str, document: str, tmp_path: Path) -> None:
     keys = section.split(".")
     files = {"controlplane/70-x.yaml": f"{': {'.join(keys)}: {{$patch: delete{'}' * len(keys)}\n"}
-    refused, (warned,) = refused_and_warned(tmp_path, files, versions=IN_DOCUMENTS)
+    refused, (warned,) = errors_and_warnings(tmp_path, files, versions=IN_DOCUMENTS)
     assert not refused
     assert f"70-x.yaml:1 (cp1): deleting {section} has no effect: contract v1.14 keeps it in {document};" in warned

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.checks.configuration import Final, made
-from tests.machineconfig.stacks import BARE_METAL, IN_DOCUMENTS, PATCHES, raw, refused_and_warned
+from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
+from tests.machineconfig.stacks import BARE_METAL, IN_DOCUMENTS, PATCHES, errors_and_warnings, raw
 from tests.topology.stacks import valid
 
 KEYS = "provider: luks2, keys: [{slot: 0, nodeID: {}}, {slot: 1, tpm: {%s}}]"
@@ -25,7 +25,7 @@ SECURE = {"images": {"default": {"secureBoot": True}}}
 
 
 def refused(folder: Path, text: str, **changes: Any) -> tuple[str, ...]:
-    return refused_and_warned(folder, {"worker/70-x.yaml": text}, **changes)[0]
+    return errors_and_warnings(folder, {"worker/70-x.yaml": text}, **changes)[0]
 
 
 @pytest.mark.parametrize("text", SEALED)
@@ -67,13 +67,13 @@ def test_secret_encryption_during_a_migration_warns(talos: str, word: str, tmp_p
         "kubeadm": {"nodes": [{"name": "master-1", "role": "controlplane", "address": "192.168.1.11"}]},
         "nodes": [raw()["nodes"][0] | {"replaces": "master-1"}],
     }
-    (line,) = refused_and_warned(tmp_path, {}, **changes)[1]
+    (line,) = errors_and_warnings(tmp_path, {}, **changes)[1]
     assert "(cp1): encrypts Secrets in etcd, and the kubeadm API servers can read them only if they have" in line
     assert f"set `apiServer: {{ encryption: {word} }}` in the stack file until you remove the `kubeadm` section" in line
-    assert refused_and_warned(tmp_path, {}, **changes, apiServer={"encryption": word}) == ((), ())
+    assert errors_and_warnings(tmp_path, {}, **changes, apiServer={"encryption": word}) == ((), ())
 
 
-def keys(final: Final) -> dict[str, dict[int, str]]:
+def keys(final: FinalConfig) -> dict[str, dict[int, str]]:
     """Return the key type in each slot, by volume."""
     volumes = final.all_at("encryption", kinds=("VolumeConfig", "UserVolumeConfig"))
     return {
@@ -91,13 +91,15 @@ def test_disk_encryption_settings_become_volume_keys(versions: dict[str, Any]) -
     }
     plan = make_plan(raw(nodes=nodes, **versions), patches=PATCHES)
     assert plan.secrets == {"disk": "patches/all/45-encryption.yaml.j2"}
-    finals = {node.name: made(plan.topology, node, plan.patches[node.name]) for node in plan.topology.nodes}
+    finals = {
+        node.name: build_final_config(plan.topology, node, plan.patches[node.name]) for node in plan.topology.nodes
+    }
     final = finals["w1"]
-    assert isinstance(final, Final)
+    assert isinstance(final, FinalConfig)
     assert keys(final) == {
         "VolumeConfig/STATE": {1: "kms", 2: "nodeID"},
         "VolumeConfig/EPHEMERAL": {1: "kms", 2: "nodeID", 3: "static"},
         "UserVolumeConfig/data": {1: "kms", 2: "nodeID", 3: "static"},
     }
     other = finals["cp1"]
-    assert isinstance(other, Final) and "luks2" not in other.text
+    assert isinstance(other, FinalConfig) and "luks2" not in other.text

@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 
 from tests.machineconfig.stacks import OLD
-from tests.machineconfig.test_mutations import faults
+from tests.machineconfig.test_mutations import plan_errors
 
 
 def errors(folder: Path, text: str, file: str = "worker/70-x.yaml") -> list[str]:
     """Return a patch's errors, without the file name prefix."""
-    lines = faults(folder, {file: text})
+    lines = plan_errors(folder, {file: text})
     return [line.partition(f"patches/{file}:")[2] or line for line in lines]
 
 
@@ -77,7 +77,7 @@ def test_undecodable_value_and_newer_kind_are_both_reported(tmp_path: Path) -> N
         "worker/70-x.yaml": "machine: {install: {wipe: maybe}}\n",
         "worker/71-y.yaml": "apiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: a\n",
     }
-    lines = faults(tmp_path, files, versions=OLD)
+    lines = plan_errors(tmp_path, files, versions=OLD)
     assert [line.rpartition("[")[2] for line in lines] == ["unknown-kind]", "wrong-type]"]
 
 
@@ -90,7 +90,7 @@ def test_undecodable_value_causes_no_follow_on_error(tmp_path: Path) -> None:
 def test_undecodable_final_config_points_at_the_patch(tmp_path: Path) -> None:
     files = {"worker/70-x.yaml": "machine:\n  install: {grubUseUKICmdline: true}\n"}
     waiver = {"check": "unknown-key", "reason": "x"}
-    assert faults(tmp_path, files, versions=OLD, waivers=[waiver]) == (
+    assert plan_errors(tmp_path, files, versions=OLD, waivers=[waiver]) == (
         "patches/worker/70-x.yaml:2 (w1): machine.install.grubUseUKICmdline requires Talos 1.12 or later; fix"
         " the patch, or the stack file key that the patch reads [cannot-be-merged]",
     )

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.machineconfig.stacks import DUAL, refused_and_warned
+from tests.machineconfig.stacks import DUAL, errors_and_warnings
 
 ACTION = "apiVersion: v1alpha1\nkind: NetworkDefaultActionConfig\ningress: %s\n"
 RULE = (
@@ -21,7 +21,7 @@ FIREWALL: dict[str, Any] = {"firewall": {"talosApi": "10.1.0.0/16"}}
 
 
 def refused(folder: Path, *texts: str, **changes: Any) -> tuple[str, ...]:
-    return refused_and_warned(folder, {"controlplane/70-x.yaml.j2": "---\n".join(texts)}, **changes)[0]
+    return errors_and_warnings(folder, {"controlplane/70-x.yaml.j2": "---\n".join(texts)}, **changes)[0]
 
 
 def test_default_block_without_rules_lists_blocked_traffic(tmp_path: Path) -> None:
@@ -90,9 +90,9 @@ def test_rule_closes_its_ports_with_default_accept(tmp_path: Path) -> None:
 
 
 def test_stack_firewall_passes_until_a_patch_narrows_it(tmp_path: Path) -> None:
-    assert refused_and_warned(tmp_path, {}, **FIREWALL)[0] == ()
+    assert errors_and_warnings(tmp_path, {}, **FIREWALL)[0] == ()
     files = {"node/cp1/70-x.yaml": RULE % ("talos-api", "50000", "tcp", NODES)}
-    (line,) = refused_and_warned(tmp_path, files, **FIREWALL)[0]
+    (line,) = errors_and_warnings(tmp_path, files, **FIREWALL)[0]
     assert line.startswith(
         "patches/node/cp1/70-x.yaml:5 (cp1): NetworkRuleConfig/talos-api blocks operators in 10.1.0.0"
     )
@@ -100,7 +100,7 @@ def test_stack_firewall_passes_until_a_patch_narrows_it(tmp_path: Path) -> None:
 
 def test_deleting_a_stack_firewall_rule_is_rejected(tmp_path: Path) -> None:
     delete = "apiVersion: v1alpha1\nkind: NetworkRuleConfig\nname: talos-api\n$patch: delete\n"
-    line, lost_key = refused_and_warned(tmp_path, {"node/cp1/70-x.yaml": delete}, **FIREWALL)[0]
+    line, lost_key = errors_and_warnings(tmp_path, {"node/cp1/70-x.yaml": delete}, **FIREWALL)[0]
     assert lost_key.startswith("patches/node/cp1/70-x.yaml (cp1): stack key firewall.talosApi does not reach")
     assert "the default action blocks operators in 10.1.0.0/16 from the Talos API (50000/tcp)" in line
 

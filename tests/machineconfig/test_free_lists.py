@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.machineconfig.stacks import refused_and_warned
+from tests.machineconfig.stacks import errors_and_warnings
 
 SECURITY = "cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {%s}}]}}\n"
 EXEMPT = SECURITY % "exemptions: {namespaces: [%s]}"
@@ -33,7 +33,7 @@ PROVIDER = "machine: {kubelet: {credentialProviderConfig: {providers: [{name: %s
 )
 def test_duplicate_entry_is_rejected_with_both_locations(first: str, second: str, place: str, tmp_path: Path) -> None:
     files = {"controlplane/70-a.yaml": first, "controlplane/71-b.yaml": second}
-    (line,), _ = refused_and_warned(tmp_path, {name: text for name, text in files.items() if text})
+    (line,), _ = errors_and_warnings(tmp_path, {name: text for name, text in files.items() if text})
     assert line.startswith("patches/controlplane/71-b.yaml:1 (cp1): ")
     assert place in line and line.endswith("set it in one place only: Talos appends lists [free-list-doubles]")
 
@@ -51,25 +51,25 @@ def test_duplicate_entry_is_rejected_with_both_locations(first: str, second: str
     ],
 )
 def test_distinct_entries_are_allowed(text: str, tmp_path: Path) -> None:
-    assert refused_and_warned(tmp_path, {"controlplane/70-a.yaml": text}) == ((), ())
+    assert errors_and_warnings(tmp_path, {"controlplane/70-a.yaml": text}) == ((), ())
 
 
 def test_deleted_admission_plugin_can_be_redefined(tmp_path: Path) -> None:
     delete = "cluster: {apiServer: {admissionControl: {$patch: delete}}}\n"
     files = {"controlplane/70-a.yaml": delete, "controlplane/71-b.yaml": WHOLE}
-    assert refused_and_warned(tmp_path, files) == ((), ())
+    assert errors_and_warnings(tmp_path, files) == ((), ())
 
 
 def test_repeated_audit_rule_warns(tmp_path: Path) -> None:
     rules = "cluster: {apiServer: {auditPolicy: {rules: [{level: None, users: [a]}, {users: [a], level: None}]}}}\n"
-    refused, (line,) = refused_and_warned(tmp_path, {"controlplane/70-a.yaml": rules})
+    refused, (line,) = errors_and_warnings(tmp_path, {"controlplane/70-a.yaml": rules})
     assert refused == ()
     assert "entry 1 has no effect in cluster.apiServer.auditPolicy.rules, because patches/controlplane/70-a" in line
     assert "70-a.yaml:1 already sets it" in line
 
 
 def test_duplicate_entry_is_shown_unless_it_is_secret(tmp_path: Path) -> None:
-    (line,), _ = refused_and_warned(tmp_path, {"controlplane/70-a.yaml": SECURITY % "users: ['{x}', '{x}']"})
+    (line,), _ = errors_and_warnings(tmp_path, {"controlplane/70-a.yaml": SECURITY % "users: ['{x}', '{x}']"})
     assert "(cp1): {x} appears twice in cluster" in line
-    (line,), _ = refused_and_warned(tmp_path, {"controlplane/70-a.yaml": SECURITY % "tokens: [hunter2, hunter2]"})
+    (line,), _ = errors_and_warnings(tmp_path, {"controlplane/70-a.yaml": SECURITY % "tokens: [hunter2, hunter2]"})
     assert "(cp1): entry 1 appears twice in cluster" in line and "hunter2" not in line

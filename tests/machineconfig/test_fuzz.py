@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from tests.machineconfig.stacks import RenderingError, check_patches, found, rendered, stack, write
+from tests.machineconfig.stacks import RenderingError, check_patches, patch_check_lines, rendered, stack, write
 
 TOPOLOGY = stack()
 PIECES = st.sampled_from(
@@ -60,7 +60,7 @@ def test_random_patch_never_crashes_or_leaks_a_secret(text: str, template: bool)
 def test_findings_in_a_secret_patch_hide_the_secret(
     tmp_path: Path, text: str, recwarn: pytest.WarningsRecorder
 ) -> None:
-    lines = found(TOPOLOGY, write(tmp_path, {"all/10-a.yaml.j2": text}))
+    lines = patch_check_lines(TOPOLOGY, write(tmp_path, {"all/10-a.yaml.j2": text}))
     assert lines
     assert "hunter2" not in "\n".join([*lines, *(str(warning.message) for warning in recwarn)])
 

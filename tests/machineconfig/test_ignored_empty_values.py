@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.machineconfig.stacks import refused_and_warned
+from tests.machineconfig.stacks import errors_and_warnings
 
 FLANNEL: dict[str, Any] = {"network__cni": "flannel"}
 ACTION = "apiVersion: v1alpha1\nkind: NetworkDefaultActionConfig\ningress: %s\n"
@@ -47,14 +47,14 @@ NIC = "machine: {network: {interfaces: [{interface: eth1, mtu: %s, vlans: [{vlan
 )
 def test_zero_value_over_an_earlier_value_is_rejected(earlier: str, later: str, message: str, tmp_path: Path) -> None:
     files = {"controlplane/70-a.yaml": f"{earlier}\n", "node/cp1/70-b.yaml": f"{later}\n"}
-    (line,), _ = refused_and_warned(tmp_path, files, **FLANNEL)
+    (line,), _ = errors_and_warnings(tmp_path, files, **FLANNEL)
     assert line.startswith(f"patches/node/cp1/70-b.yaml:1 (cp1): {message} from patches/")
     assert line.endswith("[empty-unsets-nothing]")
 
 
 def test_enum_zero_value_is_rejected(tmp_path: Path) -> None:
     files = {"all/70-a.yaml": ACTION % "block" + "---\n" + RULES, "node/cp1/70-b.yaml": ACTION % "accept"}
-    lines = refused_and_warned(tmp_path, files)[0]
+    lines = errors_and_warnings(tmp_path, files)[0]
     assert (
         "patches/node/cp1/70-b.yaml:3 (cp1): NetworkDefaultActionConfig:ingress: accept does not unset the value from"
         " patches/all/70-a.yaml:3; delete it with {$patch: delete} [empty-unsets-nothing]"
@@ -66,7 +66,7 @@ def test_key_without_a_value_is_rejected_in_block_style(tmp_path: Path) -> None:
         "controlplane/70-a.yaml": "cluster: {proxy: {mode: ipvs}}\n",
         "controlplane/71-b.yaml": "cluster:\n  proxy:\n    mode: # as Talos has it\n    disabled: false\n",
     }
-    (line,), _ = refused_and_warned(tmp_path, files, **FLANNEL)
+    (line,), _ = errors_and_warnings(tmp_path, files, **FLANNEL)
     assert line.startswith(
         "patches/controlplane/71-b.yaml:3 (cp1): cluster.proxy.mode: an empty value does not unset the value"
     )
@@ -74,7 +74,7 @@ def test_key_without_a_value_is_rejected_in_block_style(tmp_path: Path) -> None:
 
 def test_generated_value_counts_as_an_earlier_value(tmp_path: Path) -> None:
     files = {"controlplane/70-a.yaml": "cluster: {apiServer: {admissionControl: []}}\n"}
-    (line,), _ = refused_and_warned(tmp_path, files)
+    (line,), _ = errors_and_warnings(tmp_path, files)
     assert (
         "cluster.apiServer.admissionControl: an empty list does not unset the value from the generated base config"
         in line
@@ -83,12 +83,12 @@ def test_generated_value_counts_as_an_earlier_value(tmp_path: Path) -> None:
 
 def test_hint_for_a_generated_list_entry_deletes_the_list(tmp_path: Path) -> None:
     entry = "cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {exemptions: {%s}}}]}}\n"
-    (line,), _ = refused_and_warned(tmp_path, {"controlplane/70-a.yaml": entry % "namespaces: []"})
-    cure = "remove it, or delete cluster.apiServer.admissionControl with {$patch: delete} and set it in a later patch"
-    assert f"an empty list does not unset the value from the generated base config; {cure} [" in line
+    (line,), _ = errors_and_warnings(tmp_path, {"controlplane/70-a.yaml": entry % "namespaces: []"})
+    hint = "remove it, or delete cluster.apiServer.admissionControl with {$patch: delete} and set it in a later patch"
+    assert f"an empty list does not unset the value from the generated base config; {hint} [" in line
     deleted = "cluster: {apiServer: {admissionControl: {$patch: delete}}}\n"
     files = {"controlplane/70-a.yaml": deleted, "controlplane/71-b.yaml": entry % "namespaces: [], usernames: [a]"}
-    assert refused_and_warned(tmp_path, files) == ((), ())
+    assert errors_and_warnings(tmp_path, files) == ((), ())
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,7 @@ def test_hint_for_a_generated_list_entry_deletes_the_list(tmp_path: Path) -> Non
 def test_effective_or_harmless_zero_value_passes(earlier: str, later: str, tmp_path: Path) -> None:
     files = {"controlplane/70-a.yaml": f"{earlier}\n", "node/cp1/70-b.yaml": f"{later}\n"}
     files = {name: text for name, text in files.items() if text.strip()}
-    assert refused_and_warned(tmp_path, files, **FLANNEL) == ((), ())
+    assert errors_and_warnings(tmp_path, files, **FLANNEL) == ((), ())
 
 
 def test_zero_value_overridden_by_a_later_patch_passes(tmp_path: Path) -> None:
@@ -122,4 +122,4 @@ def test_zero_value_overridden_by_a_later_patch_passes(tmp_path: Path) -> None:
         "controlplane/70-b.yaml": "machine: {env: {A: ''}}\n",
         "node/cp1/70-c.yaml": "machine: {env: {A: c}}\n",
     }
-    assert refused_and_warned(tmp_path, files) == ((), ())
+    assert errors_and_warnings(tmp_path, files) == ((), ())

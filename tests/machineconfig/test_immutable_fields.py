@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
@@ -28,7 +28,7 @@ OLD_STATE = "machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{s
 def configuration(*texts: str, node: str = "cp1", **changes: Any) -> str:
     topology = stack(**changes)
     patches = (*rendered(topology, node), *(Patch(f"node/{node}/70-x.yaml", text) for text in texts if text.strip()))
-    return generate_configuration(arguments(topology, topology.node(node), patches, placeholder_bundle()))
+    return generate_configuration(generate_args(topology, topology.node(node), patches, placeholder_bundle()))
 
 
 def changed_paths(old: str, new: str) -> list[str]:

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.machineconfig.diff import documents
-from talos_stacks.machineconfig.impact import Effect, Impact, effects, effects_of
+from talos_stacks.machineconfig.diff import parse_documents
+from talos_stacks.machineconfig.impact import Effect, Impact, effects, effects_of_texts
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
-from talos_stacks.simulator.machine.configuration import check, needs_reboot
+from talos_stacks.simulator.machine.configuration import needs_reboot, validate_config
 
 SECRETS = generate_secrets("v1.12")
 
@@ -32,7 +32,7 @@ def volume(rest: str) -> str:
 
 
 def effects_between(before: str, after: str, minor: int) -> list[tuple[str, Impact]]:
-    return [(effect.place, effect.impact) for effect in effects_of(text(before), text(after), minor)]
+    return [(effect.place, effect.impact) for effect in effects_of_texts(text(before), text(after), minor)]
 
 
 @pytest.mark.parametrize(
@@ -101,7 +101,7 @@ def test_encryption_step_only_restarts_the_api_server(contract: str) -> None:
     args = GenerateArgs("demo", "https://127.0.10.5:6443", "controlplane", SECRETS, contract, runs="v1.14.1")
     steps = [generate_configuration(replace(args, encryption=word)) for word in ("none", "reads", "writes", "reads")]
     for before, after in pairwise(steps):
-        assert {effect.impact for effect in effects_of(before, after, 14)} == {Impact.SERVICE}
+        assert {effect.impact for effect in effects_of_texts(before, after, 14)} == {Impact.SERVICE}
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,7 @@ def test_new_installer_version_is_an_upgrade_only_if_managed(contract: str, patc
     args = GenerateArgs("demo", "https://127.0.10.5:6443", "worker", SECRETS, contract, runs="v1.14.1")
     images = ("a.example.net/metal-installer/f00:v1.14.1", "b.example.net/metal-installer/f00:v1.14.1", "a/f00:v1.14.2")
     texts = (generate_configuration(replace(args, patches=[patch.format(image)])) for image in images)
-    old, moved, newer = map(documents, texts)
+    old, moved, newer = map(parse_documents, texts)
 
     def impacts_of(new: Any, *, upgrades: bool) -> set[Impact]:
         return {effect.impact for effect in effects(old, new, 14, upgrades=upgrades)}
@@ -129,12 +129,12 @@ def test_new_installer_version_is_an_upgrade_only_if_managed(contract: str, patc
 
 
 def test_identical_configs_have_no_effect() -> None:
-    assert effects_of(text(), text(), 14) == ()
+    assert effects_of_texts(text(), text(), 14) == ()
 
 
 def test_effect_omits_values_and_list_indexes() -> None:
     change = "machine: {files: [{path: /var/a, op: create, permissions: 0o600, content: hunter2}]}"
-    assert effects_of(text(), text(change), 14) == (Effect("machine.files", Impact.REBOOT),)
+    assert effects_of_texts(text(), text(change), 14) == (Effect("machine.files", Impact.REBOOT),)
 
 
 @pytest.mark.parametrize(
@@ -153,8 +153,8 @@ def test_effect_omits_values_and_list_indexes() -> None:
     ],
 )
 def test_reboot_prediction_matches_simulated_talos_1_12(change: str) -> None:
-    settings: list[Any] = [check(config, "v1.12.4")[0] for config in (text(), text(change))]
-    predicted = any(effect.impact is Impact.REBOOT for effect in effects_of(text(), text(change), 12))
+    settings: list[Any] = [validate_config(config, "v1.12.4")[0] for config in (text(), text(change))]
+    predicted = any(effect.impact is Impact.REBOOT for effect in effects_of_texts(text(), text(change), 12))
     assert predicted is bool(needs_reboot(*settings))
 
 
@@ -169,7 +169,9 @@ def test_added_or_removed_document_is_one_effect() -> None:
 
 def impacts(before: str, after: str, minor: int) -> set[Impact]:
     """Compare two sets of documents, adding an empty v1alpha1 document where it is missing."""
-    sides = (documents(side if "version:" in side else f"version: v1alpha1\n---\n{side}") for side in (before, after))
+    sides = (
+        parse_documents(side if "version:" in side else f"version: v1alpha1\n---\n{side}") for side in (before, after)
+    )
     return {effect.impact for effect in effects(*sides, minor)}
 
 

@@ -11,9 +11,9 @@ import yaml
 
 from talos_stacks.clients.talos.manifests import declared, objects_of
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
-from talos_stacks.machineconfig.charts import with_head
-from talos_stacks.machineconfig.checks.configuration import Final, made
-from talos_stacks.machineconfig.placeholder import filled
+from talos_stacks.machineconfig.charts import with_header
+from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
+from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.topology import load
 from tests.machineconfig.stacks import PATCHES, raw, write
 
@@ -43,7 +43,7 @@ def manifests(plan: Plan, node: str, **secrets: str) -> dict[str, str]:
     """Return a node's inline manifests by name."""
     result: dict[str, str] = {}
     for patch in plan.patches[node]:
-        result |= declared(filled(patch, secrets).text).manifests
+        result |= declared(resolve_patch_secrets(patch, secrets).text).manifests
     return result
 
 
@@ -69,8 +69,8 @@ def test_manifest_can_consist_of_secrets(tmp_path: Path) -> None:
 def test_scaleway_folder_sets_up_the_cloud_controller(tmp_path: Path) -> None:
     plan = plan_with(tmp_path, {}, {"folders": ["scaleway"]}, data=SCALEWAY)
     for node in plan.topology.nodes:
-        final = made(plan.topology, node, plan.patches[node.name])
-        assert isinstance(final, Final) and final.find("cluster", "externalCloudProvider", "enabled") is True
+        final = build_final_config(plan.topology, node, plan.patches[node.name])
+        assert isinstance(final, FinalConfig) and final.find("cluster", "externalCloudProvider", "enabled") is True
     result = manifests(plan, "cp1", scalewayClusterAccessKey="a: b", scalewayClusterSecretKey="123")
     secret, controller = (yaml.safe_load(result[f"scaleway-{name}"]) for name in ("credentials", "controller"))
     assert secret["stringData"]["SCW_ACCESS_KEY"] == "a: b" and secret["stringData"]["SCW_SECRET_KEY"] == "123"
@@ -110,7 +110,7 @@ def test_rendered_chart_must_match_the_stack_file(tmp_path: Path) -> None:
     settings = {"charts": {"web": {**CHART, "values": {"key": 'a {{ secret("webKey") }}'}}}}
     text = OBJECT.format("ConfigMap", "a") + 'data: {key: "a <secret webKey>", template: "{% if a %}"}\n'
     file = "manifests/homelab/web.yaml"
-    rendering = with_head(load(raw(manifests=settings)), "web", text)
+    rendering = with_header(load(raw(manifests=settings)), "web", text)
     plan = plan_with(tmp_path, {file: rendering}, settings)
     assert yaml.safe_load(manifests(plan, "cp1", webKey=KEY)["web"])["data"] == {
         "key": f"a {KEY}",
@@ -119,7 +119,7 @@ def test_rendered_chart_must_match_the_stack_file(tmp_path: Path) -> None:
     line = plan.patches["cp1"][-1].line(7)
     assert line and rendering.splitlines()[line - 1] == "metadata: {name: a}"
     three_objects = f"{text}---\n{OBJECT.format('Secret', 'b')}---\n{OBJECT.format('ConfigMap', 'c')}"
-    rendering = with_head(load(raw(manifests=settings)), "web", three_objects)
+    rendering = with_header(load(raw(manifests=settings)), "web", three_objects)
     plan = plan_with(tmp_path, {file: rendering}, settings)
     names = {name: objects_of(item) for name, item in manifests(plan, "cp1", webKey=KEY).items()}
     assert names == {"web": ["ConfigMap a", "ConfigMap c"], "web-secrets": ["Secret b"]}

@@ -11,7 +11,7 @@ from ruamel.yaml import YAML
 from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
-from talos_stacks.machineconfig.redaction import IN_BUNDLE as SECRETS
+from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS as SECRETS
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.machineconfig.stacks import (
     BARE_METAL,
@@ -22,8 +22,8 @@ from tests.machineconfig.stacks import (
     OLD,
     ONE_INTERFACE,
     PATCHES,
+    errors_and_warnings,
     raw,
-    refused_and_warned,
     write,
 )
 from tests.topology.stacks import clusters
@@ -65,8 +65,8 @@ STACKS: dict[str, dict[str, Any]] = {
 TAINT = {"worker/70-x.yaml": 'machine:\n  nodeTaints:\n    gpu: "true:NoSchedule"\n'}
 
 
-def faults(folder: Path, files: dict[str, str], **changes: Any) -> tuple[str, ...]:
-    return refused_and_warned(folder, files, **changes)[0]
+def plan_errors(folder: Path, files: dict[str, str], **changes: Any) -> tuple[str, ...]:
+    return errors_and_warnings(folder, files, **changes)[0]
 
 
 def mutations() -> list[dict[str, Any]]:
@@ -77,8 +77,8 @@ def mutations() -> list[dict[str, Any]]:
 @pytest.mark.parametrize("mutation", mutations(), ids=lambda mutation: mutation["rule"])
 def test_mutation_produces_exactly_its_expected_finding(mutation: dict[str, Any], tmp_path: Path) -> None:
     changes = STACKS[mutation.get("stack", "plain")]
-    before = refused_and_warned(tmp_path, {}, **changes)[1]
-    refused, warned = refused_and_warned(tmp_path, mutation["files"], **changes)
+    before = errors_and_warnings(tmp_path, {}, **changes)[1]
+    refused, warned = errors_and_warnings(tmp_path, mutation["files"], **changes)
     reported = warned if mutation.get("warns") else refused
     assert tuple(line for line in reported if line not in before) == (mutation["line"],)
     assert not mutation.get("warns") or not refused
@@ -86,13 +86,13 @@ def test_mutation_produces_exactly_its_expected_finding(mutation: dict[str, Any]
 
 
 def test_wrong_endpoint_port_is_reported_at_the_endpoint(tmp_path: Path) -> None:
-    (line,) = faults(tmp_path, {}, endpoint="https://192.168.1.120:8443")
+    (line,) = plan_errors(tmp_path, {}, endpoint="https://192.168.1.120:8443")
     assert line.startswith("endpoint: the API server listens on port 6443, but clients connect to https://192.168")
 
 
 def test_extension_without_service_config_warns(tmp_path: Path) -> None:
     def lldpd_findings(files: dict[str, str]) -> list[str]:
-        refused, warned = refused_and_warned(tmp_path, files, images__default__extensions=["siderolabs/lldpd"])
+        refused, warned = errors_and_warnings(tmp_path, files, images__default__extensions=["siderolabs/lldpd"])
         return [line for line in (*refused, *warned) if "lldpd" in line]
 
     (line,) = lldpd_findings({})
@@ -110,7 +110,7 @@ def test_every_check_has_a_mutation_and_a_summary() -> None:
 
 @pytest.mark.parametrize("name", STACKS)
 def test_valid_stack_has_no_errors(name: str, tmp_path: Path) -> None:
-    assert faults(tmp_path, {}, **STACKS[name]) == ()
+    assert plan_errors(tmp_path, {}, **STACKS[name]) == ()
 
 
 @pytest.mark.parametrize("file", clusters(), ids=lambda file: file.name)
@@ -122,8 +122,8 @@ def test_example_stacks_pass_all_checks(file: Path) -> None:
 def test_oversized_user_data_is_rejected_with_largest_keys(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(PLATFORMS, "proxmox", replace(PLATFORMS["proxmox"], user_data=65_535))
     fits = "cluster:\n  inlineManifests:\n    - {name: big, contents: '#" + "x" * 19_999 + "'}\n"
-    assert faults(tmp_path, {"controlplane/70-big.yaml": fits}) == ()
-    (line,) = faults(tmp_path, {"controlplane/70-big.yaml": fits.replace("x", "x" * 3, 20_000)})
+    assert plan_errors(tmp_path, {"controlplane/70-big.yaml": fits}) == ()
+    (line,) = plan_errors(tmp_path, {"controlplane/70-big.yaml": fits.replace("x", "x" * 3, 20_000)})
     assert line.startswith("patches/controlplane/70-big.yaml:3 (cp1): the config is 9")
     assert "in base64, over the proxmox limit of 65535; largest keys: cluster.inlineManifests (60003 bytes)" in line
     assert line.endswith("[size]")
@@ -134,7 +134,7 @@ WARNING = "patches/node/w1/70-x.yaml:1 (w1): machine.network eth1: cidr is depre
 
 
 def warned(folder: Path, files: dict[str, str], **changes: Any) -> tuple[str, ...]:
-    refused, lines = refused_and_warned(folder, files, **changes)
+    refused, lines = errors_and_warnings(folder, files, **changes)
     assert refused == ()
     return lines
 
@@ -172,7 +172,7 @@ COMMON_NETWORKS = {
 @pytest.mark.parametrize("interface", COMMON_NETWORKS.values(), ids=COMMON_NETWORKS)
 def test_common_network_setups_pass(interface: str, tmp_path: Path) -> None:
     text = f"machine: {{network: {{interfaces: [{{{interface}}}]}}}}\n"
-    assert faults(tmp_path, {"all/70-x.yaml" if "/32" in text else "worker/70-x.yaml": text}) == ()
+    assert plan_errors(tmp_path, {"all/70-x.yaml" if "/32" in text else "worker/70-x.yaml": text}) == ()
 
 
 PLAINTEXT = [
@@ -244,35 +244,35 @@ def test_plaintext_secret_can_be_waived(tmp_path: Path) -> None:
 
 
 def warnings_ignoring_errors(folder: Path, files: dict[str, str]) -> tuple[str, ...]:
-    return refused_and_warned(folder, files)[1]
+    return errors_and_warnings(folder, files)[1]
 
 
 def test_waiver_suppresses_a_finding(tmp_path: Path) -> None:
     waiver = {"check": "worker-taint", "reason": "the cloud controller takes it away"}
-    assert faults(tmp_path, TAINT, waivers=[waiver]) == ()
-    assert faults(tmp_path, TAINT, waivers=[waiver | {"node": "w1"}]) == ()
+    assert plan_errors(tmp_path, TAINT, waivers=[waiver]) == ()
+    assert plan_errors(tmp_path, TAINT, waivers=[waiver | {"node": "w1"}]) == ()
 
 
 def test_waiver_for_another_node_is_reported_as_unused(tmp_path: Path) -> None:
     waiver = {"check": "worker-taint", "node": "cp1", "reason": "x"}
-    first, second = faults(tmp_path, TAINT, waivers=[waiver])
+    first, second = plan_errors(tmp_path, TAINT, waivers=[waiver])
     assert first == "waivers[0].check: worker-taint matches no finding for cp1; remove the waiver"
     assert second.endswith("[worker-taint]")
 
 
 def test_unused_waiver_is_an_error(tmp_path: Path) -> None:
-    (line,) = faults(tmp_path, {}, waivers=[{"check": "list-doubles", "reason": "x"}])
+    (line,) = plan_errors(tmp_path, {}, waivers=[{"check": "list-doubles", "reason": "x"}])
     assert line == "waivers[0].check: list-doubles matches no finding; remove the waiver"
 
 
 def test_waiver_for_unknown_check_suggests_an_id(tmp_path: Path) -> None:
-    (line,) = faults(tmp_path, {}, waivers=[{"check": "list-double", "reason": "x"}])
+    (line,) = plan_errors(tmp_path, {}, waivers=[{"check": "list-double", "reason": "x"}])
     assert line == 'waivers[0].check: list-double is not a known check id; did you mean "list-doubles"?'
 
 
 def test_template_errors_cannot_be_waived(tmp_path: Path) -> None:
     files = {"worker/70-x.yaml.j2": "machine: {env: {A: '{{ node.nothing }}'}}\n"}
-    (line,) = faults(tmp_path, files, waivers=[{"check": "list-doubles", "reason": "x"}])
+    (line,) = plan_errors(tmp_path, files, waivers=[{"check": "list-doubles", "reason": "x"}])
     assert line.startswith("patches/worker/70-x.yaml.j2:1 (w1): node has no nothing")
 
 
@@ -282,7 +282,7 @@ def test_patch_and_final_config_errors_are_reported_together(tmp_path: Path) -> 
         "controlplane/70-y.yaml": "cluster:\n  network:\n    cni: {name: none, urls: [https://example.net/a.yaml]}\n",
         "controlplane/71-z.yaml": "cluster:\n  etcd:\n    listenSubnets: [192.168.1.0/24]\n",
     }
-    rules = [line.rpartition("[")[2] for line in faults(tmp_path, files)]
+    rules = [line.rpartition("[")[2] for line in plan_errors(tmp_path, files)]
     assert rules == ["control-plane-only]", "talos-refuses]", "etcd-subnets]"]
 
 
@@ -293,7 +293,7 @@ def test_render_error_on_one_node_hides_no_other_errors(tmp_path: Path) -> None:
         "all/notes.txt": "",
         "workers/70-x.yaml": "",
     }
-    errors = faults(tmp_path, files)
+    errors = plan_errors(tmp_path, files)
     assert [line.partition(" ")[0] for line in errors] == [
         "patches/workers:",
         "patches/all/notes.txt:",
@@ -303,20 +303,20 @@ def test_render_error_on_one_node_hides_no_other_errors(tmp_path: Path) -> None:
 
 
 def test_stray_file_hides_no_other_errors(tmp_path: Path) -> None:
-    first, second = faults(tmp_path, {**TAINT, "all/notes.txt": ""})
+    first, second = plan_errors(tmp_path, {**TAINT, "all/notes.txt": ""})
     assert "notes.txt is not a valid patch name" in first and second.endswith("[worker-taint]")
 
 
 @pytest.mark.parametrize("value", ['{{ secret("pw") }}', "{{ secret('pw') }}", "{% for a in b %}"])
 def test_template_in_plain_file_is_reported_first(value: str, tmp_path: Path) -> None:
     text = f"machine:\n  sysctls:\n    kernel.x: {value}\n"
-    first = faults(tmp_path, {"all/70-x.yaml": text})[0]
+    first = plan_errors(tmp_path, {"all/70-x.yaml": text})[0]
     assert first.startswith("patches/all/70-x.yaml:3 (cp1, w1): contains template syntax")
 
 
 def test_other_template_languages_are_not_mistaken_for_jinja(tmp_path: Path) -> None:
     text = "machine: {env: {A: '{{ .Values.node.name }} {{ nodename }} {{ secrets }}'}}\n"
-    assert faults(tmp_path, {"all/70-x.yaml": text}) == ()
+    assert plan_errors(tmp_path, {"all/70-x.yaml": text}) == ()
 
 
 def test_unresolved_secret_of_any_type_causes_no_finding(tmp_path: Path) -> None:
@@ -333,7 +333,7 @@ def test_unresolved_secret_of_any_type_causes_no_finding(tmp_path: Path) -> None
             "      r.example.net: {tls: {ca: {{ secret('ca') | flow }}}}\n"
         )
     }
-    assert faults(tmp_path, files) == ()
+    assert plan_errors(tmp_path, files) == ()
 
 
 def test_patch_may_repeat_a_managed_value_in_another_spelling(tmp_path: Path) -> None:
@@ -347,25 +347,25 @@ def test_patch_may_repeat_a_managed_value_in_another_spelling(tmp_path: Path) ->
             "  apiServer: {image: 'registry.example.net/kube-apiserver:v1.36.2'}\n"
         )
     }
-    assert faults(tmp_path, files) == ()
+    assert plan_errors(tmp_path, files) == ()
 
 
 def test_override_corrected_by_a_later_patch_is_allowed(tmp_path: Path) -> None:
     files = {"all/29-x.yaml": "cluster: {network: {dnsDomain: example.net}}\n"}
-    assert faults(tmp_path, files) == ()
+    assert plan_errors(tmp_path, files) == ()
 
 
 def test_waived_override_is_still_validated_by_talos(tmp_path: Path) -> None:
     files = {"worker/70-x.yaml": "machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:v1.20.0'}}\n"}
     waiver = {"check": "topology-owned", "reason": "x"}
-    (line,) = faults(tmp_path, files, waivers=[waiver])
+    (line,) = plan_errors(tmp_path, files, waivers=[waiver])
     assert "machine.kubelet.image: Talos 1.13 supports Kubernetes 1.31 to 1.36, not 1.20;" in line
 
 
 def test_password_in_an_overriding_url_is_hidden(tmp_path: Path) -> None:
     proxy = {"http": "http://proxy.example.net:3128"}
     files = {"worker/70-x.yaml": "machine: {env: {http_proxy: 'http://user:hunter2@p.example.net:3128'}}\n"}
-    (line,) = faults(tmp_path, files, network__proxy=proxy)
+    (line,) = plan_errors(tmp_path, files, network__proxy=proxy)
     assert "http_proxy is a different value, but the stack file specifies http://proxy.example.net:3128;" in line
     assert "hunter2" not in line
 
@@ -374,7 +374,7 @@ def test_password_in_an_overriding_url_is_hidden(tmp_path: Path) -> None:
 @pytest.mark.parametrize("place", SECRETS, ids=".".join)
 def test_machine_secret_is_rejected_without_its_value(place: tuple[str, ...], value: str, tmp_path: Path) -> None:
     text = "".join(f"{'  ' * depth}{key}:\n" for depth, key in enumerate(place)).rstrip() + f" {value}\n"
-    errors = "\n".join(faults(tmp_path, {"controlplane/70-x.yaml": text}))
+    errors = "\n".join(plan_errors(tmp_path, {"controlplane/70-x.yaml": text}))
     assert f"{'.'.join(place)} is a machine secret" in errors
     assert "hunter2" not in errors
 
@@ -389,7 +389,7 @@ def test_machine_secret_is_rejected_without_its_value(place: tuple[str, ...], va
     ],
 )
 def test_machine_secret_in_json_patch_is_rejected_without_its_value(operation: str, tmp_path: Path) -> None:
-    errors = "\n".join(faults(tmp_path, {"all/70-x.yaml": f"- {operation}\n"}, versions=OLD))
+    errors = "\n".join(plan_errors(tmp_path, {"all/70-x.yaml": f"- {operation}\n"}, versions=OLD))
     assert "patches/all/70-x.yaml:1 (cp1, w1): cluster.secret is a machine secret" in errors
     assert "hunter2" not in errors
 
@@ -398,9 +398,9 @@ def test_unrelated_json_patch_is_not_a_machine_secret(tmp_path: Path) -> None:
     text = (
         "- {op: add, path: /machine/sysctls, value: {token: a}}\n- {op: test, path: /cluster/clusterName, value: x}\n"
     )
-    assert "machine secret" not in "\n".join(faults(tmp_path, {"all/70-x.yaml": text}, versions=OLD))
+    assert "machine secret" not in "\n".join(plan_errors(tmp_path, {"all/70-x.yaml": text}, versions=OLD))
 
 
 def test_patch_may_add_accepted_cas(tmp_path: Path) -> None:
     text = "machine: {acceptedCAs: [{crt: aHVudGVyMg==}]}\ncluster: {acceptedCAs: [{crt: aHVudGVyMg==}]}\n"
-    assert faults(tmp_path, {"all/70-x.yaml": text}) == ()
+    assert plan_errors(tmp_path, {"all/70-x.yaml": text}) == ()

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from talos_stacks.machineconfig.orphaned_patches import strays
+from talos_stacks.machineconfig.orphaned_patches import find_orphaned_patches
 from talos_stacks.topology import load
 from tests.topology.stacks import valid
 
@@ -26,7 +26,7 @@ def write(project: Path, cluster: object) -> None:
 
 
 def orphans(project: Path) -> list[str]:
-    return [str(finding) for finding in strays(load(valid()), project)]
+    return [str(finding) for finding in find_orphaned_patches(load(valid()), project)]
 
 
 def test_folder_of_another_stack_is_not_orphaned(project: Path) -> None:
@@ -61,6 +61,8 @@ def test_renamed_node_copy_is_detected_by_its_image(image: str, tmp_path: Path) 
         "patches/node/theirs: does not apply to mine of demo, which has the same image gpu; copy it to"
         " patches/node/mine, or put only a .gitkeep there if that node needs none of it"
     )
-    assert [str(finding) for finding in strays(load(copy), tmp_path)] == ([warning] if image == "gpu" else [])
+    assert [str(finding) for finding in find_orphaned_patches(load(copy), tmp_path)] == (
+        [warning] if image == "gpu" else []
+    )
     (tmp_path / "patches/node/mine").mkdir()
-    assert strays(load(copy), tmp_path) == ()
+    assert find_orphaned_patches(load(copy), tmp_path) == ()

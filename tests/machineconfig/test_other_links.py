@@ -6,11 +6,11 @@ from typing import Any
 import pytest
 import yaml
 
-from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery import generate_configuration
-from tests.machineconfig.stacks import BARE_METAL, IN_DOCUMENTS, raw, refused_and_warned, rendered, stack
-from tests.oracle.library import ask
+from tests.machineconfig.stacks import BARE_METAL, IN_DOCUMENTS, errors_and_warnings, raw, rendered, stack
+from tests.oracle.library import query_library
 
 ADDRESSED = {"addresses": ["10.20.0.12/24"], "routes": [{"to": "10.21.0.0/16", "via": "10.20.0.1"}]}
 LINKS = {
@@ -97,10 +97,10 @@ def test_vlan_on_a_long_port_name_is_shortened() -> None:
 @pytest.mark.parametrize(("library", "versions"), [("1.13.9", raw()["versions"]), ("1.14.1", IN_DOCUMENTS)])
 def test_talos_library_accepts_additional_links(library: str, versions: Any, tmp_path: Path) -> None:
     changes = with_links(versions=versions)
-    before = refused_and_warned(tmp_path / "without", {}, **{**changes, "nodes": raw(**BARE_METAL)["nodes"]})
-    assert refused_and_warned(tmp_path / "with", {}, **changes) == before == ((), before[1])
+    before = errors_and_warnings(tmp_path / "without", {}, **{**changes, "nodes": raw(**BARE_METAL)["nodes"]})
+    assert errors_and_warnings(tmp_path / "with", {}, **changes) == before == ((), before[1])
     topology = stack(**changes)
     node = topology.nodes[-1]
-    text = generate_configuration(arguments(topology, node, rendered(topology, node.name), placeholder_bundle()))
-    (answer,) = ask(library, [{"read": text, "modes": ["metal"]}])
+    text = generate_configuration(generate_args(topology, node, rendered(topology, node.name), placeholder_bundle()))
+    (answer,) = query_library(library, [{"read": text, "modes": ["metal"]}])
     assert answer["judgements"]["metal"] == {}, answer

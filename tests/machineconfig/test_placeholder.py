@@ -6,26 +6,26 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.findings import Finding, Place
+from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig import Patch
-from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import (
-    filled,
-    is_mark,
+    finding_with_markers,
+    increment_quote_depth,
+    is_marker,
     placeholder,
     placeholder_bundle,
-    put_in,
-    quoted_once_more,
-    shown,
-    shown_finding,
+    resolve_patch_secrets,
+    substitute_secrets,
+    with_markers,
 )
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.machinery.yaml.load import load
-from tests.machineconfig.stacks import check_patches, refused, rendered, stack, write
+from tests.machineconfig.stacks import check_patches, render_errors, rendered, stack, write
 
 P = placeholder("a")
-J = quoted_once_more(f'"{P}"')
-JJ = quoted_once_more(json.dumps(f'{{"k": {J}}}'))
+J = increment_quote_depth(f'"{P}"')
+JJ = increment_quote_depth(json.dumps(f'{{"k": {J}}}'))
 NASTY = [
     "plain", "", " ", 'a"b', "it's", "a: b", "a #b", "# a", "- a", "? a", ": a", "x\ny", "x\n\n y\n", "\n",
     "x\r\ny", "\t", " before", "after ", "{{ x }}", "{% x %}", "{#", "true", "null", "~", "0123", "1e3", "0x10",
@@ -61,12 +61,12 @@ def templates(value: str) -> list[tuple[str, str]]:
 @pytest.mark.parametrize("value", NASTY)
 def test_substitution_is_exact_and_keeps_line_numbers(value: str) -> None:
     for text, expected in templates(value):
-        substituted = put_in(text, {"a": value})
+        substituted = substitute_secrets(text, {"a": value})
         assert load(substituted)[0]["a"] == expected, (text, substituted)
         assert substituted.count("\n") == text.count("\n")
     if len(value) < 500 and value:
-        assert load(put_in(f'["x", {{ {P}: 1 }}]', {"a": value})) == [["x", {value: 1}]]
-        assert load(put_in(f"- {P}\n- {P}: {P}", {"a": value})) == [[value, {value: value}]]
+        assert load(substitute_secrets(f'["x", {{ {P}: 1 }}]', {"a": value})) == [["x", {value: 1}]]
+        assert load(substitute_secrets(f"- {P}\n- {P}: {P}", {"a": value})) == [[value, {value: value}]]
 
 
 @pytest.mark.parametrize("value", NASTY)
@@ -76,8 +76,8 @@ def test_substitution_is_exact_and_keeps_line_numbers(value: str) -> None:
 def test_secret_reaches_the_final_config_unchanged(template: str, value: str, tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f"machine:\n  sysctls:\n    before: x\n    a: {template}\n"})
     topology = stack()
-    patches = [filled(patch, {"a": value}) for patch in rendered(topology, "w1", tmp_path)]
-    text = generate_configuration(arguments(topology, topology.node("w1"), patches, placeholder_bundle()))
+    patches = [resolve_patch_secrets(patch, {"a": value}) for patch in rendered(topology, "w1", tmp_path)]
+    text = generate_configuration(generate_args(topology, topology.node("w1"), patches, placeholder_bundle()))
     assert load(text)[0]["machine"]["sysctls"] == {"before": "x", "a": value}
 
 
@@ -100,8 +100,8 @@ MANIFEST = """cluster:
 def test_secret_reaches_an_inline_manifest_unchanged(value: str, tmp_path: Path) -> None:
     write(tmp_path, {"controlplane/70-a.yaml.j2": MANIFEST})
     topology = stack()
-    patches = [filled(patch, {"a": value}) for patch in rendered(topology, "cp1", tmp_path)]
-    text = generate_configuration(arguments(topology, topology.node("cp1"), patches, placeholder_bundle()))
+    patches = [resolve_patch_secrets(patch, {"a": value}) for patch in rendered(topology, "cp1", tmp_path)]
+    text = generate_configuration(generate_args(topology, topology.node("cp1"), patches, placeholder_bundle()))
     (manifest,) = load(text)[0]["cluster"]["inlineManifests"]
     (secret,) = load(manifest["contents"])
     assert secret["stringData"] == {"before": "x", "whole": value, "inside": f"https://u:{value}@h"}
@@ -110,12 +110,12 @@ def test_secret_reaches_an_inline_manifest_unchanged(value: str, tmp_path: Path)
 
 def test_number_or_boolean_field_is_substituted_unquoted() -> None:
     text = f"machine: {{network: {{interfaces: [{{interface: eth9, mtu: {P}, dhcp: {P}}}]}}, env: {{A: {P}}}}}\n"
-    assert put_in(text, {"a": "9000"}) == text.replace(f"A: {P}", 'A: "9000"').replace(P, "9000")
-    assert put_in(text, {"a": "9000, x: y"}) == text.replace(P, '"9000, x: y"')
+    assert substitute_secrets(text, {"a": "9000"}) == text.replace(f"A: {P}", 'A: "9000"').replace(P, "9000")
+    assert substitute_secrets(text, {"a": "9000, x: y"}) == text.replace(P, '"9000, x: y"')
 
 
 def test_placeholder_without_a_value_is_kept() -> None:
-    assert put_in(f"a: {placeholder('other')}\n", {"a": "x"}) == f'a: "{placeholder("other")}"\n'
+    assert substitute_secrets(f"a: {placeholder('other')}\n", {"a": "x"}) == f'a: "{placeholder("other")}"\n'
 
 
 @pytest.mark.parametrize(
@@ -134,17 +134,17 @@ def test_placeholder_without_a_value_is_kept() -> None:
 def test_secret_cannot_be_inspected_or_modified(tmp_path: Path, expression: str) -> None:
     template = f'a: 1\nb: {{% set s = secret("pw") %}}{{{{ {expression} }}}}\n'
     write(tmp_path, {"all/10-a.yaml.j2": template})
-    (finding,) = refused(stack(), "cp1", tmp_path)
-    assert finding.place.line == 2
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
+    assert finding.location.line == 2
     assert "inspects or modifies the value of a secret" in finding.message, finding.message
-    assert finding.cure.startswith("store it in the form that you need, and output it unchanged")
+    assert finding.hint.startswith("store it in the form that you need, and output it unchanged")
     assert placeholder("pw") not in str(finding)
 
 
 def test_looping_over_a_secret_is_rejected(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": 'a: 1\n{% for c in secret("pw") %}\n{{ c }}\n{% endfor %}\n'})
-    (finding,) = refused(stack(), "cp1", tmp_path)
-    assert finding.place.line == 2 and "inspects or modifies the value of a secret" in finding.message
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
+    assert finding.location.line == 2 and "inspects or modifies the value of a secret" in finding.message
 
 
 @pytest.mark.parametrize(
@@ -164,22 +164,22 @@ def test_looping_over_a_secret_is_rejected(tmp_path: Path) -> None:
 def test_secret_can_be_joined_with_other_text(tmp_path: Path, expression: str, value: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f'a: {{% set s = secret("pw") %}}{expression}\n'})
     (patch,) = rendered(stack(), "cp1", tmp_path)
-    assert load(filled(patch, {"pw": 'p"w'}).text) == [{"a": value}]
+    assert load(resolve_patch_secrets(patch, {"pw": 'p"w'}).text) == [{"a": value}]
 
 
 def test_placeholder_is_shown_as_a_marker() -> None:
-    assert shown(f"x {P} {J} y") == 'x <secret a> "<secret a>" y'
-    assert is_mark("<secret a-b_c>") and not is_mark("<secret a> b")
-    finding = Finding(Place("patches/all/10-a.yaml.j2", 1, (P, 1), P), P, P, value=P)
-    assert placeholder("a") not in repr(shown_finding(finding))
-    only = Finding(Place("patches/all/10-a.yaml.j2", 1, document=P), "m", "r")
-    assert shown_finding(only).place.document == "<secret a>"
+    assert with_markers(f"x {P} {J} y") == 'x <secret a> "<secret a>" y'
+    assert is_marker("<secret a-b_c>") and not is_marker("<secret a> b")
+    finding = Finding(Location("patches/all/10-a.yaml.j2", 1, (P, 1), P), P, P, value=P)
+    assert placeholder("a") not in repr(finding_with_markers(finding))
+    only = Finding(Location("patches/all/10-a.yaml.j2", 1, document=P), "m", "r")
+    assert finding_with_markers(only).location.document == "<secret a>"
 
 
 @pytest.mark.parametrize("name", ["a", "ab", "abc", "registryPassword", "x" * 60])
 def test_placeholder_is_alphanumeric_and_valid_base64(name: str) -> None:
     text = placeholder(name)
-    assert len(text) % 4 == 0 and text.isalnum() and shown(text) == f"<secret {name}>"
+    assert len(text) % 4 == 0 and text.isalnum() and with_markers(text) == f"<secret {name}>"
 
 
 KIND = 'apiVersion: v1alpha1\nkind: UserVolumConfig\nname: {{ secret("a") }}\n'
@@ -208,5 +208,5 @@ def test_finding_shows_everything_except_the_secret(text: str, expected: str, tm
 
 
 def test_patch_repr_hides_secret_values() -> None:
-    patch = filled(Patch("all/10-a.yaml.j2", f"a: {P}\n", frozenset({"a"})), {"a": "hunter2"})
+    patch = resolve_patch_secrets(Patch("all/10-a.yaml.j2", f"a: {P}\n", frozenset({"a"})), {"a": "hunter2"})
     assert patch.text == 'a: "hunter2"\n' and "hunter2" not in repr(patch)

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.machineconfig.stacks import IPV6_FIRST, refused_and_warned
+from tests.machineconfig.stacks import IPV6_FIRST, errors_and_warnings
 
 MASK = "cluster: {controllerManager: {extraArgs: {node-cidr-mask-size%s: %s}}}\n"
 DUAL_STACK: dict[str, Any] = {
@@ -34,7 +34,7 @@ DUAL_STACK: dict[str, Any] = {
     ],
 )
 def test_invalid_mask_is_rejected(flag: str, mask: str, changes: dict[str, Any], message: str, tmp_path: Path) -> None:
-    (line,), _ = refused_and_warned(tmp_path, {"controlplane/70-x.yaml": MASK % (flag, mask)}, **changes)
+    (line,), _ = errors_and_warnings(tmp_path, {"controlplane/70-x.yaml": MASK % (flag, mask)}, **changes)
     assert line.startswith(f"patches/controlplane/70-x.yaml:1 (cp1): node-cidr-mask-size{flag} {message}")
 
 
@@ -43,7 +43,7 @@ def test_invalid_mask_is_rejected(flag: str, mask: str, changes: dict[str, Any],
     [("", "26", {}), ("-ipv4", "25", {}), ("-ipv4", "25", DUAL_STACK), ("-ipv6", "60", DUAL_STACK)],
 )
 def test_valid_mask_passes(flag: str, mask: str, changes: dict[str, Any], tmp_path: Path) -> None:
-    assert refused_and_warned(tmp_path, {"controlplane/70-x.yaml": MASK % (flag, mask)}, **changes)[0] == ()
+    assert errors_and_warnings(tmp_path, {"controlplane/70-x.yaml": MASK % (flag, mask)}, **changes)[0] == ()
 
 
 @pytest.mark.parametrize(
@@ -54,30 +54,30 @@ def test_valid_mask_passes(flag: str, mask: str, changes: dict[str, Any], tmp_pa
     ],
 )
 def test_pod_subnet_is_checked_against_the_default_mask(network: str, message: str, tmp_path: Path) -> None:
-    (line,), _ = refused_and_warned(tmp_path, {}, network__podSubnets=[network])
+    (line,), _ = errors_and_warnings(tmp_path, {}, network__podSubnets=[network])
     assert line.startswith(f"network.podSubnets[0]: {network} {message} node-cidr-mask-size-ipv4")
 
 
 def test_small_pod_subnet_passes_with_a_longer_mask(tmp_path: Path) -> None:
     patches = {"controlplane/70-x.yaml": MASK % ("", "27")}
-    assert refused_and_warned(tmp_path, patches, network__podSubnets=["10.244.0.0/24"])[0] == ()
+    assert errors_and_warnings(tmp_path, patches, network__podSubnets=["10.244.0.0/24"])[0] == ()
 
 
 def test_mask_is_ignored_without_node_cidr_allocation(tmp_path: Path) -> None:
     text = "cluster: {controllerManager: {extraArgs: {allocate-node-cidrs: 'false', node-cidr-mask-size: '16'}}}\n"
-    assert refused_and_warned(tmp_path, {"controlplane/70-x.yaml": text}, network__podSubnets=["10.244.0.0/24"]) == (
+    assert errors_and_warnings(tmp_path, {"controlplane/70-x.yaml": text}, network__podSubnets=["10.244.0.0/24"]) == (
         (),
         (),
     )
 
 
 def test_last_of_several_masks_wins(tmp_path: Path) -> None:
-    assert refused_and_warned(tmp_path, {"controlplane/70-x.yaml": MASK % ("", "['16', '25']")})[0] == ()
+    assert errors_and_warnings(tmp_path, {"controlplane/70-x.yaml": MASK % ("", "['16', '25']")})[0] == ()
 
 
 def test_secret_mask_is_not_checked(tmp_path: Path) -> None:
     text = MASK % ("", "{{ secret('mask') | flow }}")
-    assert refused_and_warned(tmp_path, {"controlplane/70-x.yaml.j2": text})[0] == ()
+    assert errors_and_warnings(tmp_path, {"controlplane/70-x.yaml.j2": text})[0] == ()
 
 
 MAX_PODS = "machine: {kubelet: {extraConfig: {maxPods: %s}}}\n"
@@ -88,7 +88,7 @@ MAX_PODS = "machine: {kubelet: {extraConfig: {maxPods: %s}}}\n"
 )
 def test_max_pods_above_the_node_cidr_size_warns(max_pods: str, mask: str, free: int, tmp_path: Path) -> None:
     patches = {"all/70-x.yaml": MAX_PODS % max_pods, "controlplane/70-y.yaml": MASK % ("-ipv4", mask)}
-    refused, warned = refused_and_warned(tmp_path, patches)
+    refused, warned = errors_and_warnings(tmp_path, patches)
     assert refused == ()
     if int(max_pods) <= free:
         assert warned == ()
@@ -100,4 +100,4 @@ def test_max_pods_above_the_node_cidr_size_warns(max_pods: str, mask: str, free:
 def test_ipv6_only_pods_always_have_enough_addresses(tmp_path: Path) -> None:
     ipv6_only = {"network__podSubnets": ["fd00:244::/56"], "network__serviceSubnets": ["fd00:96::/112"]}
     many = {"all/70-x.yaml": "machine: {kubelet: {extraConfig: {maxPods: 500}}}\n"}
-    assert refused_and_warned(tmp_path, many, **IPV6_FIRST | ipv6_only) == ((), ())
+    assert errors_and_warnings(tmp_path, many, **IPV6_FIRST | ipv6_only) == ((), ())

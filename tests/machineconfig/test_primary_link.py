@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.machineconfig.stacks import BONDED, refused_and_warned
+from tests.machineconfig.stacks import BONDED, errors_and_warnings
 
 ENTRY = "machine: {network: {interfaces: [{interface: bond0, %s}]}}\n"
 BUILT_IN = "patches/all/20-network.yaml.j2"
@@ -15,7 +15,7 @@ VLAN = "apiVersion: v1alpha1\nkind: VLANConfig\nname: %s\nvlanID: %s\nparent: bo
 
 
 def refused(folder: Path, text: str, file: str = "node/cp1/70-x.yaml.j2", **changes: Any) -> tuple[str, ...]:
-    return refused_and_warned(folder, {file: text}, **(changes or BONDED))[0]
+    return errors_and_warnings(folder, {file: text}, **(changes or BONDED))[0]
 
 
 @pytest.mark.parametrize(
@@ -137,7 +137,7 @@ def test_bond_member_may_be_tuned(tmp_path: Path) -> None:
 
 def test_second_address_on_a_plain_primary_link_is_rejected(tmp_path: Path) -> None:
     text = "machine: {network: {interfaces: [{interface: eth0, addresses: [10.9.0.5/24]}]}}\n"
-    (line,) = refused_and_warned(tmp_path, {"node/cp1/70-x.yaml": text})[0]
+    (line,) = errors_and_warnings(tmp_path, {"node/cp1/70-x.yaml": text})[0]
     assert "adds 10.9.0.5/24 to the primary link (patches/all/20-network.yaml.j2:6), which has 192.168.1.121/24" in line
 
 

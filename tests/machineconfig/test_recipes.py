@@ -11,21 +11,21 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.machineconfig.generation import arguments
-from talos_stacks.machineconfig.placeholder import filled, placeholder_bundle
+from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.placeholder import placeholder_bundle, resolve_patch_secrets
 from talos_stacks.machinery import generate_configuration
 from tests.machineconfig.stacks import (
     BARE_METAL,
     IN_DOCUMENTS,
     OLD,
     PATCHES,
+    errors_and_warnings,
     raw,
-    refused_and_warned,
     rendered,
     stack,
     write,
 )
-from tests.oracle.library import ask
+from tests.oracle.library import query_library
 
 PAGE = PATCHES.parent / "docs" / "how-to" / "patch-recipes.md"
 _BLOCK = re.compile(r"```yaml\n(.*?)```", re.DOTALL)
@@ -63,13 +63,13 @@ def recipes() -> Iterator[Recipe]:
 
 @lru_cache
 def baseline(contract: str, folder: Path) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    return refused_and_warned(folder, {}, **Recipe("", "", contract).changes)
+    return errors_and_warnings(folder, {}, **Recipe("", "", contract).changes)
 
 
 @pytest.mark.parametrize("recipe", [*recipes()], ids=lambda recipe: f"{recipe.file}-{recipe.contract}")
 def test_recipe_has_no_errors_or_warnings(recipe: Recipe, tmp_path: Path) -> None:
     before = baseline(recipe.contract, tmp_path)
-    assert refused_and_warned(tmp_path, {recipe.file: recipe.text}, **recipe.changes) == before == ((), before[1])
+    assert errors_and_warnings(tmp_path, {recipe.file: recipe.text}, **recipe.changes) == before == ((), before[1])
 
 
 @pytest.mark.parametrize("contract", _LIBRARIES)
@@ -80,7 +80,7 @@ def test_talos_library_accepts_every_recipe(contract: str, tmp_path: Path) -> No
         if recipe.contract == contract
         for text in configurations(recipe, tmp_path / str(number))
     ]
-    answers = ask(_LIBRARIES[contract], [{"read": text, "modes": ["metal"]} for _, text in configs])
+    answers = query_library(_LIBRARIES[contract], [{"read": text, "modes": ["metal"]} for _, text in configs])
     results = [
         (file, answer.get("error") or answer["judgements"]["metal"])
         for (file, _), answer in zip(configs, answers, strict=True)
@@ -99,8 +99,10 @@ def configurations(recipe: Recipe, root: Path) -> Iterator[str]:
     topology = stack(**recipe.changes)
     write(root, {recipe.file: recipe.text})
     for node in topology.nodes:
-        patches = [filled(patch, secrets(recipe.contract)) for patch in rendered(topology, node.name, root)]
-        yield generate_configuration(arguments(topology, node, patches, placeholder_bundle()))
+        patches = [
+            resolve_patch_secrets(patch, secrets(recipe.contract)) for patch in rendered(topology, node.name, root)
+        ]
+        yield generate_configuration(generate_args(topology, node, patches, placeholder_bundle()))
 
 
 @lru_cache

@@ -4,8 +4,15 @@ from dataclasses import replace
 
 import pytest
 
-from talos_stacks.machineconfig.placeholder import like, placeholder, placeholder_bundle
-from talos_stacks.machineconfig.redaction import Redacted, is_public, looks_secret, of_files, of_machine, secret_places
+from talos_stacks.machineconfig.placeholder import placeholder, placeholder_bundle, placeholders_like
+from talos_stacks.machineconfig.redaction import (
+    Redacted,
+    is_public,
+    looks_secret,
+    redact_live,
+    redact_rendered,
+    secret_paths,
+)
 
 P = placeholder("pw")
 
@@ -13,7 +20,7 @@ P = placeholder("pw")
 @pytest.mark.parametrize(("aescbc", "secretbox"), [("", "x"), ("x", ""), ("x", "x")])
 def test_placeholder_bundle_keeps_empty_secrets_empty(aescbc: str, secretbox: str) -> None:
     bundle = replace(placeholder_bundle(), aescbc_encryption_secret=aescbc, secretbox_encryption_secret=secretbox)
-    placeholders = like(bundle)
+    placeholders = placeholders_like(bundle)
     assert bool(placeholders.aescbc_encryption_secret) == bool(aescbc)
     assert bool(placeholders.secretbox_encryption_secret) == bool(secretbox)
 
@@ -25,7 +32,7 @@ def test_values_that_differ_with_placeholders_are_secret() -> None:
         "Kind": {"n": [{"s": 1}]},
     }
     without = {"v1alpha1": {"a": {"b": 1, "c": ["x"]}, "k": {"t": 1}}, "Kind/t": {"a": 1}, "Kind": {"n": []}}
-    places = secret_places(config, without)
+    places = secret_paths(config, without)
     assert places == {
         ("v1alpha1", ("a", "b")),
         ("v1alpha1", ("a", "c", 1)),
@@ -33,9 +40,9 @@ def test_values_that_differ_with_placeholders_are_secret() -> None:
         ("Kind/s", ()),
         ("Kind", ("n", 0)),
     }
-    assert secret_places(config, config) == frozenset()
-    assert secret_places(config, None) == {(title, ()) for title in config}
-    shown = of_files(config, places)
+    assert secret_paths(config, config) == frozenset()
+    assert secret_paths(config, None) == {(title, ()) for title in config}
+    shown = redact_rendered(config, places)
     assert list(shown) == ["v1alpha1", "Kind/(secret 1)", "Kind"]
     assert shown["v1alpha1"]["k"] == Redacted({"s": 1}) and "'s'" not in repr(shown)
 
@@ -46,7 +53,7 @@ def test_values_with_a_placeholder_are_secret() -> None:
         "v1alpha1": {"a": f"x{P}y", "b": ["x", P], "c": {P: 1}, "d": {"e": bundle.cluster_secret}, "f": "x"},
         f"Kind/{P}": {"a": 1},
     }
-    assert secret_places(config, config) == {
+    assert secret_paths(config, config) == {
         ("v1alpha1", ("a",)),
         ("v1alpha1", ("b", 1)),
         ("v1alpha1", ("c",)),
@@ -59,7 +66,7 @@ def test_rendered_plaintext_is_redacted_by_path_or_format() -> None:
     config = {
         "v1alpha1": {"machine": {"env": {"DB_PASSWORD": "x", "A": "https://u:p@x"}, "nodeLabels": {"tier": "gold"}}}
     }
-    machine = of_files(config, ())["v1alpha1"]["machine"]
+    machine = redact_rendered(config, ())["v1alpha1"]["machine"]
     assert machine["nodeLabels"] == {"tier": "gold"}
     assert all(isinstance(value, Redacted) for value in machine["env"].values())
 
@@ -87,7 +94,7 @@ def test_live_config_shows_only_public_or_desired_values() -> None:
             }
         }
     }
-    shown = of_machine(live, ours, ["299419"])["v1alpha1"]["machine"]
+    shown = redact_live(live, ours, ["299419"])["v1alpha1"]["machine"]
     assert shown["nodeLabels"] == {"was": "gold", "is": Redacted("silver"), "n": Redacted("12"), "b": True}
     assert [str(shown["nodeLabels"]["is"]), str(shown["env"])] == ["(not shown)", "{'x': Redacted(certain=True)}"]
     assert [str(rule) for rule in shown["udev"]["rules"]] == ["(secret)", "(secret)"]
@@ -102,7 +109,7 @@ def test_secret_key_or_name_redacts_its_whole_container() -> None:
         "v1alpha1": {"machine": {"nodeLabels": {"hunter2": "x", "a": "b"}}},
         "ExtensionServiceConfig/hunter2": {"a": 1},
     }
-    shown = of_machine(live, {"v1alpha1": {"machine": {}}}, ["hunter2"])
+    shown = redact_live(live, {"v1alpha1": {"machine": {}}}, ["hunter2"])
     assert str(shown["v1alpha1"]["machine"]["nodeLabels"]) == "(secret)"
     assert "hunter2" not in repr(shown)
 
@@ -155,6 +162,6 @@ def test_machine_secret_paths_are_always_hidden() -> None:
 
 def test_pod_environment_values_are_hidden() -> None:
     container = {"image": "a", "env": [{"name": "DB_PASSWORD", "value": "hunter2"}]}
-    shown = of_files({"v1alpha1": {"machine": {"pods": [{"spec": {"containers": [container]}}]}}}, ())
+    shown = redact_rendered({"v1alpha1": {"machine": {"pods": [{"spec": {"containers": [container]}}]}}}, ())
     assert "hunter2" not in str(shown) and "DB_PASSWORD" in str(shown)
     assert looks_secret(("machine", "files", 0, "content"), "age: AGE-SECRET-KEY-1X")

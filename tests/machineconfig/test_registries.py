@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from tests.machineconfig.stacks import refused_and_warned
+from tests.machineconfig.stacks import errors_and_warnings
 
 AUTH = "machine: {registries: {config: {%s: {auth: {username: a, password: '{{ secret(\"pw\") }}'}}}}}\n"
 AUTH_DOCUMENT = (
@@ -17,7 +17,7 @@ MIRROR = "https://mirror.example.net"
 
 def warned(folder: Path, text: str, mirrors: Any, *more: str) -> tuple[str, ...]:
     files = {f"all/7{index}-x.yaml.j2": patch for index, patch in enumerate((text, *more))}
-    refused, lines = refused_and_warned(folder, files, **({"network__registryMirrors": mirrors} if mirrors else {}))
+    refused, lines = errors_and_warnings(folder, files, **({"network__registryMirrors": mirrors} if mirrors else {}))
     assert refused == ()
     return lines
 
@@ -71,25 +71,25 @@ MIRRORS = "machine: {registries: {mirrors: {docker.io: {%s}}}}\n"
 )
 def test_patch_cannot_leave_a_mirror_without_its_path(settings: str, message: str, tmp_path: Path) -> None:
     files = {"all/70-x.yaml": MIRRORS % settings}
-    (line,), _ = refused_and_warned(tmp_path, files, network__registryMirrors=WITH_PATH)
+    (line,), _ = errors_and_warnings(tmp_path, files, network__registryMirrors=WITH_PATH)
     assert line.startswith("patches/all/70-x.yaml:1 (cp1, w1): ") and message in line
 
 
 @pytest.mark.parametrize("settings", ["overridePath: true", f"endpoints: ['{MIRROR}/v2/other']"])
 def test_mirror_with_a_path_passes(settings: str, tmp_path: Path) -> None:
     files = {"all/70-x.yaml": MIRRORS % settings}
-    assert refused_and_warned(tmp_path, files, network__registryMirrors=WITH_PATH) == ((), ())
+    assert errors_and_warnings(tmp_path, files, network__registryMirrors=WITH_PATH) == ((), ())
 
 
 def test_deleting_a_stack_file_mirror_is_rejected(tmp_path: Path) -> None:
     files = {"all/70-x.yaml": MIRRORS % "$patch: delete"}
-    (line,), _ = refused_and_warned(tmp_path, files, network__registryMirrors=WITH_PATH)
+    (line,), _ = errors_and_warnings(tmp_path, files, network__registryMirrors=WITH_PATH)
     assert line.endswith("[unapplied-registries]")
 
 
 def test_duplicate_url_with_a_password_is_hidden(tmp_path: Path) -> None:
     url = "https://robot:t0ps3cret@mirror.example.net"
-    lines = refused_and_warned(tmp_path, {"all/70-x.yaml": MIRRORS % f"endpoints: ['{url}', '{url}']"})[0]
+    lines = errors_and_warnings(tmp_path, {"all/70-x.yaml": MIRRORS % f"endpoints: ['{url}', '{url}']"})[0]
     assert "a secret value appears twice in endpoints" in lines[0]
     assert "t0ps3cret" not in str(lines)
 

@@ -6,12 +6,12 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.machineconfig import NodeFacts
-from talos_stacks.machineconfig.checks.configuration import bundle
-from talos_stacks.machineconfig.generation import arguments
-from talos_stacks.machineconfig.placeholder import shown
-from talos_stacks.machineconfig.templates.limits import LARGEST, STEPS
+from talos_stacks.machineconfig.checks.configuration import sizing_bundle
+from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.placeholder import with_markers
+from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, MAX_STEPS
 from talos_stacks.topology import ROLES, Role
-from tests.machineconfig.stacks import RenderingError, raw, refused, render_cluster, rendered, stack, write
+from tests.machineconfig.stacks import RenderingError, raw, render_cluster, render_errors, rendered, stack, write
 
 
 def texts(root: Path, **changes: object) -> list[str]:
@@ -45,7 +45,7 @@ def test_custom_role_gets_its_own_layer(tmp_path: Path, monkeypatch: pytest.Monk
     assert [patch.source.rpartition("/")[0] for patch in patches] == ["all", "worker", "role/storage"]
     assert patches[0].text == "machine: {env: {a: storage-worker}}\n"
     assert [node.name for node in topology.workers] == ["w1", "s1"]
-    assert arguments(topology, topology.node("s1"), (), bundle()).machine_type == "worker"
+    assert generate_args(topology, topology.node("s1"), (), sizing_bundle()).machine_type == "worker"
     assert [patch.source for patch in rendered(topology, "w1", tmp_path)][-1] == "role/worker/10-a.yaml.j2"
 
 
@@ -94,8 +94,8 @@ def test_patch_always_ends_with_a_newline(tmp_path: Path) -> None:
 
 def test_undefined_variable_error_has_file_line_and_node(tmp_path: Path) -> None:
     write(tmp_path, {"controlplane/10-x.yaml.j2": "machine:\n  network:\n    a: [{{ node.ip6 }}/64]\n"})
-    (finding,) = refused(stack(), "cp1", tmp_path)
-    assert (finding.place.file, finding.place.line, finding.place.nodes) == (
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
+    assert (finding.location.file, finding.location.line, finding.location.nodes) == (
         "patches/controlplane/10-x.yaml.j2",
         3,
         ("cp1",),
@@ -116,11 +116,11 @@ def test_similar_variable_name_is_suggested(tmp_path: Path, expression: str, mes
     write(tmp_path, {"all/10-x.yaml.j2": f"a: {{{{ {expression} }}}}\n"})
     node = {"name": "cp1", "role": "controlplane", "address": "192.168.1.121", "data": {"site": "a"}}
     topology = stack(nodes=[node | {"cores": 4, "memory": 8192, "diskSize": 40}])
-    assert refused(topology, "cp1", tmp_path)[0].message == message
+    assert render_errors(topology, "cp1", tmp_path)[0].message == message
 
 
-TOO_LARGE = f"produces more than the patch limit of {LARGEST} characters"
-TOO_LONG = f"takes more than the template limit of {STEPS} steps"
+TOO_LARGE = f"produces more than the patch limit of {MAX_OUTPUT_LENGTH} characters"
+TOO_LONG = f"takes more than the template limit of {MAX_STEPS} steps"
 
 
 @pytest.mark.parametrize("text", ["{{ 'ab' * 3 }}", "{{ 2 ** 6 }}", "{{ 6 * 7 }}", "{{ 7 % 4 }}"])
@@ -155,14 +155,14 @@ def test_small_arithmetic_is_allowed(tmp_path: Path, text: str) -> None:
 )
 def test_template_error_has_its_line(tmp_path: Path, template: str, line: int | None, message: str) -> None:
     write(tmp_path, {"all/10-x.yaml.j2": template})
-    (finding,) = refused(stack(), "cp1", tmp_path)
-    assert finding.place.line == line
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
+    assert finding.location.line == line
     assert finding.message == message
 
 
 def test_all_errors_of_a_node_are_reported_together(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": "{{ x }}", "all/note.txt": "", "controlplane/10-b.yaml.j2": "{{ y }}"})
-    assert [finding.place.file for finding in refused(stack(), "cp1", tmp_path)] == [
+    assert [finding.location.file for finding in render_errors(stack(), "cp1", tmp_path)] == [
         "patches/all/note.txt",
         "patches/all/10-a.yaml.j2",
         "patches/controlplane/10-b.yaml.j2",
@@ -187,21 +187,21 @@ def test_numbers_and_booleans_render_as_yaml(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["network.yaml", "1-network.yaml", "10-network.yml", "10_network.yaml", "10-Net.yaml"])
 def test_invalid_patch_name_is_rejected(tmp_path: Path, name: str) -> None:
     write(tmp_path, {f"all/{name}": "machine: {}\n"})
-    (finding,) = refused(stack(), "cp1", tmp_path)
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
     assert finding.message == f"{name} is not a valid patch name"
-    assert "NN-domain.yaml" in finding.cure
+    assert "NN-domain.yaml" in finding.hint
 
 
 def test_unknown_folder_is_rejected(tmp_path: Path) -> None:
     write(tmp_path, {"controlplanes/10-a.yaml": "machine: {}\n"})
-    (finding,) = refused(stack(), "cp1", tmp_path)
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
     assert str(finding) == "patches/controlplanes: unknown folder controlplanes; rename it to controlplane"
 
 
 @pytest.mark.parametrize("name", ["10-a.yaml", "node/10-a.yaml.j2", "zone/a.yml", "notes.txt", "platform/a"])
 def test_file_outside_the_layers_is_rejected(tmp_path: Path, name: str) -> None:
     write(tmp_path, {name: "machine: {}\n", "README.md": "", "node/README.md": ""})
-    (finding,) = refused(stack(), "cp1", tmp_path)
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
     assert str(finding) == (
         f"patches/{name}: this file applies to no node; move it to all/, controlplane/, worker/,"
         " role/<role>/, zone/<zone>/, platform/<kind>/ or node/<name>/"
@@ -210,7 +210,7 @@ def test_file_outside_the_layers_is_rejected(tmp_path: Path, name: str) -> None:
 
 def test_unknown_platform_folder_is_rejected(tmp_path: Path) -> None:
     write(tmp_path, {"platform/baremetal/10-a.yaml": "machine: {}\n", "platform/bare-metal/10-a.yaml": "a: b\n"})
-    (finding,) = refused(stack(), "cp1", tmp_path)
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
     assert str(finding) == "patches/platform/baremetal: unknown folder baremetal; rename it to bare-metal"
 
 
@@ -218,16 +218,16 @@ def test_unknown_platform_folder_is_rejected(tmp_path: Path) -> None:
 def test_broken_symlink_is_rejected(tmp_path: Path, place: str) -> None:
     (tmp_path / place).parent.mkdir(exist_ok=True)
     (tmp_path / place).symlink_to(tmp_path / "nothing")
-    (finding,) = refused(stack(), "cp1", tmp_path)
-    assert (finding.place.file, finding.message) == (f"patches/{place}", "is a broken symlink")
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
+    assert (finding.location.file, finding.message) == (f"patches/{place}", "is a broken symlink")
 
 
 def test_special_files_and_symlink_loops_are_rejected(tmp_path: Path) -> None:
     (tmp_path / "all").mkdir()
     os.mkfifo(tmp_path / "all/10-a.yaml")
     (tmp_path / "all/20-b.yaml").symlink_to(tmp_path / "all/20-b.yaml")
-    first, second = refused(stack(), "cp1", tmp_path)
-    assert (first.place.file, first.message) == ("patches/all/10-a.yaml", "is neither a file nor a folder")
+    first, second = render_errors(stack(), "cp1", tmp_path)
+    assert (first.location.file, first.message) == ("patches/all/10-a.yaml", "is neither a file nor a folder")
     assert second.message.startswith("cannot be read: ")
 
 
@@ -235,7 +235,7 @@ def test_unreadable_file_or_folder_is_rejected(tmp_path: Path, monkeypatch: pyte
     write(tmp_path, {"all/10-a.yaml": "machine: {}\n", "node/cp1/10-a.yaml": "machine: {}\n"})
     hidden = {tmp_path / "all/10-a.yaml", tmp_path / "node/cp1"}
     monkeypatch.setattr(os, "access", lambda path, mode: path not in hidden)  # root can read everything
-    errors = [(finding.place.file, finding.message) for finding in refused(stack(), "cp1", tmp_path)]
+    errors = [(finding.location.file, finding.message) for finding in render_errors(stack(), "cp1", tmp_path)]
     assert errors == [
         ("patches/node/cp1", "cannot be read: Permission denied"),
         ("patches/all/10-a.yaml", "cannot be read: Permission denied"),
@@ -249,18 +249,18 @@ def test_read_error_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         raise OSError(5, "Input/output error")
 
     monkeypatch.setattr(Path, "read_text", fail)
-    assert refused(stack(), "cp1", tmp_path)[0].message == "cannot be read: Input/output error"
+    assert render_errors(stack(), "cp1", tmp_path)[0].message == "cannot be read: Input/output error"
 
 
 def test_include_rejects_a_symlink_loop(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": 'a: {{ include("manifests/a") }}\n', "manifests/b": ""})
     (tmp_path / "manifests/a").symlink_to(tmp_path / "manifests/a")
-    assert "includes a file that" in refused(stack(), "cp1", tmp_path)[0].message
+    assert "includes a file that" in render_errors(stack(), "cp1", tmp_path)[0].message
 
 
 def test_nested_folder_is_rejected(tmp_path: Path) -> None:
     write(tmp_path, {"all/more/10-a.yaml": "machine: {}\n"})
-    assert refused(stack(), "cp1", tmp_path)[0].message == "nested folders are not read"
+    assert render_errors(stack(), "cp1", tmp_path)[0].message == "nested folders are not read"
 
 
 def test_include_inserts_a_file_verbatim(tmp_path: Path) -> None:
@@ -278,21 +278,25 @@ def test_include_inserts_a_file_verbatim(tmp_path: Path) -> None:
 
 def test_missing_include_lists_the_folders_files(tmp_path: Path) -> None:
     write(tmp_path, {"manifests/a.yaml": "", "all/10-a.yaml.j2": 'a: {{ include("manifests/b.yaml") }}\n'})
-    (finding,) = refused(stack(), "cp1", tmp_path)
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
     assert finding.message.endswith("includes a file that does not exist: manifests/b.yaml")
-    assert finding.cure == "that folder has manifests/a.yaml"
+    assert finding.hint == "that folder has manifests/a.yaml"
 
 
 @pytest.mark.parametrize("path", ["../secret", "manifests/../../secret"])
 def test_include_rejects_paths_outside_patches(tmp_path: Path, path: str) -> None:
     write(tmp_path, {"secret": "x", "p/all/10-a.yaml.j2": f'a: {{{{ include("{path}") }}}}\n'})
-    assert "includes a file outside patches/" in refused(stack(), "cp1", tmp_path / "p")[0].message
+    assert "includes a file outside patches/" in render_errors(stack(), "cp1", tmp_path / "p")[0].message
 
 
 def test_secret_marks_only_its_own_patch(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": 'a: {{ secret("pw") }}\n', "all/20-b.yaml.j2": "a: b\n"})
     marked, plain = rendered(stack(), "cp1", tmp_path)
-    assert (marked.secrets, marked.is_secret, shown(marked.text)) == (frozenset({"pw"}), True, "a: <secret pw>\n")
+    assert (marked.secrets, marked.is_secret, with_markers(marked.text)) == (
+        frozenset({"pw"}),
+        True,
+        "a: <secret pw>\n",
+    )
     assert (plain.secrets, plain.is_secret) == (frozenset(), False)
     assert "hunter2" not in repr(marked)
 
@@ -300,15 +304,15 @@ def test_secret_marks_only_its_own_patch(tmp_path: Path) -> None:
 @pytest.mark.parametrize("name", ["registry password", "9lives", "a:b", "a.b", "$(id)", "pw\n"])
 def test_secret_name_must_be_a_valid_config_key(tmp_path: Path, name: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f"a: {{{{ secret({name!r}) }}}}\n"})
-    (finding,) = refused(stack(), "cp1", tmp_path)
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
     assert f"uses the secret {name!r}, which is not a valid config key" in finding.message
-    assert finding.cure == "use letters, digits, - and _, and start with a letter"
+    assert finding.hint == "use letters, digits, - and _, and start with a letter"
 
 
 @pytest.mark.parametrize("expression", ['secret("pw").x', 'secret("pw") + 1', 'secret("pw") | int("x", "y", 3, 4)'])
 def test_template_error_does_not_reveal_a_secret(tmp_path: Path, expression: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f"a: {{{{ {expression} }}}}\n"})
-    (finding,) = refused(stack(), "cp1", tmp_path)
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
     assert "hunter2" not in str(finding)
 
 
@@ -326,7 +330,7 @@ def test_rendered_lines_map_to_template_lines(tmp_path: Path) -> None:
 def test_non_utf_8_file_is_rejected(tmp_path: Path) -> None:
     write(tmp_path, {"all/10-a.yaml": ""})
     (tmp_path / "all/10-a.yaml").write_bytes(b"a: \xff\n")
-    assert refused(stack(), "cp1", tmp_path)[0].message == "is not UTF-8 text"
+    assert render_errors(stack(), "cp1", tmp_path)[0].message == "is not UTF-8 text"
 
 
 def test_crlf_and_byte_order_mark_are_accepted(tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
-from talos_stacks.machineconfig.checks.configuration import Final, made
+from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
 from talos_stacks.topology import Topology
 from tests.machineconfig import golden
 from tests.machineconfig.stacks import BARE_METAL, PATCHES, raw, stack, write
@@ -83,8 +83,8 @@ HUB = "https://mirror.example.internal/v2/hub"
 
 def test_patch_may_set_override_path_without_repeating_endpoints(tmp_path: Path) -> None:
     plan = with_mirror_patch(tmp_path, "true")
-    final = made(plan.topology, plan.topology.node("w1"), plan.patches["w1"])
-    assert isinstance(final, Final)
+    final = build_final_config(plan.topology, plan.topology.node("w1"), plan.patches["w1"])
+    assert isinstance(final, FinalConfig)
     mirror = final.find("machine", "registries", "mirrors", "docker.io")
     assert mirror == {"endpoints": [HUB], "overridePath": True}
 

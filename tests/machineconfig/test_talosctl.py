@@ -10,7 +10,7 @@ import pytest
 
 from talos_stacks.machineconfig.checks import talosctl
 from tests.machineconfig.stacks import raw
-from tests.machineconfig.test_mutations import faults
+from tests.machineconfig.test_mutations import plan_errors
 
 ERROR_OUTPUT = (
     "1 error occurred:\n\t* v1alpha1.Config: 1 error occurred:\n"
@@ -49,13 +49,13 @@ def test_configs_differing_only_in_name_and_address_are_validated_once(
 ) -> None:
     folder = install(tmp_path / "bin", monkeypatch)
     more = {"name": "w2", "role": "worker", "address": "192.168.1.123", "cores": 4, "memory": 8192, "diskSize": 40}
-    assert faults(tmp_path, {}, nodes=[*raw()["nodes"], more]) == ()
+    assert plan_errors(tmp_path, {}, nodes=[*raw()["nodes"], more]) == ()
     assert len(calls(folder)) == 2, "a control plane and a worker"
 
 
 def test_config_is_passed_in_a_private_temporary_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     folder = install(tmp_path / "bin", monkeypatch)
-    assert faults(tmp_path, {}) == ()
+    assert plan_errors(tmp_path, {}) == ()
     for call in calls(folder):
         assert call["arguments"][:4] == ["validate", "--mode", "metal", "--config"]
         assert len(call["arguments"]) == 5 and "machine:" not in " ".join(call["arguments"])
@@ -67,7 +67,7 @@ def test_talosctl_inherits_no_secret_variables(tmp_path: Path, monkeypatch: pyte
     for name in ("PULUMI_CONFIG", "ANY_OTHER"):
         monkeypatch.setenv(name, "plaintext")
     folder = install(tmp_path / "bin", monkeypatch)
-    assert faults(tmp_path, {}) == ()
+    assert plan_errors(tmp_path, {}) == ()
     assert calls(folder)
     for call in calls(folder):
         assert not {"PULUMI_CONFIG", "ANY_OTHER"} & set(call["environment"])
@@ -75,7 +75,7 @@ def test_talosctl_inherits_no_secret_variables(tmp_path: Path, monkeypatch: pyte
 
 def test_talosctl_error_is_located_at_the_patch(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     install(tmp_path / "bin", monkeypatch, ERROR_OUTPUT)
-    assert faults(tmp_path, {}) == (
+    assert plan_errors(tmp_path, {}) == (
         "patches/all/15-install.yaml.j2:7 (cp1, w1): machine.install.disk:"
         ' disk "/dev/sda" is not to my liking; fix the patch, or the stack file key that the patch reads'
         " [talosctl-refuses]",
@@ -87,14 +87,14 @@ def test_secret_of_unknown_format_is_not_an_error(tmp_path: Path, monkeypatch: p
     accept_urls = "if 'tcp://' in config.read_text():\n    sys.exit(0)\nsys.stderr.write"
     program.write_text(program.read_text().replace("sys.stderr.write", accept_urls))
     endpoint = "machine: {logging: {destinations: [{endpoint: %s, format: json_lines}]}}\n"
-    assert faults(tmp_path, {"all/70-x.yaml.j2": endpoint % "{{ secret('log') | flow }}"}) == ()
-    assert faults(tmp_path, {"all/70-x.yaml.j2": endpoint % "udp://192.0.2.1:5"}) != ()
+    assert plan_errors(tmp_path, {"all/70-x.yaml.j2": endpoint % "{{ secret('log') | flow }}"}) == ()
+    assert plan_errors(tmp_path, {"all/70-x.yaml.j2": endpoint % "udp://192.0.2.1:5"}) != ()
 
 
 def test_already_rejected_config_is_not_validated_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     folder = install(tmp_path / "bin", monkeypatch, ERROR_OUTPUT)
     text = "cluster:\n  network:\n    cni: {name: none, urls: [https://example.net/a.yaml]}\n"
-    lines = faults(tmp_path, {"controlplane/70-x.yaml": text})
+    lines = plan_errors(tmp_path, {"controlplane/70-x.yaml": text})
     assert [line.rpartition("[")[2] for line in lines] == ["talos-refuses]", "talosctl-refuses]"]
     assert len(calls(folder)) == 1, "only for the worker"
 
@@ -102,7 +102,7 @@ def test_already_rejected_config_is_not_validated_again(tmp_path: Path, monkeypa
 @pytest.mark.parametrize("version", ["v1.12.4", "nothing that is known"])
 def test_older_talosctl_is_not_used(version: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     folder = install(tmp_path / "bin", monkeypatch, ERROR_OUTPUT, version)
-    assert faults(tmp_path, {}) == ()
+    assert plan_errors(tmp_path, {}) == ()
     assert calls(folder) == []
 
 
@@ -112,7 +112,7 @@ def test_hanging_talosctl_is_a_finding(tmp_path: Path, monkeypatch: pytest.Monke
     program.write_text(program.read_text().replace("config = ", "import time; time.sleep(60); config = "))
     assert talosctl._client_version(str(program)) > (1, 0), "cache the version before lowering the timeout"
     monkeypatch.setattr(talosctl, "_TIMEOUT", 1)
-    lines = faults(tmp_path, {})
+    lines = plan_errors(tmp_path, {})
     assert lines == (
         "machine configuration (cp1, w1): talosctl validate did not finish; fix the patch, or the stack file key"
         " that the patch reads [talosctl-refuses]",

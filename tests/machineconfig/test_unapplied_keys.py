@@ -111,7 +111,7 @@ def test_disabling_any_built_in_patch_is_detected(source: str, root: Path) -> No
     formats = {cluster["versions"]["contract"] for cluster in clusters_using()[source]}
     for contract in formats - ({"v1.14"} if "kubeprism" in source else set()):
         candidates = (cluster for cluster in clusters_using()[source] if cluster["versions"]["contract"] == contract)
-        files = (error.place.file for cluster in candidates for error in errors(root, cluster))
+        files = (error.location.file for cluster in candidates for error in errors(root, cluster))
         assert f"patches/{marker}" in files, contract
 
 
@@ -155,14 +155,14 @@ def test_disabled_patch_is_named_with_key_node_and_fix(root: Path) -> None:
 @pytest.mark.parametrize("text", ["# nothing\n", built_in_patches()[ENCRYPTION].read_text().replace("luks2", "''")])
 def test_override_that_loses_a_key_is_named(text: str, root: Path) -> None:
     (error,) = errors(write(root, {ENCRYPTION: text}), ENCRYPTED)
-    assert (error.place.file, error.place.nodes) == (f"patches/{ENCRYPTION}", ("w1",))
+    assert (error.location.file, error.location.nodes) == (f"patches/{ENCRYPTION}", ("w1",))
 
 
 def test_missing_copy_in_an_old_project_is_named(tmp_path: Path) -> None:
     root = old_project(tmp_path) / "patches"
     (root / ENCRYPTION).unlink()
     (error,) = errors(root, ENCRYPTED)
-    assert error.place.file == f"patches/{ENCRYPTION}" and "this patch is missing" in error.message
+    assert error.location.file == f"patches/{ENCRYPTION}" and "this patch is missing" in error.message
 
 
 @pytest.mark.parametrize(
@@ -186,7 +186,7 @@ def test_later_patch_that_undoes_a_key_is_named(check: str, key: str, patch: str
     label = "machine: {nodeLabels: {example.net/%s: a}}\n"
     write(root, {"all/70-a.yaml": label % "a", "worker/70-b.yaml": f"{patch}\n", "node/w1/70-c.yaml": label % "c"})
     (error,) = errors(root, cluster)
-    assert (error.check, error.place.file, error.place.nodes) == (
+    assert (error.check, error.location.file, error.location.nodes) == (
         f"unapplied-{check}",
         "patches/worker/70-b.yaml",
         ("w1",),
@@ -223,7 +223,7 @@ def test_verification_generates_no_extra_configs(
     files: dict[str, str], root: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     calls: list[object] = []
-    monkeypatch.setattr(unapplied_keys, "made", lambda *arguments: calls.append(arguments))
-    monkeypatch.setattr(configuration, "origins", lambda *arguments: calls.append(arguments))
+    monkeypatch.setattr(unapplied_keys, "build_final_config", lambda *arguments: calls.append(arguments))
+    monkeypatch.setattr(configuration, "trace_origins", lambda *arguments: calls.append(arguments))
     assert len(errors(write(root, files), raw())) == len(files)
     assert calls == []

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.machineconfig.checks.selectors import holds, is_unique_selector
-from tests.machineconfig.stacks import BARE_METAL, refused_and_warned
+from talos_stacks.machineconfig.checks.selectors import evaluate_selector, is_unique_selector
+from tests.machineconfig.stacks import BARE_METAL, errors_and_warnings
 
 WHOLE = (
     "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: %s\nvolumeType: disk\n"
@@ -32,7 +32,7 @@ def stack() -> dict[str, Any]:
 
 def check(folder: Path, *texts: str, **changes: Any) -> tuple[tuple[str, ...], tuple[str, ...]]:
     files = {f"node/w1/{70 + index}-x.yaml": text for index, text in enumerate(texts)}
-    return refused_and_warned(folder, files, **(changes or stack()))
+    return errors_and_warnings(folder, files, **(changes or stack()))
 
 
 @pytest.mark.parametrize(
@@ -137,7 +137,7 @@ DISK = {"serial": "A", "rotational": True, "symlinks": ("/dev/disk/by-id/a",), "
     ],
 )
 def test_selector_is_evaluated_with_partial_attributes(expression: str, answer: bool | None) -> None:
-    assert holds(expression, DISK) is answer
+    assert evaluate_selector(expression, DISK) is answer
 
 
 def test_selector_is_unique_only_with_an_identifying_attribute() -> None:
@@ -203,7 +203,7 @@ def test_control_plane_extra_volumes_are_checked(tmp_path: Path) -> None:
     part = PART % ("UserVolumeConfig", "audit", SERIAL)
     text = "cluster: {apiServer: {extraVolumes: [{hostPath: /var/lib/audit, mountPath: /audit}]}}\n"
     files = {"controlplane/70-x.yaml": part, "controlplane/71-x.yaml": text}
-    refused, (line,) = refused_and_warned(tmp_path, files)
+    refused, (line,) = errors_and_warnings(tmp_path, files)
     assert refused == () and line.endswith("is at /var/mnt/audit; use hostPath: /var/mnt/audit [mount]")
 
 

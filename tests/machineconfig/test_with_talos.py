@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machinery import (
     Bundle,
     Configuration,
@@ -60,7 +60,7 @@ def bundle(contract: str) -> Bundle:
 def configuration(topology: Topology, name: str, root: Path = PATCHES) -> Configuration:
     """Return a node's config as its Talos release decodes it."""
     secrets, patches = bundle(str(topology.versions.contract)), rendered(topology, name, root)
-    text = generate_configuration(arguments(topology, topology.node(name), patches, secrets))
+    text = generate_configuration(generate_args(topology, topology.node(name), patches, secrets))
     return parse_configuration(text, str(topology.versions.talos))
 
 

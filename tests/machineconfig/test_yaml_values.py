@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from ruamel.yaml import YAML
 
 from talos_stacks.machineconfig import Patch
-from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery import generate_configuration, parse_configuration
 from tests.machineconfig.stacks import rendered, stack
@@ -22,7 +22,7 @@ WORDS += ["0x1f", "1e3", "+5", ".5", "=", "<<", "2024-01-01T00:00:00Z", "0b1", "
 
 def configuration(text: str) -> str:
     patches = (*PATCHES, Patch("node/w1/70-x.yaml", text))
-    return generate_configuration(arguments(TOPOLOGY, TOPOLOGY.node("w1"), patches, placeholder_bundle()))
+    return generate_configuration(generate_args(TOPOLOGY, TOPOLOGY.node("w1"), patches, placeholder_bundle()))
 
 
 def label(text: str) -> object:

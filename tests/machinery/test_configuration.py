@@ -3,11 +3,11 @@
 import pytest
 
 from talos_stacks.machinery import ConfigError, parse_configuration
-from tests.machinery.texts import configured, generated
+from tests.machinery.texts import generate_and_parse, generate_text
 
 
 def test_configuration_exposes_node_settings() -> None:
-    configuration = configured(
+    configuration = generate_and_parse(
         "apiVersion: v1alpha1\nkind: HostnameConfig\nauto: off\nhostname: cp-01\n",
         "apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 192.168.1.120\nlink: eth0\n",
     )
@@ -24,17 +24,17 @@ def test_configuration_exposes_node_settings() -> None:
 def test_hostname_and_vips_are_read_from_v1alpha1_fields() -> None:
     interface = "{interface: eth0, vlans: [{vlanId: 5, vip: {ip: 10.0.0.1}}]}"
     patch = f"machine: {{network: {{hostname: cp-01, interfaces: [{interface}]}}}}\n"
-    configuration = configured(patch, talos_version="v1.11")
+    configuration = generate_and_parse(patch, talos_version="v1.11")
     assert (configuration.hostname, configuration.vips) == ("cp-01", ("10.0.0.1",))
 
 
 def test_parse_and_serialize_round_trips() -> None:
-    text = generated('machine: {files: [{content: "a\\nb\\n", permissions: 0o644, path: /var/a, op: create}]}\n')
+    text = generate_text('machine: {files: [{content: "a\\nb\\n", permissions: 0o644, path: /var/a, op: create}]}\n')
     assert parse_configuration(text).text == text
 
 
 def test_repr_contains_no_secrets() -> None:
-    representation = repr(configured())
+    representation = repr(generate_and_parse())
     assert "trustdinfo" not in representation
     assert "LS0t" not in representation
 
@@ -116,7 +116,7 @@ def test_partial_url_is_merged_into_the_endpoint() -> None:
         "//a.example.net": "https://a.example.net",
         "http:": "http://192.168.1.120:6443",
     }.items():
-        assert configured(f"cluster: {{controlPlane: {{endpoint: '{patch}'}}}}\n").endpoint == endpoint
+        assert generate_and_parse(f"cluster: {{controlPlane: {{endpoint: '{patch}'}}}}\n").endpoint == endpoint
 
 
 def test_extra_args_accept_lists_from_1_13_6() -> None:

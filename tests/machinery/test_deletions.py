@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.machinery import ConfigError, parse_configuration
-from tests.machinery.texts import configured, generated, values
+from tests.machinery.texts import document_values, generate_and_parse, generate_text
 
 SERVICE = "apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: nut\n"
 FILES = f"""{SERVICE}environment: [A=b]
@@ -14,7 +14,7 @@ configFiles:
 
 
 def test_field_and_map_entry_are_deleted() -> None:
-    configuration = configured(
+    configuration = generate_and_parse(
         "machine:\n  install:\n    disk: {$patch: delete}\n"
         "  nodeLabels:\n    node.kubernetes.io/exclude-from-external-load-balancers: {$patch: delete}\n"
     )
@@ -24,7 +24,7 @@ def test_field_and_map_entry_are_deleted() -> None:
 
 def test_sibling_keys_are_merged_after_the_deletion() -> None:
     patch = SERVICE + "environment: [C=d]\nconfigFiles: {$patch: delete}\n"
-    assert values(configured(FILES, patch), "ExtensionServiceConfig") == {
+    assert document_values(generate_and_parse(FILES, patch), "ExtensionServiceConfig") == {
         "apiVersion": "v1alpha1",
         "kind": "ExtensionServiceConfig",
         "name": "nut",
@@ -34,7 +34,7 @@ def test_sibling_keys_are_merged_after_the_deletion() -> None:
 
 def test_list_item_is_selected_by_its_first_key() -> None:
     patch = SERVICE + "configFiles: [{mountPath: /a, $patch: delete}]\n"
-    service = values(configured(FILES, patch), "ExtensionServiceConfig")
+    service = document_values(generate_and_parse(FILES, patch), "ExtensionServiceConfig")
     assert service["configFiles"] == [{"content": "b", "mountPath": "/b"}]
 
 
@@ -50,13 +50,15 @@ def test_list_item_is_selected_by_address_or_url(kind: str, items: str, key: str
     head = f"apiVersion: v1alpha1\nkind: {kind}\nname: a\n"
     other = {"address": "10.0.0.2/24", "gateway": "10.0.0.2", "url": "'https://b.example.net'"}[key]
     added, deleted = items % ("", f", {{{key}: {other}}}"), items % (", $patch: delete", "")
-    (remaining,) = values(configured(f"{head}{added}\n", f"{head}{deleted}\n"), kind)[items.partition(":")[0]]
+    (remaining,) = document_values(generate_and_parse(f"{head}{added}\n", f"{head}{deleted}\n"), kind)[
+        items.partition(":")[0]
+    ]
     assert remaining[key] == other.strip("'")
 
 
 def test_named_document_is_deleted() -> None:
     patch = SERVICE + "$patch: delete\n"
-    assert configured(FILES, patch).of_kind("ExtensionServiceConfig") == ()
+    assert generate_and_parse(FILES, patch).of_kind("ExtensionServiceConfig") == ()
 
 
 @pytest.mark.parametrize(
@@ -77,11 +79,11 @@ def test_named_document_is_deleted() -> None:
 )
 def test_invalid_or_unmatched_deletion_is_rejected(patch: str, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
-        generated(patch)
+        generate_text(patch)
 
 
 def test_deleting_absent_unnamed_document_produces_invalid_config() -> None:
-    text = generated("apiVersion: v1alpha1\nkind: KubeSpanConfig\n$patch: delete\n")
+    text = generate_text("apiVersion: v1alpha1\nkind: KubeSpanConfig\n$patch: delete\n")
     with pytest.raises(ConfigError, match="duplicate document"):
         parse_configuration(text)
 
@@ -90,23 +92,23 @@ DELETE_DOCUMENT = "apiVersion: v1alpha1\nkind: WireguardConfig\nname: wg0\n$patc
 
 
 def test_deleting_absent_document_twice_changes_nothing() -> None:
-    assert generated(DELETE_DOCUMENT, DELETE_DOCUMENT) == generated()
+    assert generate_text(DELETE_DOCUMENT, DELETE_DOCUMENT) == generate_text()
     with pytest.raises(ConfigError, match="finds no document WireguardConfig/wg0"):
-        generated(DELETE_DOCUMENT)
+        generate_text(DELETE_DOCUMENT)
 
 
 def test_deleting_field_of_absent_document_twice_is_rejected() -> None:
     part = "apiVersion: v1alpha1\nkind: TrustedRootsConfig\nname: {$patch: delete}\n"
     with pytest.raises(ConfigError, match="finds no name in TrustedRootsConfig"):
-        generated(part, part)
+        generate_text(part, part)
 
 
 def test_deletion_does_not_resolve_an_aliased_kind() -> None:
-    text = generated("apiVersion: &a v1alpha1\nkind: *a \n$patch: delete\n")
-    assert text.startswith(generated())
+    text = generate_text("apiVersion: &a v1alpha1\nkind: *a \n$patch: delete\n")
+    assert text.startswith(generate_text())
 
 
 def test_deletion_with_other_api_version_matches_nothing() -> None:
     added = "apiVersion: v1alpha1\nkind: WireguardConfig\nname: wg0\n"
     with pytest.raises(ConfigError, match="finds no document WireguardConfig/wg0"):
-        generated(added, DELETE_DOCUMENT.replace("v1alpha1", "v1"))
+        generate_text(added, DELETE_DOCUMENT.replace("v1alpha1", "v1"))

@@ -5,7 +5,7 @@ import pytest
 from talos_stacks.machinery import ConfigError, parse_configuration, validate
 from talos_stacks.machinery.problems import Problem
 from talos_stacks.machinery.structure import DOCUMENTS
-from tests.machinery.texts import has_place, whole
+from tests.machinery.texts import has_valid_path, with_api_version
 
 VALID = [
     "kind: FilesystemTrimConfig\ninterval: 24h",
@@ -240,7 +240,7 @@ VALID_WITH_WARNING = [
 
 
 def validate_text(text: str, release: str = "v1.14.1") -> tuple[Problem, ...]:
-    return validate(parse_configuration(whole(text), release))
+    return validate(parse_configuration(with_api_version(text), release))
 
 
 @pytest.mark.parametrize("text", VALID)
@@ -253,7 +253,7 @@ def test_invalid_document_is_rejected(text: str, message: str) -> None:
     with pytest.raises(ConfigError) as caught:
         validate_text(text)
     assert message in str(caught.value)
-    assert all(has_place(problem) for problem in caught.value.problems if problem.document)
+    assert all(has_valid_path(problem) for problem in caught.value.problems if problem.document)
 
 
 @pytest.mark.parametrize(("text", "message"), VALID_WITH_WARNING)
@@ -294,7 +294,7 @@ def test_talos_1_14_rejects_nulls_and_unquoted_dates(text: str, message: str) ->
 
 
 def test_only_talos_1_13_rejects_aliased_address() -> None:
-    text = whole("kind: ResolverConfig\nnameservers: [{address: &a 1.1.1.1}, {address: *a }]")
+    text = with_api_version("kind: ResolverConfig\nnameservers: [{address: &a 1.1.1.1}, {address: *a }]")
     for release in ("v1.12.4", "v1.14.1"):
         parse_configuration(text, release)
     with pytest.raises(ConfigError, match="must be a literal value"):
@@ -302,7 +302,7 @@ def test_only_talos_1_13_rejects_aliased_address() -> None:
 
 
 def test_talos_1_12_rejects_duration_without_unit() -> None:
-    text = whole("kind: TimeSyncConfig\nbootTimeout: 0")
+    text = with_api_version("kind: TimeSyncConfig\nbootTimeout: 0")
     parse_configuration(text, "v1.13.0")
     with pytest.raises(ConfigError, match="must be a duration such as 0s"):
         parse_configuration(text, "v1.12.4")

@@ -19,8 +19,8 @@ from cryptography.hazmat.primitives.serialization import (
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from talos_stacks.machinery import Bundle, KeyPair, generate_secrets
-from talos_stacks.machinery.importing import PLACES, RefusedSecrets, import_secrets_yaml
-from talos_stacks.machinery.pem import header, read_key, write_key
+from talos_stacks.machinery.importing import SECRETS_YAML_PATHS, SecretsImportError, import_secrets_yaml
+from talos_stacks.machinery.pem import pem_label, read_key, write_key
 from talos_stacks.machinery.secrets import write_secrets_yaml
 
 NOW = datetime.now(UTC)
@@ -33,7 +33,7 @@ def bundle() -> Bundle:
     return generate_secrets("v1.6")
 
 
-def authority(
+def make_ca(
     key: Signer | None = None,
     issuer: Signer | None = None,
     *,
@@ -63,9 +63,9 @@ def authority(
 
 def import_errors(bundle: Bundle) -> list[str]:
     text = write_secrets_yaml(bundle)
-    with pytest.raises(RefusedSecrets) as caught:
+    with pytest.raises(SecretsImportError) as caught:
         import_secrets_yaml(text)
-    messages = [f"{finding.message}; {finding.cure}" for finding in caught.value.findings]
+    messages = [f"{finding.message}; {finding.hint}" for finding in caught.value.findings]
     for value in (bundle.bootstrap_token, bundle.cluster_secret, bundle.k8s.key, bundle.secretbox_encryption_secret):
         assert not value or not any(value in message or value[:40] in message for message in messages)
     return messages
@@ -78,56 +78,56 @@ def test_talosctl_secrets_are_imported_unchanged(bundle: Bundle) -> None:
 
 INVALID_CAS: dict[str, tuple[Callable[[], KeyPair], str]] = {
     "key of another CA": (
-        lambda: KeyPair(authority().crt, authority().key),
+        lambda: KeyPair(make_ca().crt, make_ca().key),
         "certs.k8s.crt (CN=kubernetes) does not match its private key",
     ),
     "expired": (
-        lambda: authority(begin=NOW - 2 * YEAR, end=NOW - timedelta(days=1)),
+        lambda: make_ca(begin=NOW - 2 * YEAR, end=NOW - timedelta(days=1)),
         "certs.k8s.crt (CN=kubernetes) expired on",
     ),
     "not yet valid": (
-        lambda: authority(begin=NOW + timedelta(days=2)),
+        lambda: make_ca(begin=NOW + timedelta(days=2)),
         "certs.k8s.crt (CN=kubernetes) is not valid before",
     ),
-    "not a CA": (lambda: authority(is_ca=False), "certs.k8s.crt (CN=kubernetes) is not a CA certificate"),
-    "no basic constraints": (lambda: authority(is_ca=None), "is not a CA certificate"),
-    "cannot sign certificates": (lambda: authority(signs=False), "is not a CA certificate"),
+    "not a CA": (lambda: make_ca(is_ca=False), "certs.k8s.crt (CN=kubernetes) is not a CA certificate"),
+    "no basic constraints": (lambda: make_ca(is_ca=None), "is not a CA certificate"),
+    "cannot sign certificates": (lambda: make_ca(signs=False), "is not a CA certificate"),
     "server auth only": (
-        lambda: authority(usages=[ExtendedKeyUsageOID.SERVER_AUTH]),
+        lambda: make_ca(usages=[ExtendedKeyUsageOID.SERVER_AUTH]),
         "certs.k8s.crt (CN=kubernetes) does not allow both server and client authentication",
     ),
     "intermediate": (
-        lambda: authority(issuer=ec.generate_private_key(ec.SECP256R1())),
+        lambda: make_ca(issuer=ec.generate_private_key(ec.SECP256R1())),
         "is an intermediate CA, which Talos does not support",
     ),
     "chain": (
-        lambda: replace(one := authority(), crt=one.crt + authority().crt),
+        lambda: replace(one := make_ca(), crt=one.crt + make_ca().crt),
         "contains 2 certificates, but Talos requires one self-signed CA and no chain; keep only the one that matches",
     ),
     "1024-bit RSA": (
-        lambda: authority(rsa.generate_private_key(65537, 1024)),
+        lambda: make_ca(rsa.generate_private_key(65537, 1024)),
         "certs.k8s.key is a 1024-bit RSA key, and the minimum is 2048; replace the key on the source cluster first",
     ),
     "curve that Go does not support": (
-        lambda: authority(ec.generate_private_key(ec.SECP256K1())),
+        lambda: make_ca(ec.generate_private_key(ec.SECP256K1())),
         "certs.k8s.key uses the curve secp256k1; Talos supports P-256, P-384 and P-521",
     ),
     "encrypted PKCS8 key": (
-        lambda: encrypted(authority(), PrivateFormat.PKCS8),
+        lambda: encrypted(make_ca(), PrivateFormat.PKCS8),
         "certs.k8s.key is encrypted with a passphrase; decrypt it",
     ),
     "encrypted traditional key": (
-        lambda: encrypted(authority(), PrivateFormat.TraditionalOpenSSL),
+        lambda: encrypted(make_ca(), PrivateFormat.TraditionalOpenSSL),
         "certs.k8s.key is encrypted with a passphrase; decrypt it",
     ),
-    "no key": (lambda: replace(authority(), key="hello"), "certs.k8s.key contains no PEM private key"),
+    "no key": (lambda: replace(make_ca(), key="hello"), "certs.k8s.key contains no PEM private key"),
     "two keys": (
-        lambda: replace(one := authority(), key=one.key + authority().key),
+        lambda: replace(one := make_ca(), key=one.key + make_ca().key),
         "certs.k8s.key contains 2 private keys, not one",
     ),
-    "DSA key": (lambda: replace(authority(), key=dsa_key()), "it is not an RSA, EC or Ed25519 key"),
+    "DSA key": (lambda: replace(make_ca(), key=dsa_key()), "it is not an RSA, EC or Ed25519 key"),
     "corrupt certificate": (
-        lambda: replace(authority(), crt="-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"),
+        lambda: replace(make_ca(), crt="-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"),
         "certs.k8s.crt is not a valid certificate: it cannot be parsed",
     ),
 }
@@ -153,7 +153,7 @@ def test_unusable_ca_is_rejected_with_its_path(bundle: Bundle, case: str) -> Non
 
 def test_unrelated_file_gives_a_single_error() -> None:
     for text in ("", "- a\n", "context: a\n", "machine: {token: hunter2}\ncluster: {id: a}\n"):
-        with pytest.raises(RefusedSecrets) as caught:
+        with pytest.raises(SecretsImportError) as caught:
             import_secrets_yaml(text)
         (error,) = caught.value.findings
         assert error.message.startswith("contains no machine secrets: ")
@@ -161,7 +161,7 @@ def test_unrelated_file_gives_a_single_error() -> None:
 
 @pytest.mark.parametrize("name", ["etcd", "k8s", "k8s_aggregator", "os"])
 def test_every_ca_is_checked_for_expiry(bundle: Bundle, name: str) -> None:
-    expired = authority(begin=NOW - 2 * YEAR, end=NOW - timedelta(days=1))
+    expired = make_ca(begin=NOW - 2 * YEAR, end=NOW - timedelta(days=1))
     changed = {"etcd": replace(bundle, etcd=expired), "k8s": replace(bundle, k8s=expired)}
     changed |= {"k8s_aggregator": replace(bundle, k8s_aggregator=expired), "os": replace(bundle, os=expired)}
     (error,) = import_errors(changed[name])
@@ -204,9 +204,7 @@ def test_ed25519_service_account_key_is_rejected(bundle: Bundle) -> None:
 
 
 def test_all_errors_are_reported_together(bundle: Bundle) -> None:
-    errors = import_errors(
-        replace(bundle, k8s=authority(is_ca=False), etcd=KeyPair("", ""), bootstrap_token="hunter-2")
-    )
+    errors = import_errors(replace(bundle, k8s=make_ca(is_ca=False), etcd=KeyPair("", ""), bootstrap_token="hunter-2"))
     assert [message.split(" ")[0] for message in errors] == [
         "certs.etcd.crt",
         "certs.etcd.key",
@@ -224,9 +222,9 @@ def test_all_errors_are_reported_together(bundle: Bundle) -> None:
     ],
 )
 def test_pkcs8_keys_are_converted(bundle: Bundle, make: Callable[[], Signer]) -> None:
-    ca = authority(make())
+    ca = make_ca(make())
     pkcs8 = read_key(ca.key).private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
-    assert header(pkcs8) == "PRIVATE KEY"
+    assert pem_label(pkcs8) == "PRIVATE KEY"
     imported = import_secrets_yaml(write_secrets_yaml(replace(bundle, k8s=replace(ca, key=pkcs8))))
     assert imported.is_converted and imported.bundle == replace(bundle, k8s=ca)
 
@@ -276,20 +274,20 @@ AaMpQmtjpdD1vCFDp3kTVJaqz8Z8XbGlxKj4vA==
 
 def test_ca_expiring_within_a_year_gets_a_warning(bundle: Bundle) -> None:
     end = NOW + timedelta(days=20)
-    (warning,) = import_secrets_yaml(write_secrets_yaml(replace(bundle, etcd=authority(end=end)))).warnings
+    (warning,) = import_secrets_yaml(write_secrets_yaml(replace(bundle, etcd=make_ca(end=end)))).warnings
     assert warning.message == f"certs.etcd.crt expires on {end:%Y-%m-%d}, within a year"
 
 
 @pytest.mark.parametrize("name", ["etcd", "k8s_aggregator"])
 def test_shared_ca_gets_a_warning_even_after_renewal(bundle: Bundle, name: str) -> None:
     key = ec.generate_private_key(ec.SECP256R1())
-    pairs: dict[str, Any] = {"k8s": authority(key), name: authority(key, end=NOW + 5 * YEAR)}
+    pairs: dict[str, Any] = {"k8s": make_ca(key), name: make_ca(key, end=NOW + 5 * YEAR)}
     (warning,) = import_secrets_yaml(write_secrets_yaml(replace(bundle, **pairs))).warnings
-    assert "certs.k8s.crt" in warning.message and PLACES[f"{name}.crt"] in warning.message
+    assert "certs.k8s.crt" in warning.message and SECRETS_YAML_PATHS[f"{name}.crt"] in warning.message
 
 
 def test_cas_with_same_subject_but_different_keys_are_distinct(bundle: Bundle) -> None:
-    pairs: dict[str, Any] = {name: authority() for name in ("k8s", "etcd", "os")}
+    pairs: dict[str, Any] = {name: make_ca() for name in ("k8s", "etcd", "os")}
     assert import_secrets_yaml(write_secrets_yaml(replace(bundle, **pairs))).warnings == ()
 
 
@@ -297,15 +295,15 @@ def test_cas_with_same_subject_but_different_keys_are_distinct(bundle: Bundle) -
 def test_shared_talos_ca_is_rejected(bundle: Bundle, name: str) -> None:
     shared: dict[str, Any] = {name: bundle.os}
     (error,) = import_errors(replace(bundle, **shared))
-    assert error.startswith(f"certs.os.crt is the same CA as {PLACES[f'{name}.crt']},")
+    assert error.startswith(f"certs.os.crt is the same CA as {SECRETS_YAML_PATHS[f'{name}.crt']},")
 
 
 def test_sops_encrypted_file_is_recognized(bundle: Bundle) -> None:
-    with pytest.raises(RefusedSecrets, match="is encrypted with SOPS"):
+    with pytest.raises(SecretsImportError, match="is encrypted with SOPS"):
         import_secrets_yaml("cluster: {id: 'ENC[AES256_GCM,data:x]'}\nsops: {version: 3.9.0}\n")
 
 
 @pytest.mark.parametrize("text", ["", "[]", "a", "a: [", "---\na: 1\n---\nb: 1\n", "&a [*a]"])
 def test_file_without_secrets_is_rejected(text: str) -> None:
-    with pytest.raises(RefusedSecrets):
+    with pytest.raises(SecretsImportError):
         import_secrets_yaml(text)

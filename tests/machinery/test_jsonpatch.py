@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.machinery import ConfigError, parse_configuration
-from tests.machinery.texts import generated
+from tests.machinery.texts import generate_text
 
 VALID = [
     ('{"op": "replace", "path": "/machine/sysctls", "value": {"a": "b"}}', ("machine", "sysctls"), {"a": "b"}),
@@ -38,20 +38,20 @@ def test_operations_beyond_rfc_6902_behave_as_in_talos(
         with pytest.raises(
             ConfigError, match="type is an unknown key"
         ):  # the first segment is ignored, so the path is /type
-            generated(f"[{operation}]", machine_type="worker", talos_version="v1.11")
+            generate_text(f"[{operation}]", machine_type="worker", talos_version="v1.11")
         return
-    text = generated(f"[{operation}]", machine_type="worker", talos_version="v1.11")
+    text = generate_text(f"[{operation}]", machine_type="worker", talos_version="v1.11")
     assert path is None or parse_configuration(text).find(*path) == value
 
 
 @pytest.mark.parametrize(("operation", "message"), INVALID)
 def test_invalid_operation_is_rejected_with_reason(operation: str, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
-        generated(f"[{operation}]", machine_type="worker", talos_version="v1.11")
+        generate_text(f"[{operation}]", machine_type="worker", talos_version="v1.11")
 
 
 def test_consecutive_json_patches_are_applied_together() -> None:
     add, remove = ('[{"op": "add", "path": "/x", "value": 1}]', '[{"op": "remove", "path": "/x"}]')
-    generated(add, remove, machine_type="worker", talos_version="v1.11")
+    generate_text(add, remove, machine_type="worker", talos_version="v1.11")
     with pytest.raises(ConfigError, match="x is an unknown key"):
-        generated(add, machine_type="worker", talos_version="v1.11")
+        generate_text(add, machine_type="worker", talos_version="v1.11")

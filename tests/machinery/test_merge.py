@@ -5,7 +5,7 @@ import re
 import pytest
 
 from talos_stacks.machinery import ConfigError, check_cluster_endpoint
-from tests.machinery.texts import configured, generated, values
+from tests.machinery.texts import document_values, generate_and_parse, generate_text
 
 VOLUME = """
     apiVersion: v1alpha1
@@ -21,12 +21,12 @@ VOLUME = """
 
 def test_patch_without_provisioning_clears_selector_and_min_size() -> None:
     other = "\n    apiVersion: v1alpha1\n    kind: UserVolumeConfig\n    name: data\n    filesystem: {type: xfs}\n"
-    volume = values(configured(VOLUME, other), "UserVolumeConfig")
+    volume = document_values(generate_and_parse(VOLUME, other), "UserVolumeConfig")
     assert volume["provisioning"] == {"grow": True, "maxSize": "20GB"}
 
 
 def test_documents_with_different_names_are_not_merged() -> None:
-    configuration = configured(VOLUME, VOLUME.replace("name: data", "name: other"))
+    configuration = generate_and_parse(VOLUME, VOLUME.replace("name: data", "name: other"))
     assert [document.name for document in configuration.of_kind("UserVolumeConfig")] == ["data", "other"]
 
 
@@ -34,64 +34,66 @@ def test_interfaces_merge_by_selector_unless_physical_is_set() -> None:
     first = "machine: {network: {interfaces: [{deviceSelector: {%s}, dhcp: true}]}}\n"
     second = "machine: {network: {interfaces: [{deviceSelector: {%s}, mtu: 9000}]}}\n"
     for selector, count in (("driver: virtio", 1), ("physical: true", 2)):
-        configuration = configured(first % selector, second % selector)
+        configuration = generate_and_parse(first % selector, second % selector)
         assert len(configuration.find("machine", "network", "interfaces")) == count
 
 
 def test_vlans_merge_by_id() -> None:
     patch = "machine: {network: {interfaces: [{interface: eth0, vlans: [{vlanId: %d, %s}]}]}}\n"
-    configuration = configured(patch % (5, "dhcp: true"), patch % (5, "mtu: 1400"), patch % (6, "mtu: 1400"))
+    configuration = generate_and_parse(patch % (5, "dhcp: true"), patch % (5, "mtu: 1400"), patch % (6, "mtu: 1400"))
     vlans = configuration.find("machine", "network", "interfaces")[0]["vlans"]
     assert vlans == [{"routes": [], "vlanId": 5, "dhcp": True, "mtu": 1400}, {"routes": [], "vlanId": 6, "mtu": 1400}]
 
 
 def test_false_overrides_but_empty_string_does_not() -> None:
-    configuration = configured("machine:\n  install: {disk: '', wipe: true}\n", "machine:\n  install: {wipe: false}\n")
+    configuration = generate_and_parse(
+        "machine:\n  install: {disk: '', wipe: true}\n", "machine:\n  install: {wipe: false}\n"
+    )
     assert configuration.find("machine", "install", "disk") == "/dev/sda"
     assert configuration.find("machine", "install", "wipe") is False
 
 
 def test_empty_value_overrides_argument_but_not_label() -> None:
     labels = "machine: {nodeLabels: {zone: '%s'}, kubelet: {extraArgs: {v: '%s'}}}\n"
-    configuration = configured(labels % ("a", "4"), labels % ("", ""))
+    configuration = generate_and_parse(labels % ("a", "4"), labels % ("", ""))
     assert configuration.find("machine", "nodeLabels", "zone") == "a"
     assert configuration.find("machine", "kubelet", "extraArgs") == {"v": ""}
 
 
 def test_certificates_are_replaced_whole() -> None:
-    configuration = configured("machine: {ca: {crt: YWJj}}\n")
+    configuration = generate_and_parse("machine: {ca: {crt: YWJj}}\n")
     assert configuration.key_pair("machine", "ca").crt == "abc"
     assert configuration.key_pair("machine", "ca").key == ""
 
 
 def test_endpoint_keeps_parts_that_the_patch_omits() -> None:
     patch = "cluster: {controlPlane: {endpoint: 'https://other:7443/path'}}\n"
-    configuration = configured(patch, "cluster: {controlPlane: {endpoint: 'https://third'}}\n")
+    configuration = generate_and_parse(patch, "cluster: {controlPlane: {endpoint: 'https://third'}}\n")
     assert configuration.endpoint == "https://third/path"
 
 
 def test_conflicting_documents_are_rejected() -> None:
     link = "apiVersion: v1alpha1\nkind: %s\nname: eth0\n"
     with pytest.raises(ConfigError, match="VLANConfig/eth0 and LinkConfig/eth0 are mutually exclusive"):
-        configured(link % "LinkConfig", link % "VLANConfig")
+        generate_and_parse(link % "LinkConfig", link % "VLANConfig")
 
 
 def test_routing_rules_cannot_be_merged() -> None:
     rule = "apiVersion: v1alpha1\nkind: RoutingRuleConfig\nname: '1000'\ntable: '100'\n"
     with pytest.raises(ConfigError, match="src cannot be merged"):
-        configured(rule, rule)
+        generate_and_parse(rule, rule)
 
 
 def test_patches_do_not_change_each_other_or_later_nodes() -> None:
     patch = "machine: {certSANs: [a], nodeLabels: {k: v}}\n"
-    first = generated(patch, "machine: {certSANs: [b], nodeLabels: {k: w}}\n")
-    assert first != generated(patch)
-    assert generated(patch, "machine: {certSANs: [b], nodeLabels: {k: w}}\n") == first
+    first = generate_text(patch, "machine: {certSANs: [b], nodeLabels: {k: w}}\n")
+    assert first != generate_text(patch)
+    assert generate_text(patch, "machine: {certSANs: [b], nodeLabels: {k: w}}\n") == first
 
 
 def test_error_names_the_invalid_patch() -> None:
     with pytest.raises(ConfigError) as caught:
-        generated("machine: {certSANs: [a]}\n", "machine: {certSAN: [a]}\n")
+        generate_text("machine: {certSANs: [a]}\n", "machine: {certSAN: [a]}\n")
     assert str(caught.value).startswith("patch 1: ")
 
 
@@ -106,7 +108,7 @@ def test_error_names_the_invalid_patch() -> None:
 )
 def test_inapplicable_json_patch_is_rejected(patch: str, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
-        generated(patch, talos_version="v1.11")
+        generate_text(patch, talos_version="v1.11")
 
 
 def test_json_patches_add_move_copy_and_remove_up_to_contract_1_11() -> None:
@@ -115,7 +117,7 @@ def test_json_patches_add_move_copy_and_remove_up_to_contract_1_11() -> None:
         '"path":"/machine/certSANs/0"},{"op":"move","from":"/machine/kubelet/image","path":"/machine/install/image"},'
         '{"op":"remove","path":"/machine/nodeLabels"}]'
     )
-    configuration = configured(operations, talos_version="v1.11")
+    configuration = generate_and_parse(operations, talos_version="v1.11")
     assert configuration.find("machine", "certSANs") == ["a", "a"]
     assert configuration.find("machine", "install", "image") == "ghcr.io/siderolabs/kubelet:v1.33.0"
     assert configuration.find("machine", "nodeLabels") is None
@@ -132,26 +134,27 @@ def test_cluster_endpoint_must_be_an_https_url(endpoint: str) -> None:
 @pytest.mark.parametrize("version", ["", "v1", "one", "v1.x", "1.13-alpha"])
 def test_malformed_talos_version_is_rejected(version: str) -> None:
     with pytest.raises(ConfigError, match=re.escape(f'"{version}" is not a Talos version')):
-        generated(talos_version=version)
+        generate_text(talos_version=version)
 
 
 def test_contract_before_1_8_is_rejected() -> None:
     with pytest.raises(ConfigError, match=r"contract v1.7 is older than v1.8"):
-        generated(talos_version="v1.7.0")
+        generate_text(talos_version="v1.7.0")
 
 
 @pytest.mark.parametrize("patch", ["", "machine:{token:hush}", "@hush"])
 def test_single_word_patch_is_rejected_without_quoting_it(patch: str) -> None:
     with pytest.raises(ConfigError, match="no such file") as caught:
-        generated(patch)
+        generate_text(patch)
     assert "hush" not in str(caught.value)
 
 
 def test_image_rule_replaces_last_rule_for_same_image() -> None:
     head = "apiVersion: v1alpha1\nkind: ImageVerificationConfig\nrules:\n"
     first = head + "  - {image: a/*, skip: true}\n  - {image: a/*, deny: true}\n  - {image: b/*, skip: true}\n"
-    verification = values(
-        configured(first, head + "  - {image: a/*, keyless: {issuer: i, subject: s}}\n"), "ImageVerificationConfig"
+    verification = document_values(
+        generate_and_parse(first, head + "  - {image: a/*, keyless: {issuer: i, subject: s}}\n"),
+        "ImageVerificationConfig",
     )
     kinds = [tuple(set(rule) - {"image"}) for rule in verification["rules"]]
     assert kinds == [("skip",), ("keyless",), ("skip",)]
@@ -160,6 +163,6 @@ def test_image_rule_replaces_last_rule_for_same_image() -> None:
 @pytest.mark.parametrize("value", ["{a: 2024-01-01}", "{a: {1: b}}"])
 def test_uncopyable_value_blocks_later_patches(value: str) -> None:
     patch = f"machine: {{kubelet: {{extraConfig: {value}}}}}\n"
-    generated(patch)
+    generate_text(patch)
     with pytest.raises(ConfigError, match="cannot apply a patch after one with an unquoted date"):
-        generated(patch, "machine: {token: a}\n")
+        generate_text(patch, "machine: {token: a}\n")

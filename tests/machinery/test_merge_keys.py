@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.machinery import ConfigError
-from tests.machinery.texts import configured
+from tests.machinery.texts import generate_and_parse
 
 ANCHOR = 'machine:\n  sysctls: &s {a: "1", b: "2"}\n'
 
@@ -17,11 +17,11 @@ ANCHOR = 'machine:\n  sysctls: &s {a: "1", b: "2"}\n'
     ],
 )
 def test_alias_is_merged_into_map_of_strings(text: str, expected: dict[str, str]) -> None:
-    assert configured(ANCHOR + text).find("machine", "sysfs") == expected
+    assert generate_and_parse(ANCHOR + text).find("machine", "sysfs") == expected
 
 
 def test_merge_keys_can_be_chained() -> None:
-    configuration = configured(ANCHOR + '  sysfs: &t {<<: *s, c: "3"}\n  env: {<<: *t, d: "4"}\n')
+    configuration = generate_and_parse(ANCHOR + '  sysfs: &t {<<: *s, c: "3"}\n  env: {<<: *t, d: "4"}\n')
     assert configuration.find("machine", "env") == {"a": "1", "b": "2", "c": "3", "d": "4"}
 
 
@@ -39,4 +39,4 @@ def test_merge_keys_can_be_chained() -> None:
 )
 def test_other_uses_of_merge_key_are_rejected(text: str, message: str) -> None:
     with pytest.raises(ConfigError, match=message):
-        configured(ANCHOR + text)
+        generate_and_parse(ANCHOR + text)

@@ -20,7 +20,7 @@ from talos_stacks.machinery import (
     read_secrets_yaml,
     talosconfig,
 )
-from talos_stacks.machinery.pem import header, read_key
+from talos_stacks.machinery.pem import pem_label, read_key
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
 
@@ -66,7 +66,7 @@ def test_ca_key_types_and_subjects_match_talos(
 ) -> None:
     pair: KeyPair = getattr(bundle, name)
     ca = certificate(pair.crt)
-    assert header(pair.key) == pem
+    assert pem_label(pair.key) == pem
     assert isinstance(read_key(pair.key), kind)
     assert read_key(pair.key).public_key() == ca.public_key()
     assert ca.subject.rfc4514_string() == organization
@@ -94,7 +94,7 @@ def test_client_certificate_is_admin_and_signed_by_ca(bundle: Bundle) -> None:
     client.verify_directly_issued_by(certificate(bundle.os.crt))
     assert client.subject.rfc4514_string() == "O=os:admin"
     assert client.not_valid_after_utc == now + timedelta(hours=8760)
-    assert header(pair.key) == "ED25519 PRIVATE KEY"
+    assert pem_label(pair.key) == "ED25519 PRIVATE KEY"
 
 
 def test_talosconfig_has_cluster_endpoints_and_client(bundle: Bundle) -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.machinery.urls import go_url
+from talos_stacks.machinery.urls import parse_go_url
 
 NORMALIZED = {
     "https://x/a b": "https://x/a%20b",
@@ -26,15 +26,15 @@ INVALID = ["https://x/%zz", "http://x:y", "https://u:p w@x/", "https://%41/", "h
 
 @pytest.mark.parametrize(("text", "written"), NORMALIZED.items())
 def test_url_is_formatted_as_in_go(text: str, written: str) -> None:
-    assert go_url(text).text == written
-    assert go_url(written).text == written
+    assert parse_go_url(text).text == written
+    assert parse_go_url(written).text == written
 
 
 @pytest.mark.parametrize("text", INVALID)
 def test_url_that_go_cannot_parse_is_rejected(text: str) -> None:
     with pytest.raises(ValueError, match="a URL"):
-        go_url(text)
+        parse_go_url(text)
 
 
 def test_merge_prefers_parts_of_the_later_url() -> None:
-    assert go_url("https://x:1/a?b#c").merged(go_url("http://y/d")).text == "http://y/d?b#c"
+    assert parse_go_url("https://x:1/a?b#c").merged(parse_go_url("http://y/d")).text == "http://y/d?b#c"

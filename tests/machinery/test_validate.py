@@ -4,7 +4,7 @@ import pytest
 
 from talos_stacks.findings import Path
 from talos_stacks.machinery import ConfigError, parse_configuration, validate
-from tests.machinery.texts import configured, generated, has_place
+from tests.machinery.texts import generate_and_parse, generate_text, has_valid_path
 
 KEY = "OJ34O6J1z4ZZB+t16c+vYrzIrKddxyU3Z2eLhwYzqE8="
 
@@ -140,12 +140,12 @@ def assert_rejected(text: str, message: str) -> None:
 
 @pytest.mark.parametrize(("patch", "message"), CONTROL_PLANE)
 def test_invalid_control_plane_config_is_rejected(patch: str, message: str) -> None:
-    assert_rejected(generated(patch + "\n"), message)
+    assert_rejected(generate_text(patch + "\n"), message)
 
 
 @pytest.mark.parametrize(("patch", "message"), WORKER)
 def test_invalid_worker_config_is_rejected(patch: str, message: str) -> None:
-    assert_rejected(generated(patch + "\n", machine_type="worker"), message)
+    assert_rejected(generate_text(patch + "\n", machine_type="worker"), message)
 
 
 @pytest.mark.parametrize(("kind", "text", "message"), DOCUMENTS)
@@ -172,12 +172,12 @@ def test_invalid_typed_document_is_rejected(kind: str, text: str, message: str) 
     ],
 )
 def test_v1alpha1_field_conflicts_with_its_document(patch: str, kind: str, text: str, message: str) -> None:
-    assert_rejected(generated(patch + "\n", document(kind, text)), message)
+    assert_rejected(generate_text(patch + "\n", document(kind, text)), message)
 
 
 ALL_INVALID = [
-    *(generated(patch + "\n") for patch, _ in CONTROL_PLANE),
-    *(generated(patch + "\n", machine_type="worker") for patch, _ in WORKER),
+    *(generate_text(patch + "\n") for patch, _ in CONTROL_PLANE),
+    *(generate_text(patch + "\n", machine_type="worker") for patch, _ in WORKER),
     *(document(kind, text) for kind, text, _ in DOCUMENTS),
 ]
 
@@ -186,7 +186,7 @@ ALL_INVALID = [
 def test_every_problem_has_a_valid_schema_path(text: str) -> None:
     with pytest.raises(ConfigError) as caught:
         validate(parse_configuration(text, "v1.13.9"))
-    assert all(map(has_place, caught.value.problems))
+    assert all(map(has_valid_path, caught.value.problems))
 
 
 @pytest.mark.parametrize(
@@ -207,7 +207,7 @@ def test_every_problem_has_a_valid_schema_path(text: str) -> None:
 )
 def test_problem_has_the_most_specific_path(patch: str, path: Path) -> None:
     with pytest.raises(ConfigError) as caught:
-        validate(parse_configuration(generated(patch + "\n")))
+        validate(parse_configuration(generate_text(patch + "\n")))
     (problem,) = caught.value.problems
     assert problem.path[: len(path)] == path
 
@@ -215,13 +215,13 @@ def test_problem_has_the_most_specific_path(patch: str, path: Path) -> None:
 def test_all_problems_are_reported_together_without_secrets() -> None:
     patch = "machine: {ca: {$patch: delete}, install: {$patch: delete}, token: hush}\npersist: false\n"
     with pytest.raises(ConfigError) as caught:
-        validate(configured(patch))
+        validate(generate_and_parse(patch))
     assert len(caught.value.problems) == 4
     assert "hush" not in str(caught.value)
 
 
 def test_talos_1_14_requires_encryption_at_rest() -> None:
-    text = generated("cluster: {secretboxEncryptionSecret: {$patch: delete}}")
+    text = generate_text("cluster: {secretboxEncryptionSecret: {$patch: delete}}")
     validate(parse_configuration(text, "v1.13.9"))
     with pytest.raises(ConfigError, match=r"secretboxEncryptionSecret is required from Talos 1\.14"):
         validate(parse_configuration(text, "v1.14.1"))
@@ -229,24 +229,24 @@ def test_talos_1_14_requires_encryption_at_rest() -> None:
 
 def test_warnings_are_returned() -> None:
     patch = "machine: {type: init, install: {extensions: [{image: a}]}}\ncluster: {network: {cni: {name: custom}}}\n"
-    assert [str(warning).split(" ")[0] for warning in validate(configured(patch))] == [
+    assert [str(warning).split(" ")[0] for warning in validate(generate_and_parse(patch))] == [
         "machine.install.extensions",
         "cluster.network.cni.urls",
     ]
 
 
 def test_container_mode_needs_no_install_section() -> None:
-    assert validate(configured("machine: {install: {$patch: delete}}\n"), "container") == ()
+    assert validate(generate_and_parse("machine: {install: {$patch: delete}}\n"), "container") == ()
 
 
 def test_runtime_validation_rejects_unsupported_kubernetes_version() -> None:
-    configuration = configured("machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:v1.30.0'}}\n")
+    configuration = generate_and_parse("machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:v1.30.0'}}\n")
     assert validate(configuration) == ()
     with pytest.raises(
         ConfigError, match=r"machine.kubelet.image: Talos 1.13 supports Kubernetes 1.31 to 1.36, not 1.30"
     ):
         validate(configuration, at_runtime=True)
-    old = parse_configuration(generated(talos_version="v1.11"), "v1.11.6")
+    old = parse_configuration(generate_text(talos_version="v1.11"), "v1.11.6")
     assert validate(old, at_runtime=True) == ()
 
 
@@ -260,7 +260,7 @@ def test_auto_off_without_hostname_depends_on_the_release() -> None:
 def test_config_text_is_not_mistaken_for_line_or_value() -> None:
     interface = """machine: {network: {interfaces: [{interface: 'line 9: "b"', addresses: [x]}]}}\n"""
     with pytest.raises(ConfigError) as caught:
-        validate(configured(interface))
+        validate(generate_and_parse(interface))
     (problem,) = caught.value.problems
     assert (problem.line, problem.value) == (None, "x")
     assert problem.path == ("machine", "network", "interfaces", 0)
@@ -269,4 +269,4 @@ def test_config_text_is_not_mistaken_for_line_or_value() -> None:
 
 def test_annotations_may_contain_binary_data() -> None:
     """Talos only counts the bytes of annotations, and accepts any value."""
-    validate(configured('machine: {nodeAnnotations: {a: !!binary "//8="}, install: {disk: /dev/sda}}'), "metal")
+    validate(generate_and_parse('machine: {nodeAnnotations: {a: !!binary "//8="}, install: {disk: /dev/sda}}'), "metal")

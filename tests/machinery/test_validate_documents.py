@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from talos_stacks.machinery import ConfigError, parse_configuration, validate
-from tests.machinery.texts import has_place
+from tests.machinery.texts import has_valid_path
 
 RELEASE = "v1.14.1"
 PEM = "-----BEGIN CERTIFICATE-----\nYWJj\n-----END CERTIFICATE-----\n"
@@ -221,7 +221,7 @@ def messages(text: str, mode: str = "cloud") -> list[str]:
     try:
         validate(parse_configuration(text, RELEASE), mode)
     except ConfigError as error:
-        assert all(map(has_place, error.problems))
+        assert all(map(has_valid_path, error.problems))
         return [str(problem) for problem in error.problems]
     return []
 

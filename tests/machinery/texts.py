@@ -7,16 +7,16 @@ from typing import Any
 
 from talos_stacks.machinery import Configuration, GenerateArgs, generate_configuration, parse_configuration
 from talos_stacks.machinery.problems import Problem
-from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Anything, ListOf, MapOf, Struct, Type
+from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, AnyMap, ListOf, MapOf, Struct, Type
 from tests.machinery.golden import BUNDLE
 
 
-def generated(*patches: str, machine_type: str = "controlplane", talos_version: str = "v1.13") -> str:
+def generate_text(*patches: str, machine_type: str = "controlplane", talos_version: str = "v1.13") -> str:
     """Generate a config with the given patches, which may be indented."""
     return generate_configuration(arguments(*patches, machine_type=machine_type, talos_version=talos_version))
 
 
-def whole(text: str) -> str:
+def with_api_version(text: str) -> str:
     """Add the apiVersion to each document that has only a kind."""
     return re.sub(r"(?<!v1alpha1\n)^kind: ", "apiVersion: v1alpha1\nkind: ", text, flags=re.MULTILINE)
 
@@ -35,19 +35,21 @@ def arguments(*patches: str, machine_type: str = "controlplane", talos_version: 
     )
 
 
-def configured(*patches: str, machine_type: str = "controlplane", talos_version: str = "v1.13") -> Configuration:
+def generate_and_parse(
+    *patches: str, machine_type: str = "controlplane", talos_version: str = "v1.13"
+) -> Configuration:
     """Generate a config and parse it as Talos 1.14 for contract 1.14, or as Talos 1.13 for older contracts."""
     machine = "v1.14.1" if talos_version == "v1.14" else "v1.13.9"
-    return parse_configuration(generated(*patches, machine_type=machine_type, talos_version=talos_version), machine)
+    return parse_configuration(generate_text(*patches, machine_type=machine_type, talos_version=talos_version), machine)
 
 
-def values(configuration: Configuration, kind: str) -> dict[str, Any]:
+def document_values(configuration: Configuration, kind: str) -> dict[str, Any]:
     """Return the values of the only document of a kind."""
     (document,) = configuration.of_kind(kind)
     return document.values
 
 
-def has_place(problem: Problem) -> bool:
+def has_valid_path(problem: Problem) -> bool:
     """Return whether a problem has a location that exists in the Talos schema."""
     kind: Type | None = DOCUMENTS[problem.document.split("/")[0]] if problem.document else V1ALPHA1
     for part in problem.path:
@@ -55,6 +57,6 @@ def has_place(problem: Problem) -> bool:
             kind = kind.item
         elif isinstance(kind, Struct):
             kind = next((field.type for field in kind.fields if field.name == part), None)
-        elif not isinstance(kind, Anything):
+        elif not isinstance(kind, AnyMap):
             return False
     return kind is not None and bool(problem.path or problem.document)

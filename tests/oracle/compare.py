@@ -8,7 +8,7 @@ from typing import Any
 from talos_stacks.machinery import ConfigError, GenerateArgs, generate_configuration, parse_configuration, validate
 from talos_stacks.machinery.base import INSTALLER
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from tests.oracle.library import Answer, Question, ask
+from tests.oracle.library import Request, Response, query_library
 
 MODES = ("metal", "cloud")
 # Talos 1.14 single-quotes strings that YAML 1.1 reads as other types. Older releases and our port double-quote them.
@@ -19,7 +19,7 @@ DISK = "/dev/sda"  # the default of `talosctl gen config`
 
 
 @dataclass(frozen=True)
-class Make:
+class GenerateCase:
     """A test case that generates a config from arguments and patches."""
 
     name: str
@@ -31,7 +31,7 @@ class Make:
         return ".".join(map(str, self.args.release))
 
     @property
-    def question(self) -> Question:
+    def question(self) -> Request:
         """The request for the Go library."""
         args = self.args
         inputs = {
@@ -46,7 +46,7 @@ class Make:
         }
         return {"make": inputs, "patches": list(args.patches)}
 
-    def ours(self) -> Answer:
+    def ours(self) -> Response:
         """Return our result, in the format of the Go library's response."""
         try:
             return {"text": generate_configuration(self.args)}
@@ -55,7 +55,7 @@ class Make:
 
 
 @dataclass(frozen=True)
-class Read:
+class ParseCase:
     """A test case that parses, serializes and validates a config as a given Talos release does."""
 
     name: str
@@ -63,11 +63,11 @@ class Read:
     release: str
 
     @property
-    def question(self) -> Question:
+    def question(self) -> Request:
         """The request for the Go library."""
         return {"read": self.text, "modes": MODES}
 
-    def ours(self) -> Answer:
+    def ours(self) -> Response:
         """Return our result, in the format of the Go library's response."""
         try:
             configuration = parse_configuration(self.text, f"v{self.release}")
@@ -89,30 +89,30 @@ class Difference:
 
     name: str
     description: str
-    question: Question = field(repr=False)
+    question: Request = field(repr=False)
 
 
-def differences(pairs: Sequence[Make | Read]) -> list[Difference]:
+def differences(pairs: Sequence[GenerateCase | ParseCase]) -> list[Difference]:
     """Return the cases that differ in acceptance, in the serialized text, or in validation in any mode."""
     result: list[Difference] = []
     for release in sorted({pair.release for pair in pairs}):
         cases = [pair for pair in pairs if pair.release == release]
         questions = [pair.question for pair in cases]
-        for pair, question, theirs in zip(cases, questions, ask(release, questions), strict=True):
+        for pair, question, theirs in zip(cases, questions, query_library(release, questions), strict=True):
             description = "; ".join(_compare_answers(_our_answer(pair), theirs))
             if description:
                 result.append(Difference(pair.name, f"Talos {release}: {description}", question))
     return result
 
 
-def _our_answer(pair: Make | Read) -> Answer:
+def _our_answer(pair: GenerateCase | ParseCase) -> Response:
     try:
         return pair.ours()
     except Exception as error:  # report a crash as a difference, and continue with the other cases
         return {"error": "", "crash": repr(error)}
 
 
-def _compare_answers(ours: Answer, theirs: Answer) -> Iterable[str]:
+def _compare_answers(ours: Response, theirs: Response) -> Iterable[str]:
     if "crash" in ours:
         yield f"machinery crashes with {ours['crash']}"
     elif ("error" in ours) != ("error" in theirs):
@@ -129,7 +129,7 @@ def _compare_answers(ours: Answer, theirs: Answer) -> Iterable[str]:
                 yield f"{mode}: machinery warns {validation['warnings']}, Talos {other.get('warnings', [])}"
 
 
-def _describe_disagreement(prefix: str, ours: Answer, theirs: Answer) -> str:
+def _describe_disagreement(prefix: str, ours: Response, theirs: Response) -> str:
     if "error" in ours:
         return f"{prefix}machinery rejects it, Talos accepts it: {ours['error']}"
     return f"{prefix}machinery accepts it, Talos rejects it: {theirs['error']}"

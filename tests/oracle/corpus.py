@@ -8,24 +8,24 @@ from dataclasses import replace
 from pathlib import Path
 from textwrap import dedent
 
-from talos_stacks.machineconfig.generation import arguments as arguments_of
+from talos_stacks.machineconfig.generation import generate_args as arguments_of
 from talos_stacks.machinery import ConfigError, GenerateArgs, generate_configuration
 from talos_stacks.machinery.pki import generate_secrets
 from tests.machineconfig import golden as stacks
 from tests.machineconfig.stacks import DUAL, IN_DOCUMENTS
 from tests.machineconfig.stacks import stack as stack_of
 from tests.machinery import golden, texts
-from tests.oracle.compare import Make, Read
-from tests.oracle.library import MACHINES, ask
+from tests.oracle.compare import GenerateCase, ParseCase
+from tests.oracle.library import COMPARED_RELEASES, query_library
 from tests.oracle.patches import (
     LINES,
     NEWEST,
-    OF_PATCHES,
+    PATCH_RELEASE,
     documents,
-    lists_of_one,
     patches,
-    places_of_scalars,
-    words_of,
+    sample_values,
+    scalar_templates,
+    single_item_lists,
 )
 from tests.oracle.variations import variations
 
@@ -34,12 +34,12 @@ TESTS = Path(__file__).parents[1]
 DOCUMENTS = Path(__file__).parent / "documents.yaml"
 
 
-def recorded() -> list[Make | Read]:
+def recorded_cases() -> list[GenerateCase | ParseCase]:
     """Return the cases recorded from the real provider, with each config also parsed by every release."""
-    return with_readings([Make(f"recorded {case['name']}", golden.arguments(case)) for case in golden.CASES])
+    return with_parse_cases([GenerateCase(f"recorded {case['name']}", golden.arguments(case)) for case in golden.CASES])
 
 
-def of_stacks() -> list[Make | Read]:
+def stack_cases() -> list[GenerateCase | ParseCase]:
     """Return every node of the example stacks and of two dual-stack ones, with its patches and fake secrets."""
     pairs = []
     dual = {"dual-stack": stack_of(**DUAL), "dual-stack-1.14": stack_of(**DUAL, versions=IN_DOCUMENTS)}
@@ -49,57 +49,60 @@ def of_stacks() -> list[Make | Read]:
             args = replace(
                 arguments_of(topology, topology.node(name), node_patches, golden.BUNDLE), encryption="", tolerant=False
             )
-            pairs.append(Make(f"{stack} {name}", args))
+            pairs.append(GenerateCase(f"{stack} {name}", args))
             pairs += [
-                Make(f"{stack} {name} {patch.source}", replace(args, patches=(patch.text,))) for patch in node_patches
+                GenerateCase(f"{stack} {name} {patch.source}", replace(args, patches=(patch.text,)))
+                for patch in node_patches
             ]
-    return with_readings(pairs)
+    return with_parse_cases(pairs)
 
 
-def of_tests() -> list[Make | Read]:
+def sample_cases() -> list[GenerateCase | ParseCase]:
     """Return every string in the tests that could be a patch, on both machine types, and every YAML file."""
     samples = {text: location for path in sorted(TESTS.rglob("*.py")) for location, text in _yaml_literals(path)}
-    pairs = with_readings([make for text, location in samples.items() for make in patched(location, text)])
-    pairs += [read for text, location in samples.items() for read in alone(location, texts.whole(text))]
+    pairs = with_parse_cases([make for text, location in samples.items() for make in patch_cases(location, text)])
+    pairs += [
+        read for text, location in samples.items() for read in standalone_cases(location, texts.with_api_version(text))
+    ]
     for path in sorted(TESTS.rglob("*.yaml")):
-        pairs += readings(str(path.relative_to(TESTS)), path.read_text(encoding="utf-8"))
+        pairs += parse_cases(str(path.relative_to(TESTS)), path.read_text(encoding="utf-8"))
     return pairs
 
 
-def of_documents() -> list[Make | Read]:
+def document_cases() -> list[GenerateCase | ParseCase]:
     """Return the newest library's own configs, extended with documents.yaml, and variations of them."""
     secrets = generate_secrets("v1.6")  # this contract's keys are fast to generate and parse
-    pairs: list[Make | Read] = []
+    pairs: list[GenerateCase | ParseCase] = []
     for kind, extra_documents in (("controlplane", DOCUMENTS.read_text(encoding="utf-8")), ("worker", "")):
         args = replace(texts.arguments(machine_type=kind, talos_version="v1.14"), machine_secrets=secrets)
-        (answer,) = ask(MACHINES[-1], [Make(kind, args).question])
+        (answer,) = query_library(COMPARED_RELEASES[-1], [GenerateCase(kind, args).question])
         whole = answer["text"] + extra_documents
-        pairs.append(Read(kind, whole, MACHINES[-1]))
-        pairs += [Read(f"{kind} {change}", text, MACHINES[-1]) for change, text in variations(whole)]
+        pairs.append(ParseCase(kind, whole, COMPARED_RELEASES[-1]))
+        pairs += [ParseCase(f"{kind} {change}", text, COMPARED_RELEASES[-1]) for change, text in variations(whole)]
     return pairs
 
 
-def of_deletions() -> list[Make | Read]:
+def deletion_cases() -> list[GenerateCase | ParseCase]:
     """Return one-item lists, each followed by a patch that deletes the item by one of its scalar fields."""
     return [
-        Make(
+        GenerateCase(
             f"{patch} without it",
             texts.arguments(patch, patch.replace("}]", ", $patch: delete}]"), talos_version=version),
         )
-        for version, release in (("v1.13", OF_PATCHES), ("v1.14", NEWEST))
-        for patch in lists_of_one(release)
+        for version, release in (("v1.13", PATCH_RELEASE), ("v1.14", NEWEST))
+        for patch in single_item_lists(release)
     ]
 
 
-def of_encryption() -> list[Make | Read]:
+def encryption_cases() -> list[GenerateCase | ParseCase]:
     """Return control plane configs for each encryption-at-rest mode and format, parsed by every release."""
     secrets = generate_secrets("v1.6")
-    pairs: list[Make | Read] = []
+    pairs: list[GenerateCase | ParseCase] = []
     for mode in ("none", "reads", "writes"):
         for contract, runs in (("v1.13", "v1.13.9"), ("v1.13", "v1.14.1"), ("v1.14", "v1.14.1")):
             args = replace(texts.arguments(talos_version=contract), runs=runs, encryption=mode, machine_secrets=secrets)
             text = generate_configuration(args)
-            pairs += readings(f"{mode} {contract} {runs}", text)
+            pairs += parse_cases(f"{mode} {contract} {runs}", text)
     return pairs
 
 
@@ -113,10 +116,12 @@ def _could_be_a_patch(text: str) -> bool:
     return ":" in text and ("\n" in text or text.lstrip().startswith(("{", "["))) and len(text) < 1 << 16
 
 
-def patched(location: str, *patches: str) -> list[Make]:
+def patch_cases(location: str, *patches: str) -> list[GenerateCase]:
     """Return cases that apply the patches to a control plane and a worker, before and from contract 1.14."""
     return [
-        Make(f"{location} on {kind} {version}", texts.arguments(*patches, machine_type=kind, talos_version=version))
+        GenerateCase(
+            f"{location} on {kind} {version}", texts.arguments(*patches, machine_type=kind, talos_version=version)
+        )
         for kind, version in (
             ("controlplane", "v1.13"),
             ("worker", "v1.11"),
@@ -126,13 +131,13 @@ def patched(location: str, *patches: str) -> list[Make]:
     ]
 
 
-def with_readings(makes: list[Make]) -> list[Make | Read]:
+def with_parse_cases(makes: list[GenerateCase]) -> list[GenerateCase | ParseCase]:
     """Add cases that parse each successfully generated config with every release."""
-    pairs: list[Make | Read] = [*makes]
+    pairs: list[GenerateCase | ParseCase] = [*makes]
     for make in makes:
         text = _try_generate(make.args)
         if text is not None:
-            pairs += readings(make.name, text)
+            pairs += parse_cases(make.name, text)
     return pairs
 
 
@@ -145,41 +150,43 @@ def _try_generate(args: GenerateArgs) -> str | None:
         return None
 
 
-def readings(name: str, text: str) -> list[Read]:
+def parse_cases(name: str, text: str) -> list[ParseCase]:
     """Return cases that parse a text with every release."""
-    return [Read(f"{name} read", text, release) for release in MACHINES]
+    return [ParseCase(f"{name} read", text, release) for release in COMPARED_RELEASES]
 
 
-def alone(name: str, text: str) -> list[Read]:
+def standalone_cases(name: str, text: str) -> list[ParseCase]:
     """Return cases that parse typed documents on their own, or no cases for any other text."""
-    return readings(f"{name} alone", text) if text.startswith(("apiVersion: ", "{apiVersion: ")) else []
+    return parse_cases(f"{name} alone", text) if text.startswith(("apiVersion: ", "{apiVersion: ")) else []
 
 
-def at_random(seed: int, count: int) -> list[Make | Read]:
+def random_cases(seed: int, count: int) -> list[GenerateCase | ParseCase]:
     """Return cases for random patches, singly and in sequence, and for random documents."""
-    pairs: list[Make | Read] = []
+    pairs: list[GenerateCase | ParseCase] = []
     for number in range(count):
         variants = patches(seed, number)
         location = f"random {seed}/{number}"
-        pairs += with_readings([patched(location, *variants)[number % 4]])
-        pairs.append(Read(f"{location} read", variants[0], MACHINES[-1]))
-        pairs += alone(location, documents(seed, number))
+        pairs += with_parse_cases([patch_cases(location, *variants)[number % 4]])
+        pairs.append(ParseCase(f"{location} read", variants[0], COMPARED_RELEASES[-1]))
+        pairs += standalone_cases(location, documents(seed, number))
     return pairs
 
 
-def of_oddities(step: int) -> list[Make | Read]:
+def edge_cases(step: int) -> list[GenerateCase | ParseCase]:
     """Return every step-th edge case, from odd YAML in each position and each sample of each scalar type."""
     samples = [
         location.replace("@", word) + "\n" for location in LINES["places"] for word in (*LINES["odd"], *LINES["keys"])
     ]
     samples += [json.loads(f'"{head}"') + "machine: {token: a}\n" for head in LINES["heads"]]
-    samples += _scalars(places_of_scalars())
-    newest = [*dict.fromkeys(_scalars(places_of_scalars(NEWEST)))][::step]
-    pairs = with_readings([make for text in [*dict.fromkeys(samples)][::step] for make in patched(text, text)[:1]])
-    return pairs + [read for text in newest for read in alone(text, text)]
+    samples += _scalars(scalar_templates())
+    newest = [*dict.fromkeys(_scalars(scalar_templates(NEWEST)))][::step]
+    pairs = with_parse_cases(
+        [make for text in [*dict.fromkeys(samples)][::step] for make in patch_cases(text, text)[:1]]
+    )
+    return pairs + [read for text in newest for read in standalone_cases(text, text)]
 
 
 def _scalars(places: dict[str, list[str]]) -> Iterator[str]:
     for kind, variants in places.items():
-        words = [json.dumps(line) for line in LINES["cel"]] if kind == "cel" else words_of(kind)
+        words = [json.dumps(line) for line in LINES["cel"]] if kind == "cel" else sample_values(kind)
         yield from (text.replace("@", word) for text in variants for word in words)

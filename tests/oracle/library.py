@@ -14,16 +14,16 @@ from typing import Any, TypeAlias
 import pytest
 
 from talos_stacks.pulumi_cli.tools import ToolError
-from talos_stacks.pulumi_cli.tools import cache as built_programs
-from talos_stacks.pulumi_cli.tools.build import Plan, build
+from talos_stacks.pulumi_cli.tools import cache_folder as built_programs
+from talos_stacks.pulumi_cli.tools.build import BuildPlan, build
 
 FOLDER = Path(__file__).parent
 RELEASES = tuple(sorted(path.name for path in (FOLDER / "releases").iterdir()))
-MACHINES = ("1.12.4", "1.13.9", "1.14.1")
+COMPARED_RELEASES = ("1.12.4", "1.13.9", "1.14.1")
 """The releases to compare with. All of them parse and validate configs, and the newest two also generate them."""
 
-Question: TypeAlias = dict[str, Any]
-Answer: TypeAlias = dict[str, Any]
+Request: TypeAlias = dict[str, Any]
+Response: TypeAlias = dict[str, Any]
 
 
 @cache
@@ -39,12 +39,14 @@ def program(release: str) -> Path:
         source.mkdir(parents=True, exist_ok=True)
         for path in sources:
             shutil.copyfile(path, source / path.name)
-        plan = Plan(source, ".", binary, "", "a minute", f"the wrapper for Talos's library {release} is not built yet")
+        plan = BuildPlan(
+            source, ".", binary, "", "a minute", f"the wrapper for Talos's library {release} is not built yet"
+        )
         build(plan, lambda line: print(line, file=sys.stderr))  # noqa: T201
     return binary
 
 
-def ask(release: str, questions: Sequence[Question]) -> list[Answer]:
+def query_library(release: str, questions: Sequence[Request]) -> list[Response]:
     """Return a release's response to each request. Outside CI, skip the test if Go is not available."""
     try:
         tool = program(release)

@@ -11,10 +11,10 @@ from typing import Any
 import yaml
 
 from talos_stacks.machinery.contract import release_of
-from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Anything, Field, ListOf, Release, Scalar, Struct, Type
-from tests.oracle.library import MACHINES
+from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, AnyMap, Field, ListOf, Release, Scalar, Struct, Type
+from tests.oracle.library import COMPARED_RELEASES
 
-OF_PATCHES, NEWEST = map(release_of, MACHINES[-2:])
+PATCH_RELEASE, NEWEST = map(release_of, COMPARED_RELEASES[-2:])
 WORDS: dict[str, Any] = yaml.safe_load((Path(__file__).parent / "words.yaml").read_text(encoding="utf-8"))
 LINES = {name: text.splitlines() for name, text in WORDS.items() if name != "kinds"}
 KINDS = {name: text.split("|") for name, text in WORDS["kinds"].items()}
@@ -30,7 +30,7 @@ class Writer:
 
     rng: random.Random
     odd: int
-    release: Release = OF_PATCHES
+    release: Release = PATCH_RELEASE
 
     def chance(self, percent: float) -> bool:
         """Return True with the given probability."""
@@ -47,7 +47,7 @@ class Writer:
             return self.one("odd")
         if name == "cel":
             return json.dumps(self.one("cel"), ensure_ascii=False)
-        words: list[str] = words_of(name) or LINES["texts"]
+        words: list[str] = sample_values(name) or LINES["texts"]
         return self.rng.choice(words if self.odd else words[: max(4, len(words) // 2)])
 
     def value(self, kind: Type, depth: int) -> str:
@@ -56,7 +56,7 @@ class Writer:
             return self.one("odd")
         if isinstance(kind, Scalar):
             return self.scalar(kind.name)
-        if isinstance(kind, Anything):
+        if isinstance(kind, AnyMap):
             return self.anything(depth)
         if isinstance(kind, Struct):
             return self.struct(kind, depth)
@@ -155,7 +155,7 @@ class Writer:
         return flow("{}", parts)
 
 
-def words_of(kind: str) -> list[str]:
+def sample_values(kind: str) -> list[str]:
     """Return the sample values for a scalar type. Most of them are valid."""
     words = kind[1:-1].split("|") if kind.startswith("(") else []
     return [*words, words[-1].upper(), "1", "''", "x"] if words else KINDS.get(kind, [])
@@ -212,7 +212,7 @@ def _expand_choices(text: str, rng: random.Random) -> str:
     )
 
 
-def lists_of_one(release: Release) -> Iterator[str]:
+def single_item_lists(release: Release) -> Iterator[str]:
     """Yield documents that each have a list of one struct with one scalar field."""
     for kind, struct in (("", V1ALPHA1), *DOCUMENTS.items()):
         if struct.since <= release:
@@ -228,10 +228,10 @@ def _lists(struct: Struct, release: Release) -> Iterator[str]:
         elif isinstance(field.type, ListOf) and isinstance(field.type.item, Struct):
             for item_field in fields_of(field.type.item, release):
                 if isinstance(item_field.type, Scalar):
-                    yield f"{field.name}: [{{{item_field.name}: {next(iter(words_of(item_field.type.name)), 'x')}}}]"
+                    yield f"{field.name}: [{{{item_field.name}: {next(iter(sample_values(item_field.type.name)), 'x')}}}]"
 
 
-def places_of_scalars(release: Release = OF_PATCHES, limit: int = 8) -> dict[str, list[str]]:
+def scalar_templates(release: Release = PATCH_RELEASE, limit: int = 8) -> dict[str, list[str]]:
     """Return about ``limit`` templates for each scalar type, in which `@` marks the position of the value."""
     templates: dict[str, list[str]] = {}
     heads = {
@@ -253,6 +253,6 @@ def _scalar_templates(kind: Type, release: Release) -> Iterator[tuple[str, str]]
     elif isinstance(kind, Struct):
         for field in fields_of(kind, release):
             yield from ((name, f"{{{field.name}: {text}}}") for name, text in _scalar_templates(field.type, release))
-    elif not isinstance(kind, Anything):
+    elif not isinstance(kind, AnyMap):
         brackets = "[{}]" if isinstance(kind, ListOf) else "{{a: {}}}"
         yield from ((name, brackets.format(text)) for name, text in _scalar_templates(kind.item, release))

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from tests.oracle.library import ask, program
+from tests.oracle.library import program, query_library
 
 FOLDER = Path(__file__).parents[2] / "talos_stacks" / "machinery" / "structure" / "releases"
 # The release from which each minor release's table is generated.
@@ -180,7 +180,7 @@ class Table:
 def table(minor: str, kinds: Iterable[str]) -> dict[str, Any]:
     """Build a minor release's table for the given document kinds. Raises UnknownTypesError for new Go types."""
     release = TABLES[minor]
-    (answer,) = ask(release, [{"structure": sorted(kinds)}])
+    (answer,) = query_library(release, [{"structure": sorted(kinds)}])
     result = Table(minor, answer)
     if result.unknown:
         raise UnknownTypesError(f"Talos {release} has unknown Go types: {', '.join(sorted(result.unknown))}")
@@ -196,7 +196,7 @@ def kinds(release: str) -> set[str]:
     return {"v1alpha1"} | {kind for text in texts for kind in re.findall(r'\b\w+ += "([A-Z]\w+)"', text)}
 
 
-def written(contents: dict[str, Any]) -> str:
+def format_table(contents: dict[str, Any]) -> str:
     """Serialize a table with one field per line."""
     return json.dumps(contents, indent=1, ensure_ascii=False) + "\n"
 
@@ -205,7 +205,7 @@ def main() -> int:
     """Regenerate the table of every release whose library is available."""
     for minor in TABLES:
         try:
-            text = written(table(minor, kinds(TABLES[minor])))
+            text = format_table(table(minor, kinds(TABLES[minor])))
         except UnknownTypesError as error:
             sys.stderr.write(f"{error}\n")
             return 1

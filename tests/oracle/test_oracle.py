@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from tests.oracle import corpus, structure
-from tests.oracle.compare import Difference, Make, Read, differences
+from tests.oracle.compare import Difference, GenerateCase, ParseCase, differences
 
 LISTED: list[dict[str, Any]] = yaml.safe_load((Path(__file__).parent / "differences.yaml").read_text(encoding="utf-8"))
 SEED = 66
@@ -25,7 +25,7 @@ _MAX_REPORTED = 20
 RecordProperty = Callable[[str, object], None]
 
 
-def compare(pairs: Sequence[Make | Read], record_property: RecordProperty) -> None:
+def compare(pairs: Sequence[GenerateCase | ParseCase], record_property: RecordProperty) -> None:
     """Assert that only the listed differences occur, and record the number of cases."""
     record_property("pairs", len(pairs))
     unexpected = [difference for difference in differences(pairs) if not is_listed(difference)]
@@ -47,47 +47,47 @@ def _is_like(pattern: str | None, patches: list[str]) -> bool:
 
 
 def test_recorded_cases_match_the_library(record_property: RecordProperty) -> None:
-    compare(corpus.recorded(), record_property)
+    compare(corpus.recorded_cases(), record_property)
 
 
 def test_example_stacks_match_the_library(record_property: RecordProperty) -> None:
-    compare(corpus.of_stacks(), record_property)
+    compare(corpus.stack_cases(), record_property)
 
 
 def test_yaml_samples_in_tests_match_the_library(record_property: RecordProperty) -> None:
-    compare(corpus.of_tests(), record_property)
+    compare(corpus.sample_cases(), record_property)
 
 
 def test_multi_document_validation_matches_the_library(record_property: RecordProperty) -> None:
-    compare(corpus.of_documents(), record_property)
+    compare(corpus.document_cases(), record_property)
 
 
 def test_list_item_deletion_matches_the_library(record_property: RecordProperty) -> None:
-    compare(corpus.of_deletions(), record_property)
+    compare(corpus.deletion_cases(), record_property)
 
 
 def test_encryption_modes_match_the_library(record_property: RecordProperty) -> None:
-    compare(corpus.of_encryption(), record_property)
+    compare(corpus.encryption_cases(), record_property)
 
 
 def test_random_patches_match_the_library(record_property: RecordProperty) -> None:
     seed, count = (random.randrange(1 << 32), FUZZ_COUNT) if FUZZ_COUNT else (SEED, COUNT)
-    compare(corpus.at_random(seed, count), record_property)
+    compare(corpus.random_cases(seed, count), record_property)
 
 
 def test_yaml_url_and_cel_edge_cases_match_the_library(record_property: RecordProperty) -> None:
-    compare(corpus.of_oddities(1 if FUZZ_COUNT else STEP), record_property)
+    compare(corpus.edge_cases(1 if FUZZ_COUNT else STEP), record_property)
 
 
 @pytest.mark.parametrize("minor", structure.TABLES)
 def test_structure_table_matches_the_library_types(minor: str) -> None:
     text = (structure.FOLDER / f"{minor}.json").read_text(encoding="utf-8")
     kinds = {name.removeprefix("document ") for name in json.loads(text)["structures"]}
-    assert structure.written(structure.table(minor, {"v1alpha1", *kinds})) == text, "make structure"
+    assert structure.format_table(structure.table(minor, {"v1alpha1", *kinds})) == text, "make structure"
 
 
 def test_listed_differences_still_differ() -> None:
     for entry in LISTED:
-        pairs: list[Make | Read] = [*corpus.patched("listed", *entry["patches"])]
-        pairs += corpus.readings("listed", entry["patches"][0])
+        pairs: list[GenerateCase | ParseCase] = [*corpus.patch_cases("listed", *entry["patches"])]
+        pairs += corpus.parse_cases("listed", entry["patches"][0])
         assert entry["reason"] and differences(pairs), f"this entry no longer differs; remove it: {entry}"

@@ -9,7 +9,7 @@ import yaml
 
 from talos_stacks.findings import Path
 from talos_stacks.machinery.structure import V1ALPHA1, ListOf, MapOf, Scalar, Struct, Type
-from tests.oracle.patches import NEWEST, fields_of, words_of
+from tests.oracle.patches import NEWEST, fields_of, sample_values
 
 _ODD: dict[type, tuple[Any, ...]] = {
     str: ("", "x", "10.0.0.0/8", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----"),
@@ -72,7 +72,7 @@ def _fields(struct: Struct, path: Path) -> Iterator[tuple[Path, Any]]:
 
 def _sample_values(kind: Type) -> list[Any]:
     if isinstance(kind, Scalar):
-        return [yaml.safe_load(word) for word in words_of(kind.name)[:2] or ["x"]]
+        return [yaml.safe_load(word) for word in sample_values(kind.name)[:2] or ["x"]]
     if isinstance(kind, ListOf):
         return [[], [_sample_values(kind.item)[-1]]]
     if isinstance(kind, MapOf):

@@ -9,7 +9,7 @@ ACTIONLINT = Tool(
     package="github.com/rhysd/actionlint/cmd/actionlint",
     module="github.com/rhysd/actionlint",
     oldest=(1, 7, 0),
-    question=("-version",),
+    version_arguments=("-version",),
     folder=Path(__file__).parent / "actionlint",
-    duration="ten seconds",
+    build_time="ten seconds",
 )

@@ -4,11 +4,11 @@ import os
 import sys
 from functools import partial
 
-from talos_stacks.pulumi_cli.tools import ToolError, binary
+from talos_stacks.pulumi_cli.tools import ToolError, ensure_tool
 from tests.pipelines import ACTIONLINT
 from tests.pipelines.npm import gitlab_ci_local, renovate_validator
 
-for install in (partial(binary, ACTIONLINT), gitlab_ci_local, renovate_validator):
+for install in (partial(ensure_tool, ACTIONLINT), gitlab_ci_local, renovate_validator):
     try:
         install()
     except ToolError as error:

@@ -10,7 +10,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from talos_stacks.pulumi_cli.tools import ToolError, cache
+from talos_stacks.pulumi_cli.tools import ToolError, cache_folder
 
 
 def gitlab_ci_local() -> Path:
@@ -39,9 +39,9 @@ def _installed(name: str) -> Path:
     """Install a package from its lock file next to this module, and return its bin folder."""
     locked = Path(__file__).parent / name
     lock = hashlib.sha256((locked / "package-lock.json").read_bytes()).hexdigest()[:16]
-    folder = cache() / f"{name}-{lock}"
+    folder = cache_folder() / f"{name}-{lock}"
     if not folder.exists():  # the folder appears only when the installation is complete
-        with TemporaryDirectory(dir=cache()) as temporary:
+        with TemporaryDirectory(dir=cache_folder()) as temporary:
             staging = shutil.copytree(locked, Path(temporary, name))
             _npm(staging, "ci", "--ignore-scripts", "--omit=optional", "--no-audit", "--no-fund")
             staging.rename(folder)

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 import yaml
 
-from talos_stacks.pulumi_cli.tools import binary
+from talos_stacks.pulumi_cli.tools import ensure_tool
 from tests.checkout import ROOT
 from tests.pipelines import ACTIONLINT
 from tests.projects import read_files, write_files
@@ -19,7 +19,7 @@ WORKFLOWS = sorted([*(ROOT / "pipelines/github").glob("*.yml"), *(ROOT / ".githu
 
 
 def test_actionlint_accepts_the_workflows() -> None:
-    result = subprocess.run([binary(ACTIONLINT), "-no-color", *WORKFLOWS], capture_output=True, text=True)
+    result = subprocess.run([ensure_tool(ACTIONLINT), "-no-color", *WORKFLOWS], capture_output=True, text=True)
     assert (result.returncode, result.stdout) == (0, "")
 
 

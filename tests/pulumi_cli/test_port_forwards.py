@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.clients.scaleway.gateway import Port
+from talos_stacks.clients.scaleway.gateway import PortForward
 from talos_stacks.pulumi_cli import port_forwards
 from talos_stacks.pulumi_cli.port_forwards import PortForwardError, PortForwards
 from talos_stacks.topology import ScalewaySettings, load
 from tests.topology.stacks import valid
 
-PORTS = frozenset({Port(50011, "172.16.20.11", 50000)})
+PORTS = frozenset({PortForward(50011, "172.16.20.11", 50000)})
 
 
 class FakeGateway:
@@ -21,14 +21,14 @@ class FakeGateway:
 
     def __init__(self, *failing: str) -> None:
         self.failing = list(failing)
-        self.open_ports: set[Port] = set()
+        self.open_ports: set[PortForward] = set()
 
-    async def open(self, ports: Collection[Port]) -> str:
+    async def open(self, ports: Collection[PortForward]) -> str:
         self._fail("open")
         self.open_ports |= set(ports)
         return ""
 
-    async def shut(self, ports: Collection[Port]) -> int:
+    async def shut(self, ports: Collection[PortForward]) -> int:
         self._fail("shut")
         closed, self.open_ports = self.open_ports & set(ports), self.open_ports - set(ports)
         return len(closed)

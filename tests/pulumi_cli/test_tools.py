@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.pulumi_cli import tools
-from talos_stacks.pulumi_cli.tools import PULUMI, Tool, ToolError, binary
+from talos_stacks.pulumi_cli.tools import PULUMI, Tool, ToolError, ensure_tool
 from talos_stacks.simulator.tools import ETCD, OLDER_ETCD, TOOLS
 
 
@@ -36,7 +36,7 @@ def test_every_tool_is_pinned_with_checksums(tool: Tool) -> None:
 
 def test_compatible_version_on_path_is_used(home: Path) -> None:
     expected = script(home / "bin" / "pulumi", "echo v3.280.1")
-    assert binary(PULUMI) == expected
+    assert ensure_tool(PULUMI) == expected
 
 
 @pytest.mark.parametrize(
@@ -51,14 +51,14 @@ def test_incompatible_version_on_path_is_reported_and_skipped(home: Path, printe
     other = script(home / "bin" / "pulumi", f"echo {printed}")
     built = script(home / "cache" / "talos-stacks" / "tools" / f"pulumi-{PULUMI.version}" / "pulumi", "")
     reported: list[str] = []
-    assert binary(PULUMI, reported.append) == built
+    assert ensure_tool(PULUMI, reported.append) == built
     assert reported == [f"==> {other} {reason}; using pulumi {PULUMI.version} instead"]
 
 
 def test_old_pulumi_without_go_is_reported_with_a_fix(home: Path) -> None:
     other = script(home / "bin" / "pulumi", "echo v3.100.0")
     with pytest.raises(ToolError) as caught:
-        binary(PULUMI, lambda _: None)
+        ensure_tool(PULUMI, lambda _: None)
     assert str(caught.value) == (
         f"{other} is pulumi 3.100.0, but 3.274.1 or a newer 3.x release is required, and Go is not available to build"
         " pulumi; install Go (1.26.6 or newer, https://go.dev/dl), or a supported pulumi"
@@ -68,14 +68,14 @@ def test_old_pulumi_without_go_is_reported_with_a_fix(home: Path) -> None:
 def test_version_falls_back_to_go_build_info(home: Path) -> None:
     record = "dep\\tgithub.com/pulumi/pulumi/pkg/v3\\tv3.274.1"
     expected = script(home / "bin" / "pulumi", f"echo; exit\n{record}".replace("\\t", "\t"))
-    assert binary(PULUMI) == expected
+    assert ensure_tool(PULUMI) == expected
 
 
 def test_missing_go_error_names_the_required_version(home: Path) -> None:
     with pytest.raises(
         ToolError, match=r"etcd is not on PATH, and Go is not available .*; install Go \(1\.25\S* or newer, "
     ):
-        binary(ETCD)
+        ensure_tool(ETCD)
 
 
 def test_a_missing_program_is_built_once_from_its_pinned_module(home: Path) -> None:
@@ -86,9 +86,9 @@ def test_a_missing_program_is_built_once_from_its_pinned_module(home: Path) -> N
         "i=0; while [ $i -lt 250 ]; do i=$((i+1)); echo package$i; done >&2",
     )
     reported: list[str] = []
-    program = binary(ETCD, reported.append)
+    program = ensure_tool(ETCD, reported.append)
     assert program.read_text() == "built\n"
-    assert binary(ETCD, reported.append) == program
+    assert ensure_tool(ETCD, reported.append) == program
     (line,) = log.read_text().splitlines()
     assert line.startswith("-mod=readonly") or " -mod=readonly" in line
     assert line.endswith(ETCD.package)
@@ -99,7 +99,7 @@ def test_a_missing_program_is_built_once_from_its_pinned_module(home: Path) -> N
 def test_failed_build_shows_last_lines_and_leaves_no_files(home: Path) -> None:
     script(home / "bin" / "go", "echo go: no such version >&2; exit 1")
     with pytest.raises(ToolError, match="the build failed; the last lines were:\n  go: no such version"):
-        binary(ETCD, lambda _: None)
+        ensure_tool(ETCD, lambda _: None)
     assert not [path for path in (home / "cache").rglob("*") if path.is_file()]
 
 
@@ -107,7 +107,7 @@ def test_go_that_cannot_start_is_reported(home: Path) -> None:
     broken = script(home / "bin" / "go", "")
     broken.write_text("#!/nowhere/sh\n")
     with pytest.raises(ToolError, match=f"{broken} is on PATH but cannot be started .*; repair or reinstall Go"):
-        binary(ETCD, lambda _: None)
+        ensure_tool(ETCD, lambda _: None)
 
 
 def test_selected_pulumi_is_executable_and_has_a_version(engine: Path) -> None:
@@ -116,9 +116,9 @@ def test_selected_pulumi_is_executable_and_has_a_version(engine: Path) -> None:
 
 
 def test_compatible_cached_release_is_preferred_to_a_build(home: Path) -> None:
-    script(tools.cache() / "released/pulumi-4.0.0/bin/pulumi", "echo v4.0.0")
-    assert tools.installed(PULUMI) is None
-    release = script(tools.cache() / "released/pulumi-3.280.1/bin/pulumi", "echo v3.280.1")
-    assert binary(PULUMI) == tools.installed(PULUMI) == release
+    script(tools.cache_folder() / "released/pulumi-4.0.0/bin/pulumi", "echo v4.0.0")
+    assert tools.find_tool(PULUMI) is None
+    release = script(tools.cache_folder() / "released/pulumi-3.280.1/bin/pulumi", "echo v3.280.1")
+    assert ensure_tool(PULUMI) == tools.find_tool(PULUMI) == release
     on_path = script(home / "bin" / "pulumi", "echo v3.280.0")
-    assert binary(PULUMI) == on_path
+    assert ensure_tool(PULUMI) == on_path

@@ -6,7 +6,7 @@ from typing import TypeVar
 
 import httpx
 
-from talos_stacks.cli.running_configs import talosconfig
+from talos_stacks.cli.running_configs import read_talosconfig
 from talos_stacks.clients import kubernetes as kubeapi
 from talos_stacks.clients.kubernetes.client import unless_not_found
 from talos_stacks.clients.kubernetes.nodes import Node, nodes
@@ -37,7 +37,7 @@ class Cluster:
         self.api_urls[ENDPOINT] = topology.endpoint.url
 
     def talos(self, node: str) -> Client:
-        credentials = talosconfig(self._project.talosconfig)
+        credentials = read_talosconfig(self._project.talosconfig)
         return Client(self.addresses[node], credentials, name=node, timeout=_CALL_TIMEOUT, attempts=3)
 
     async def query(self, call: Callable[[Client], Awaitable[T]], names: Sequence[str] = NODES) -> dict[str, T]:

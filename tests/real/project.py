@@ -18,7 +18,7 @@ import yaml
 from talos_stacks.cli import plugins
 from talos_stacks.cli.new.files import link_environment
 from talos_stacks.project import PROJECT
-from talos_stacks.pulumi_cli.shims import script
+from talos_stacks.pulumi_cli.shims import write_script
 from tests.real.expectations import expect
 from tests.real.settings import Settings, addresses_of
 
@@ -95,7 +95,7 @@ class Project:
         """Put the chosen plugin first on PATH. The run has its own Pulumi home, which has no plugins."""
         fake = [sys.executable, "-P", "-m", "talos_stacks.simulator.fake_providers", "talos"]
         command = fake if self._settings.fake_plugin else [str(plugins.find())]
-        script(self.folder / "bin" / "pulumi-resource-talos", command)
+        write_script(self.folder / "bin" / "pulumi-resource-talos", command)
 
     def cluster(self) -> dict[str, Any]:
         return yaml.safe_load(self._stack_file.read_text())["config"][_CLUSTER_KEY]

@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from talos_stacks.cli.running_configs import talosconfig
+from talos_stacks.cli.running_configs import read_talosconfig
 from talos_stacks.clients.talos import Client
-from talos_stacks.clients.talos.errors import may_be_heard
+from talos_stacks.clients.talos.errors import ignore_lost_connection
 from talos_stacks.machineconfig import installer, make_plan
 from talos_stacks.versions import read_version
 from tests.contract.calls import ADMIN, ETCD_BACKUP, OPERATOR, READER, Inputs
@@ -54,7 +54,7 @@ async def record_new_machine(run: Run) -> str:
     recordings.append(await _record(run, "controlplane-bootstrap-recover-without-snapshot", SURVIVOR))
     written = await _write(run, recordings)
     async with _admin(run) as client:
-        with may_be_heard():
+        with ignore_lost_connection():
             await client.reset(graceful=False, reboot=True, labels=("STATE", "EPHEMERAL"))
     await run.cluster.wait_for_maintenance([SURVIVOR])
     return written
@@ -66,7 +66,7 @@ async def _record(run: Run, state: str, node: str) -> Document:
     plan = make_plan(run.project.cluster(), patches=run.project.root / "patches")
     image = installer(plan.topology.image_factory, "metal", plan.schematics[node].id, plan.topology.versions.talos)
     inputs = Inputs(file.read_text(), image)
-    credentials = {role: talosconfig(_talosconfig_file(run, role)) for role in _ROLES}
+    credentials = {role: read_talosconfig(_talosconfig_file(run, role)) for role in _ROLES}
     return await record(state, run.cluster.addresses[node], credentials, inputs, machine="")
 
 
@@ -82,7 +82,7 @@ async def _write(run: Run, recordings: list[Document]) -> str:
 
 def _admin(run: Run) -> Client:
     """Return a client that matches the saved configurations, also after the CA rotation."""
-    return Client(run.cluster.addresses[SURVIVOR], talosconfig(_talosconfig_file(run, ADMIN)), name=SURVIVOR)
+    return Client(run.cluster.addresses[SURVIVOR], read_talosconfig(_talosconfig_file(run, ADMIN)), name=SURVIVOR)
 
 
 def _talosconfig_file(run: Run, role: str) -> Path:

@@ -7,7 +7,7 @@ from typing import Any
 
 import yaml
 
-from talos_stacks.compatibility import kubernetes_refusal, refusal
+from talos_stacks.compatibility import kubernetes_upgrade_path_error, upgrade_path_error
 from talos_stacks.findings import Finding, nearest
 from talos_stacks.topology import TopologyError, load
 from talos_stacks.versions import read_version
@@ -43,8 +43,8 @@ _STACK_FILE_PATHS = {
     "REAL_KUBERNETES": ("versions", "kubernetes"),
 }
 _UPGRADES = (
-    ("REAL_KUBERNETES_UPGRADE", "REAL_KUBERNETES", kubernetes_refusal),
-    ("REAL_TALOS_UPGRADE", "REAL_TALOS", refusal),
+    ("REAL_KUBERNETES_UPGRADE", "REAL_KUBERNETES", kubernetes_upgrade_path_error),
+    ("REAL_TALOS_UPGRADE", "REAL_TALOS", upgrade_path_error),
 )
 
 
@@ -201,7 +201,7 @@ def _topology_errors(cluster: Mapping[str, Any], values: Mapping[str, str], repo
 
 
 def _variable_of(finding: Finding, values: Mapping[str, str]) -> str:
-    match finding.place.path:
+    match finding.location.path:
         case ("nodes", _, "installDisk", *_):
             return "REAL_INSTALL_DISK"
         case ("nodes", index, *_):

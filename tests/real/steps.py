@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import yaml
 
-from talos_stacks.cli.running_configs import talosconfig
+from talos_stacks.cli.running_configs import read_talosconfig
 from talos_stacks.clients import kubernetes as kubeapi
 from talos_stacks.clients.talos import Client, Code, TalosError
-from talos_stacks.clients.talos.errors import may_be_heard
+from talos_stacks.clients.talos.errors import ignore_lost_connection
 from tests.real.availability import describe_outages, probing
 from tests.real.expectations import StepError, eventually, expect, expect_equal
 from tests.real.recording import record_healthy, record_new_machine, record_quorum_lost
@@ -152,7 +152,7 @@ async def lose_quorum(run: Run) -> str:
     """Wipe etcd's data on two control planes at once. They reboot and cannot rejoin a cluster without a leader."""
 
     async def wipe(client: Client) -> None:
-        with may_be_heard():
+        with ignore_lost_connection():
             await client.reset(graceful=False, reboot=True, labels=("EPHEMERAL",))
 
     async def check_leaderless() -> None:
@@ -181,12 +181,12 @@ async def restore(run: Run) -> str:
 
 
 async def rotate_talos_ca(run: Run) -> str:
-    old_credentials = talosconfig(run.project.talosconfig)
+    old_credentials = read_talosconfig(run.project.talosconfig)
     outages = await run.with_probes(run.project.talos_stacks("rotate-ca", "talos", "--yes"))
     await run.project.save_credentials()
     await run.cluster.wait_until_healthy()
     # Trust the new CA, so that the rejection comes from the node.
-    old_client = replace(old_credentials, ca=talosconfig(run.project.talosconfig).ca)
+    old_client = replace(old_credentials, ca=read_talosconfig(run.project.talosconfig).ca)
     for node, address in run.cluster.addresses.items():
         try:
             async with Client(address, old_client, name=node) as client:

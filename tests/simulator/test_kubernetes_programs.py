@@ -4,16 +4,16 @@ import os
 
 import pytest
 
-from talos_stacks.pulumi_cli.tools import ToolError, cache
+from talos_stacks.pulumi_cli.tools import ToolError, cache_folder
 from talos_stacks.simulator.tools.kubernetes import (
     KUBEADM,
     MINORS,
     PROGRAMS,
-    built,
-    home,
-    nearest,
-    programs,
-    version,
+    build_folder,
+    ensure_programs,
+    find_programs,
+    nearest_minor,
+    pinned_version,
     version_in,
 )
 from talos_stacks.simulator.tools.kubernetes.__main__ import main
@@ -42,41 +42,41 @@ def install(folder, release, names=PROGRAMS):
     ("requested", "runs"), [(V35, V35), (V33, V33), (Contract(1, 36), V35), (Contract(1, 30), V33)]
 )
 def test_nearest_minor_version_runs(requested, runs):
-    assert nearest(requested) == runs
-    assert version(runs).startswith(f"{runs}.")
+    assert nearest_minor(requested) == runs
+    assert pinned_version(runs).startswith(f"{runs}.")
 
 
 def test_two_minor_versions_are_found_on_path_at_once(path):
     first, second = install(path[0], "v1.34.3"), install(path[1], "v1.33.4+vendor")
-    assert (programs(V34, print), programs(V33, print)) == (first, second)
-    assert (built("v1.34.9"), built("v1.33.0"), built("v1.35.4")) == (first, second, None)
+    assert (ensure_programs(V34, print), ensure_programs(V33, print)) == (first, second)
+    assert (find_programs("v1.34.9"), find_programs("v1.33.0"), find_programs("v1.35.4")) == (first, second, None)
     assert (version_in(first), version_in(second)) == ("v1.34.3", "v1.33.4")
 
 
 def test_path_comes_before_a_cached_release_and_that_before_a_build(path):
-    assert install(home(V34), version(V34)) == programs(V34, print)
-    release = install(cache() / "released/kubernetes-1.34.3/bin", "v1.34.3")
-    assert programs(V34, print) == built("v1.34.0") == release
-    assert install(path[1], "v1.34.1") == programs(V34, print)
+    assert install(build_folder(V34), pinned_version(V34)) == ensure_programs(V34, print)
+    release = install(cache_folder() / "released/kubernetes-1.34.3/bin", "v1.34.3")
+    assert ensure_programs(V34, print) == find_programs("v1.34.0") == release
+    assert install(path[1], "v1.34.1") == ensure_programs(V34, print)
 
 
 def test_folder_with_mixed_minor_versions_is_skipped(path):
     install(path[0], "v1.34.3")
     install(path[0], "v1.33.4", PROGRAMS[-1:])
-    assert built("v1.34.3") is None and built("v1.33.4") is None
+    assert find_programs("v1.34.3") is None and find_programs("v1.33.4") is None
 
 
 def test_kubeadm_must_be_in_the_same_folder(path):
     without = install(path[0], "v1.34.3")
     complete = install(path[1], "v1.34.1", (*PROGRAMS, KUBEADM))
-    assert (programs(V34, print), programs(V34, print, KUBEADM)) == (without, complete)
+    assert (ensure_programs(V34, print), ensure_programs(V34, print, KUBEADM)) == (without, complete)
 
 
 @pytest.mark.parametrize("minor", MINORS, ids=str)
 def test_missing_minor_version_is_built_from_its_pins(path, minor):
     script(path[0] / "go", 'while [ "$1" != -o ]; do shift; done\necho "$PWD $*" > "$2"')
-    folder = programs(minor, print, KUBEADM)
-    assert folder == home(minor) == built(version(minor))
+    folder = ensure_programs(minor, print, KUBEADM)
+    assert folder == build_folder(minor) == find_programs(pinned_version(minor))
     for name in (*PROGRAMS, KUBEADM):
         pins, *arguments = (folder / name).read_text().split()
         assert pins.endswith(f"kubernetes/{minor}") and arguments[-1] == f"k8s.io/kubernetes/cmd/{name}"
@@ -84,7 +84,7 @@ def test_missing_minor_version_is_built_from_its_pins(path, minor):
 
 def test_missing_go_names_the_programs_to_install(path):
     with pytest.raises(ToolError, match=r"no folder on PATH has kube-apiserver, .* of Kubernetes v1\.35, and Go"):
-        programs(V35, print)
+        ensure_programs(V35, print)
 
 
 def test_program_without_a_version_is_reported(path):

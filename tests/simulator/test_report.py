@@ -13,7 +13,9 @@ MACHINE: dict[str, Any] = {"name": "cp-1", "address": "127.0.0.1", "stage": "run
 
 @pytest.fixture
 def summary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
-    monkeypatch.setattr(control, "machines", lambda **_: [MACHINE | {"talos": "v1.13.9", "etcd": None, "vips": []}])
+    monkeypatch.setattr(
+        control, "list_machines", lambda **_: [MACHINE | {"talos": "v1.13.9", "etcd": None, "vips": []}]
+    )
     monkeypatch.setenv("PATH", str(tmp_path))
 
     def with_programs(*names: str) -> str:

@@ -7,8 +7,8 @@ from talos_stacks.simulator.external_network import ExternalNetwork
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.gateways import Gateways
 from talos_stacks.simulator.journal import Journal
-from talos_stacks.simulator.machine.http import Answer, Request
-from talos_stacks.simulator.objectstorage import keys
+from talos_stacks.simulator.machine.http import Request, Response
+from talos_stacks.simulator.objectstorage import scaleway_keys
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.scaleway import Api
 
@@ -23,12 +23,12 @@ async def test_resource_with_dependents_cannot_be_deleted(tmp_path: Path) -> Non
     run = Run("staging", tmp_path)
     run.folder.mkdir()
     run.passphrase.write_text("x")
-    with Store("scaleway", ("things",), run.folder / "scaleway.json").change() as state:
+    with Store("scaleway", ("things",), run.folder / "scaleway.json").transaction() as state:
         state["things"] |= INVENTORY
     api = Api(run, Gateways(run, ExternalNetwork(0), Journal(run.journal)))
 
-    async def send(method: str, path: str) -> Answer:
-        headers = {"x-auth-token": keys(run)["scalewaySecretKey"]}
+    async def send(method: str, path: str) -> Response:
+        headers = {"x-auth-token": scaleway_keys(run)["scalewaySecretKey"]}
         return await api.answer(Request(method, path, headers))
 
     images, snapshots = "/instance/v1/zones/fr-par-1/images", "/block/v1/zones/fr-par-1/snapshots"

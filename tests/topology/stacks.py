@@ -33,7 +33,7 @@ def cluster(file: Path) -> Any:
     return read(file)["config"][CLUSTER_KEY]
 
 
-def announced(file: Path) -> list[str]:
+def expected_messages(file: Path) -> list[str]:
     """Return the messages that a fixture expects. They are its ``# `` comment lines."""
     lines = file.read_text().splitlines()
     return [line.removeprefix("# ") for line in lines if line.startswith("# ")]

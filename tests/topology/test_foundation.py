@@ -11,8 +11,8 @@ from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.platforms.scaleway.foundation import (
     Outputs,
     check_outputs,
+    foundation_mismatches,
     load_foundation,
-    misplaced,
     read_outputs,
 )
 from talos_stacks.topology.platforms.scaleway.foundation.rules import RULES
@@ -20,7 +20,7 @@ from tests.topology.stacks import ROOT, cluster, valid
 
 ID = "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"
 PROJECT = "2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40"
-TOLD: dict[str, Any] = {
+FOUNDATION_OUTPUTS: dict[str, Any] = {
     "project": PROJECT,
     "region": "fr-par",
     "network": {"id": f"fr-par/{ID}", "subnet": "172.16.20.0/24"},
@@ -46,7 +46,7 @@ def errors(raw: Any) -> list[str]:
 
 
 def outputs(**changes: Any) -> Outputs:
-    return read_outputs(TOLD | changes, "staging-foundation")
+    return read_outputs(FOUNDATION_OUTPUTS | changes, "staging-foundation")
 
 
 BROKEN: dict[str, tuple[Callable[[Any], object], list[str]]] = {
@@ -117,7 +117,10 @@ def test_omitted_resources_stay_absent() -> None:
 
 def test_example_cluster_matches_foundation_file_and_outputs() -> None:
     topology = load(cluster(ROOT / "Pulumi.staging.yaml"))
-    assert [*misplaced(topology, load_foundation(staging())), *misplaced(topology, outputs())] == []
+    assert [
+        *foundation_mismatches(topology, load_foundation(staging())),
+        *foundation_mismatches(topology, outputs()),
+    ] == []
 
 
 def test_each_mismatch_with_the_foundation_is_reported() -> None:
@@ -126,7 +129,7 @@ def test_each_mismatch_with_the_foundation_is_reported() -> None:
         raw["network"] = {"nodes": "172.16.0.0/16"}
         raw["nodes"][0]["address"] = "172.16.20.253"
 
-    findings = misplaced(load(valid("scaleway", mismatch)), outputs())
+    findings = foundation_mismatches(load(valid("scaleway", mismatch)), outputs())
     assert [str(finding) for finding in findings] == [
         f"platform.project: {ID} differs from the foundation's project {PROJECT}; use the foundation's project",
         "platform.zone: nl-ams-1 is not in the foundation's region fr-par; use a zone in that region",
@@ -140,7 +143,7 @@ def test_each_mismatch_with_the_foundation_is_reported() -> None:
 def test_cluster_requires_a_foundation_with_a_gateway() -> None:
     topology = load(cluster(ROOT / "Pulumi.staging.yaml"))
     for foundation in (outputs(gateway=None), load_foundation(staging(lambda raw: raw.pop("gateway")))):
-        (finding,) = misplaced(topology, foundation)
+        (finding,) = foundation_mismatches(topology, foundation)
         assert str(finding) == (
             "platform.foundation: staging-foundation has no gateway, so the nodes cannot reach any registry; add"
             " foundation.gateway to its stack file, with an id if the gateway already exists"
@@ -149,7 +152,7 @@ def test_cluster_requires_a_foundation_with_a_gateway() -> None:
 
 def test_cluster_requires_a_foundation_with_a_network() -> None:
     topology = load(cluster(ROOT / "Pulumi.staging.yaml"))
-    (finding,) = misplaced(topology, outputs(network=None, gateway=None, database=None))
+    (finding,) = foundation_mismatches(topology, outputs(network=None, gateway=None, database=None))
     assert str(finding) == (
         "platform.foundation: staging-foundation has no private network for the nodes; add foundation.network to its"
         " stack file"
@@ -160,7 +163,7 @@ def test_cluster_requires_a_foundation_with_a_network() -> None:
     ("raw", "message"),
     [
         (None, "has no foundation outputs"),
-        ({**TOLD, "region": None}, "has foundation outputs from another release (region)"),
+        ({**FOUNDATION_OUTPUTS, "region": None}, "has foundation outputs from another release (region)"),
     ],
 )
 def test_missing_outputs_ask_to_deploy_the_foundation(raw: Any, message: str) -> None:
@@ -171,10 +174,13 @@ def test_missing_outputs_ask_to_deploy_the_foundation(raw: Any, message: str) ->
 
 def test_existing_resource_must_match_the_stack_file() -> None:
     foundation = load_foundation(staging(lambda raw: raw["network"].update(id=ID)))
-    check_outputs(foundation, TOLD)
+    check_outputs(foundation, FOUNDATION_OUTPUTS)
     for change, message in (
         ({"network": {"id": "x", "subnet": "10.0.0.0/24"}}, "network.subnet: 172.16.20.0/24 differs from 10.0.0.0/24"),
-        ({"database": {**TOLD["database"], "address": None}}, "database.address: cannot be determined from the"),
+        (
+            {"database": {**FOUNDATION_OUTPUTS["database"], "address": None}},
+            "database.address: cannot be determined from the",
+        ),
     ):
         with pytest.raises(TopologyError, match=f"^foundation.{message}"):
-            check_outputs(foundation, TOLD | change)
+            check_outputs(foundation, FOUNDATION_OUTPUTS | change)

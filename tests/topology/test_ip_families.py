@@ -3,7 +3,7 @@
 from typing import Any
 
 from talos_stacks.topology import load
-from talos_stacks.topology.node_ranges import in_full
+from talos_stacks.topology.node_ranges import expand_nodes
 from tests.topology.stacks import HERE, cluster
 
 DUAL_STACK = HERE / "valid" / "dual-stack-nodes.yaml"
@@ -19,7 +19,7 @@ def test_first_address_is_primary() -> None:
 
 def test_range_increments_both_addresses() -> None:
     raw = {"nodes": [{"name": "worker", "count": 3, "address": ["10.0.0.9", "fd00::9"]}]}
-    addresses = [node["address"] for node in in_full(raw).cluster["nodes"]]
+    addresses = [node["address"] for node in expand_nodes(raw).cluster["nodes"]]
     assert addresses == [["10.0.0.9", "fd00::9"], ["10.0.0.10", "fd00::a"], ["10.0.0.11", "fd00::b"]]
 
 

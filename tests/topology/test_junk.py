@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from talos_stacks.findings import written
+from talos_stacks.findings import format_path
 from talos_stacks.topology import Topology, TopologyError, load
 from tests.topology.stacks import valid
 
@@ -49,7 +49,7 @@ def check_load(raw: Any) -> None:
         assert len(set(error.findings)) == len(error.findings)
         for finding in error.findings:
             line = str(finding)
-            assert line.isprintable() and line.encode() and finding.place.path and finding.message and finding.cure
+            assert line.isprintable() and line.encode() and finding.location.path and finding.message and finding.hint
             assert not any(word in line for word in ("pydantic", "Input should", "Value error", "validation error"))
 
 
@@ -96,4 +96,4 @@ def test_key_named_like_pydantic_key_marker_is_reported() -> None:
     for raw in ({"[key]": 1}, {"network": {"[key]": 1}}):
         with pytest.raises(TopologyError) as caught:
             load(raw)
-        assert any(written(finding.place.path).endswith('"[key]"') for finding in caught.value.findings)
+        assert any(format_path(finding.location.path).endswith('"[key]"') for finding in caught.value.findings)

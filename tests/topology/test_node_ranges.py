@@ -8,7 +8,7 @@ import pytest
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.simulator.stackfile import read
 from talos_stacks.topology import load
-from talos_stacks.topology.node_ranges import in_full
+from talos_stacks.topology.node_ranges import expand_nodes
 from tests.topology.stacks import ROOT, cluster
 
 FILE = ROOT / "tests/topology/valid/roles-and-ranges.yaml"
@@ -31,7 +31,9 @@ def test_range_increments_link_addresses_except_dummy_links() -> None:
         "dummy0": {"dummy": True, "addresses": ["169.254.20.10/32"]},
         "eth2": {"routes": [{"to": "10.21.0.0/16", "via": "10.20.0.1"}], "addresses": "10.22.0.9/24"},
     }
-    nodes = in_full({"nodes": [{"name": "w", "count": 2, "address": "10.0.0.1", "otherLinks": links}]}).cluster["nodes"]
+    nodes = expand_nodes({"nodes": [{"name": "w", "count": 2, "address": "10.0.0.1", "otherLinks": links}]}).cluster[
+        "nodes"
+    ]
     assert nodes[0]["otherLinks"] == links
     assert nodes[1]["otherLinks"] == {
         "eth1": {"addresses": ["10.20.0.10/24"], "vlans": [{"id": 30, "addresses": ["fd00:3::a/64"]}]},
@@ -67,7 +69,7 @@ def test_custom_role_sets_labels_and_taints() -> None:
     ],
 )
 def test_expanded_paths_map_back_to_the_file(place: tuple[Any, ...], in_file: tuple[Any, ...]) -> None:
-    assert in_full(cluster(FILE)).in_file(place) == in_file
+    assert expand_nodes(cluster(FILE)).file_path(place) == in_file
 
 
 def test_simulator_reads_expanded_nodes(tmp_path: Any) -> None:
@@ -78,11 +80,11 @@ def test_simulator_reads_expanded_nodes(tmp_path: Any) -> None:
 
 @pytest.mark.parametrize("raw", [None, [], {}, {"nodes": None}, {"nodes": [None, 3, "x", {"name": [1]}]}])
 def test_invalid_node_list_passes_through_unchanged(raw: Any) -> None:
-    result = in_full(deepcopy(raw))
-    assert (result.cluster, result.faults) == (raw, ())
+    result = expand_nodes(deepcopy(raw))
+    assert (result.cluster, result.errors) == (raw, ())
 
 
 def test_invalid_count_is_reported_and_its_entry_is_kept():
-    result = in_full({"nodes": [None, {"name": "worker", "count": []}]})
+    result = expand_nodes({"nodes": [None, {"name": "worker", "count": []}]})
     assert result.cluster == {"nodes": [None, {"name": "worker"}]}
-    assert [str(fault).partition(":")[0] for fault in result.faults] == ["nodes[1].count"]
+    assert [str(fault).partition(":")[0] for fault in result.errors] == ["nodes[1].count"]

@@ -8,7 +8,7 @@ from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.topology import load
 from talos_stacks.topology.runner_proxy import is_direct, proxy_conflict
 from tests.components.mocked import requests
-from tests.e2e.support.small import small
+from tests.e2e.support.small import small_cluster
 
 PROXY = "http://user:hunter2@proxy.example.net:3128"
 
@@ -39,7 +39,7 @@ def test_no_proxy_is_matched_as_go_does(host, no_proxy, direct):
 
 @pytest.mark.parametrize("variable", ["HTTPS_PROXY", "https_proxy"])
 def test_conflict_names_the_network_that_resolves_it_and_not_the_password(variable):
-    topology = load(small("proxmox"))
+    topology = load(small_cluster("proxmox"))
     network = str(topology.network.nodes[0])
     problem, fix = proxy_conflict(topology, {variable: PROXY})
     assert problem.startswith(variable) and topology.nodes[0].name in problem and "hunter2" not in problem
@@ -50,11 +50,14 @@ def test_conflict_names_the_network_that_resolves_it_and_not_the_password(variab
 
 
 def test_proxy_for_plain_http_is_no_conflict():
-    assert proxy_conflict(load(small("proxmox")), {"HTTP_PROXY": PROXY, "ALL_PROXY": PROXY, "HTTPS_PROXY": ""}) is None
+    assert (
+        proxy_conflict(load(small_cluster("proxmox")), {"HTTP_PROXY": PROXY, "ALL_PROXY": PROXY, "HTTPS_PROXY": ""})
+        is None
+    )
 
 
 def test_nodes_behind_a_gateway_need_an_exception_for_the_gateway():
-    cluster = small("scaleway")
+    cluster = small_cluster("scaleway")
     cluster["platform"]["talosApi"] = {"open": True}
     topology = load(cluster)
     variables = {"HTTPS_PROXY": PROXY, "NO_PROXY": str(topology.network.nodes[0])}
@@ -68,8 +71,8 @@ def test_update_is_rejected_and_preview_warns(monkeypatch):
     warnings = []
     monkeypatch.setattr(pulumi.log, "warn", warnings.append)
     with pytest.raises(pulumi.RunError, match="nothing was changed\n  HTTPS_PROXY sends the Talos provider"):
-        requests(small("bare-metal"))
-    assert requests(small("bare-metal"), preview=True)
+        requests(small_cluster("bare-metal"))
+    assert requests(small_cluster("bare-metal"), preview=True)
     assert any(warning.startswith("an update from this environment is rejected") for warning in warnings)
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
-from talos_stacks.findings import written
+from talos_stacks.findings import format_path
 from talos_stacks.topology import (
     BareMetalNode,
     Contract,
@@ -183,7 +183,7 @@ def test_invalid_list_entry_does_not_shift_other_indexes() -> None:
 
     with pytest.raises(TopologyError) as caught:
         load(valid(edit=edit))
-    assert [written(finding.place.path) for finding in caught.value.findings] == [
+    assert [format_path(finding.location.path) for finding in caught.value.findings] == [
         "nodes[0]",
         "nodes[3].address",
         "nodes[3].vmId",
@@ -198,7 +198,7 @@ def test_invalid_address_does_not_collide_with_its_placeholder(key: str) -> None
     raw["nodes"][1]["address"] = "192.0.2.300"
     with pytest.raises(TopologyError) as caught:
         load(raw)
-    assert [written(finding.place.path) for finding in caught.value.findings] == ["nodes[1].address"]
+    assert [format_path(finding.location.path) for finding in caught.value.findings] == ["nodes[1].address"]
 
 
 def test_invalid_address_does_not_collide_with_a_later_node() -> None:
@@ -208,7 +208,7 @@ def test_invalid_address_does_not_collide_with_a_later_node() -> None:
     raw["nodes"][1] |= {"address": "192.0.2.1", "vmId": 101}
     with pytest.raises(TopologyError) as caught:
         load(raw)
-    assert [written(finding.place.path) for finding in caught.value.findings] == ["nodes[0].address"]
+    assert [format_path(finding.location.path) for finding in caught.value.findings] == ["nodes[0].address"]
 
 
 @pytest.mark.parametrize("subnet", ["192.0.2", "192.168.1"])
@@ -226,7 +226,7 @@ def test_invalid_kubeadm_address_does_not_collide_with_its_placeholder(subnet: s
         (raw["kubeadm"] if user == "machine" else raw)["nodes"][1]["address"] = address
     with pytest.raises(TopologyError) as caught:
         load(raw)
-    assert [written(finding.place.path) for finding in caught.value.findings] == ["kubeadm.nodes[0].address"]
+    assert [format_path(finding.location.path) for finding in caught.value.findings] == ["kubeadm.nodes[0].address"]
 
 
 def test_unknown_role_suggests_the_nearest_and_keeps_the_value() -> None:

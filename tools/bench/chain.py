@@ -16,7 +16,7 @@ _UP = ("etcd-up", "etcd-voting", "apiserver-up", "kubelet-joined")
 
 
 @dataclass(frozen=True)
-class Chain:
+class CriticalPath:
     """The critical path of a cluster's creation, in real seconds."""
 
     installing: float
@@ -30,7 +30,7 @@ class Chain:
         return self.installing + self.joining
 
 
-def chain(entries: Sequence[Entry], speed: float) -> Chain:
+def creation_path(entries: Sequence[Entry], speed: float) -> CriticalPath:
     """Return the critical path of a cluster's creation. ``speed`` is simulated seconds per real second."""
     configured, running = _first_times(entries, "configuration"), _first_times(entries, "running")
     if not running or configured.keys() - running.keys():
@@ -38,10 +38,10 @@ def chain(entries: Sequence[Entry], speed: float) -> Chain:
     installing = max(running[machine] - at for machine, at in configured.items())
     (bootstrap,) = _first_times(entries, "etcd-bootstrap").values()
     up = max(entry["at"] for entry in entries if entry["event"] in _UP)
-    return Chain(installing / speed, (up - bootstrap) / speed)
+    return CriticalPath(installing / speed, (up - bootstrap) / speed)
 
 
-def upgrading(entries: Sequence[Entry], speed: float) -> float:
+def upgrade_path_seconds(entries: Sequence[Entry], speed: float) -> float:
     """Return the critical path of an upgrade in real seconds: the longest series of machines that did not overlap.
 
     A machine counts from the start of its installer until it has rejoined. All machines first pull the image at once.

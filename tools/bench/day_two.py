@@ -6,17 +6,17 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from talos_stacks.simulator.exec import entering
+from talos_stacks.simulator.exec import wrap_command
 from talos_stacks.simulator.journal import read
 from tools import ROOT
 from tools.bench import processes
-from tools.bench.chain import upgrading
+from tools.bench.chain import upgrade_path_seconds
 from tools.bench.day_two_report import write
 from tools.bench.day_two_results import StatusResult, UpgradeResult
 from tools.bench.measurements import wall
 from tools.bench.processes import Cost
 from tools.bench.sections import DOCUMENT
-from tools.bench.stage import Stage, staged
+from tools.bench.stage import BenchLab, bench_lab
 from tools.bench.topologies import STACK
 
 NEXT_TALOS = "v1.13.10"
@@ -29,7 +29,7 @@ _SAMPLE_INTERVAL = 10.0
 
 def measure_upgrade(nodes: int) -> UpgradeResult:
     """Create a cluster and measure its upgrade to the next Talos release."""
-    with staged(nodes, _SAMPLE_INTERVAL) as stage:
+    with bench_lab(nodes, _SAMPLE_INTERVAL) as stage:
         stage.up()
         stage.topology["versions"]["talos"] = NEXT_TALOS
         stage.topology["rollout"] = {"workersAtOnce": WORKERS_AT_ONCE}
@@ -38,20 +38,20 @@ def measure_upgrade(nodes: int) -> UpgradeResult:
         cost = stage.up()
         entries = read(stage.run.journal)[before:]
         speed = float(stage.run.settings()["speed"])
-        return UpgradeResult(nodes, cost.wall, upgrading(entries, speed), speed)
+        return UpgradeResult(nodes, cost.wall, upgrade_path_seconds(entries, speed), speed)
 
 
 def measure_status(nodes: int, rounds: int) -> StatusResult:
     """Create a cluster and measure the median time of `talos-stacks status`."""
-    with staged(nodes, _SAMPLE_INTERVAL) as stage:
+    with bench_lab(nodes, _SAMPLE_INTERVAL) as stage:
         stage.up()
         return StatusResult(nodes, wall([_status(stage) for _ in range(rounds)]))
 
 
-def _status(stage: Stage) -> Cost:
+def _status(stage: BenchLab) -> Cost:
     command = [sys.executable, "-m", "talos_stacks.cli", "status", "--project", str(stage.project), "--stack", STACK]
     return processes.run(
-        entering(stage.run, command), stage.environment() | {"PYTHONPATH": str(ROOT)}, interval=_SAMPLE_INTERVAL
+        wrap_command(stage.run, command), stage.environment() | {"PYTHONPATH": str(ROOT)}, interval=_SAMPLE_INTERVAL
     )
 
 

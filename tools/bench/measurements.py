@@ -8,9 +8,9 @@ from statistics import median
 
 from talos_stacks.simulator.journal import read
 from tools.bench import floors
-from tools.bench.chain import Chain, chain
-from tools.bench.processes import CommandError, Cost, Use
-from tools.bench.stage import Stage, staged
+from tools.bench.chain import CriticalPath, creation_path
+from tools.bench.processes import CommandError, Cost, Usage
+from tools.bench.stage import BenchLab, bench_lab
 
 Log = Callable[[str], None]
 
@@ -45,7 +45,7 @@ class Measurement:
     deployed: Previews
     up: Cost
     bare_up: Cost
-    chain: Chain
+    critical_path: CriticalPath
 
 
 def wall(costs: list[Cost]) -> float:
@@ -53,15 +53,15 @@ def wall(costs: list[Cost]) -> float:
     return median(cost.wall for cost in costs)
 
 
-def use(costs: list[Cost], kind: str) -> Use:
+def use(costs: list[Cost], kind: str) -> Usage:
     """Return the median CPU time and the peak memory of one kind of process."""
-    uses = [cost.uses.get(kind, Use()) for cost in costs]
-    return Use(median(usage.cpu for usage in uses), max(usage.memory for usage in uses))
+    uses = [cost.uses.get(kind, Usage()) for cost in costs]
+    return Usage(median(usage.cpu for usage in uses), max(usage.memory for usage in uses))
 
 
 def measure(nodes: int, rounds: int, log: Log) -> Measurement:
     """Measure one size. The cluster and the floors alternate, so that background load affects them equally."""
-    with staged(nodes) as stage:
+    with bench_lab(nodes) as stage:
         resources, custom = _count_resources(stage.preview())  # also warms up the file cache and the bytecode
         new, deployed = Previews(), Previews()
         bare = floors.bare_project(stage.folder / "bare", floors.components(resources))
@@ -73,7 +73,7 @@ def measure(nodes: int, rounds: int, log: Log) -> Measurement:
         _alternate_previews(stage, bare, mixed, new, rounds)
         log(f"{nodes} nodes: preview of the new stack {wall(new.cluster):.1f} s, floor {wall(new.bare):.1f} s")
         up = stage.up()
-        critical_path = chain(read(stage.run.journal), float(stage.run.settings()["speed"]))
+        critical_path = creation_path(read(stage.run.journal), float(stage.run.settings()["speed"]))
         log(f"{nodes} nodes: up {up.wall:.1f} s, critical path {critical_path.seconds:.1f} s")
         bare_up = stage.up(bare)
         stage.up(mixed)
@@ -92,7 +92,7 @@ def _count_resources(preview: Cost) -> tuple[int, int]:
     )
 
 
-def _alternate_previews(stage: Stage, bare: Path, mixed: Path, previews: Previews, rounds: int) -> None:
+def _alternate_previews(stage: BenchLab, bare: Path, mixed: Path, previews: Previews, rounds: int) -> None:
     for _ in range(rounds):
         previews.bare.append(stage.preview(bare))
         previews.mixed.append(stage.preview(mixed))

@@ -28,7 +28,7 @@ _KINDS: tuple[tuple[str, str], ...] = (
 
 
 @dataclass
-class Use:
+class Usage:
     """The resource usage of one kind of process: total CPU seconds, and the largest peak RSS in MB."""
 
     cpu: float = 0.0
@@ -40,7 +40,7 @@ class Cost:
     """The cost of one command. ``uses`` is keyed by the kinds in ``_KINDS``."""
 
     wall: float
-    uses: dict[str, Use] = field(default_factory=dict)
+    uses: dict[str, Usage] = field(default_factory=dict)
     output: str = field(default="", repr=False)
 
 
@@ -95,11 +95,11 @@ class _Sampler:
         self._thread.join()
         self._sample()
 
-    def uses(self) -> dict[str, Use]:
+    def uses(self) -> dict[str, Usage]:
         """Return the usage so far, by kind."""
-        uses: dict[str, Use] = {}
+        uses: dict[str, Usage] = {}
         for pid, (first, last) in self._cpu.items():
-            use = uses.setdefault(self._kinds[pid], Use())
+            use = uses.setdefault(self._kinds[pid], Usage())
             use.cpu += last - first
             use.memory = max(use.memory, self._memory[pid])
         return uses

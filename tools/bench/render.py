@@ -27,7 +27,7 @@ from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates import environment as templates
 from talos_stacks.topology import Topology, load
 from tools import ROOT
-from tools.bench.render_report import Result, missed, table, write
+from tools.bench.render_report import Result, table, unmet_goals, write
 
 SIZES = (13, 200, 1000)
 PATCHES = ROOT / "patches"
@@ -140,7 +140,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     sys.stdout.write(table(results))
     if options.write:
         write(results)
-    for line in (missed_goals := missed(results)):
+    for line in (missed_goals := unmet_goals(results)):
         sys.stderr.write(f"{line}\n")
     return 1 if missed_goals else 0
 

@@ -72,7 +72,7 @@ def write(results: Sequence[Result], document: Path = DOCUMENT) -> None:
     replace_section(document, BEGIN, END, section(results))
 
 
-def missed(results: Sequence[Result]) -> list[str]:
+def unmet_goals(results: Sequence[Result]) -> list[str]:
     """Describe the missed goals, and the phases whose time grows faster than the number of nodes."""
     too_slow = [
         f"{phase} with {result.nodes} nodes: {result.per_node(phase):.2f} ms per node, but the goal is {goal}"

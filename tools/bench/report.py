@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from importlib import metadata
 from pathlib import Path
 
-from talos_stacks.simulator.plugins import real_plugins
+from talos_stacks.simulator.plugins import uses_real_plugins
 from talos_stacks.simulator.tools import TOOLS
 from tools.bench.measurements import Measurement, Previews, use, wall
 from tools.bench.processes import Cost
@@ -23,7 +23,7 @@ _MAX_FLOOR_RATIO, _MAX_MEMORY, _MAX_PATH_RATIO = 1.5, 250, 1.3
 
 def write(path: Path, measurements: Sequence[Measurement], rounds: int, speed: float) -> None:
     """Replace or append the tables."""
-    plugins = "real plugin" if real_plugins() else "fake plugin"
+    plugins = "real plugin" if uses_real_plugins() else "fake plugin"
     begin, end = _BEGIN.format(plugins=plugins), _END.format(plugins=plugins)
     replace_section(path, begin, end, tables(measurements, rounds, speed))
 
@@ -41,7 +41,7 @@ def _environment(rounds: int, speed: float) -> str:
     versions += [f"Python {platform.python_version()}", f"Linux {platform.release().split('-')[0]}"]
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 1e9
     load = f"final load average {os.getloadavg()[2]:.1f}" if sys.platform != "win32" else ""
-    plugin = "the real Talos plugin" if real_plugins() else "the lab's fake Talos plugin"
+    plugin = "the real Talos plugin" if uses_real_plugins() else "the lab's fake Talos plugin"
     return (
         f"With {plugin}, {', '.join(versions)}; {os.cpu_count()} cores, {memory:.0f} GB; medians of {rounds}; "
         f"simulated at {speed:g} times real speed; {load}. CPU time in seconds, peak memory in MB."
@@ -78,9 +78,9 @@ def _up_table(measurements: Sequence[Measurement]) -> str:
         [
             str(result.nodes),
             f"{result.up.wall:.1f} s",
-            f"{result.chain.installing:.1f} s",
-            f"{result.chain.joining:.1f} s",
-            f"**{result.up.wall / result.chain.seconds:.2f}**",
+            f"{result.critical_path.installing:.1f} s",
+            f"{result.critical_path.joining:.1f} s",
+            f"**{result.up.wall / result.critical_path.seconds:.2f}**",
             f"{result.bare_up.wall:.1f} s",
             *(_use([result.up], kind) for kind in kinds),
         ]
@@ -115,7 +115,7 @@ def goals(measurements: Sequence[Measurement]) -> Iterator[tuple[str, str, str]]
         measured = f"{memory:.0f} MB ({kind})"
         yield f"under {_MAX_MEMORY} MB per process during a preview", measured, _verdict(memory < _MAX_MEMORY)
     if result := sizes.get(_UP_NODES):
-        ratio = result.up.wall / result.chain.seconds
+        ratio = result.up.wall / result.critical_path.seconds
         yield (
             f"up of {_UP_NODES} nodes at most {_MAX_PATH_RATIO} times the critical path",
             f"{ratio:.2f}",

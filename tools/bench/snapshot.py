@@ -19,13 +19,13 @@ import yaml
 
 from talos_stacks.cli import running_configs as running
 from talos_stacks.cli.errors import CliError
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.create import take
+from talos_stacks.lifecycle.snapshots.create import take_snapshot
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.storage import Place
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import client_certificate, generate_secrets, talosconfig
-from talos_stacks.simulator.machine.pki import Authority
+from talos_stacks.simulator.machine.pki import CertificateAuthority
 from tools import ROOT
 from tools.bench.processes import CommandError
 from tools.bench.sections import replace_section
@@ -82,8 +82,10 @@ class Downloads:
 
     def transfer(self) -> None:
         """Take the snapshot in this process, whose modules are loaded already."""
-        credentials, place = running.talosconfig(self._target.talosconfig), Place(".", self._folder)
-        download = take("bench", [self._target], credentials, place, [self._recipient], patience=Patience(), name="own")
+        credentials, place = running.read_talosconfig(self._target.talosconfig), SnapshotStorage(".", self._folder)
+        download = take_snapshot(
+            "bench", [self._target], credentials, place, [self._recipient], wait_options=WaitOptions(), name="own"
+        )
         self.size = asyncio.run(download).size
         (self._folder / "own").unlink()
 
@@ -125,7 +127,7 @@ def table(seconds: dict[str, float], size: int, source: str) -> str:
 def _local_target(folder: Path, size: int) -> Iterator[Target]:
     ca, file = generate_secrets("v1.13").os, folder / "talosconfig"
     file.write_text(talosconfig("bench", ca.crt, client_certificate(ca, "os:etcd:backup")))
-    with serving(_LOCAL_ADDRESS, Authority(ca.crt.encode(), ca.key.encode()), size):
+    with serving(_LOCAL_ADDRESS, CertificateAuthority(ca.crt.encode(), ca.key.encode()), size):
         yield Target(_LOCAL_ADDRESS, file)
 
 

@@ -23,9 +23,9 @@ from talos_stacks.clients.talos.connection import NoDetails
 from talos_stacks.clients.talos.framing import data_frames
 from talos_stacks.clients.talos.gen import machine_pb2
 from talos_stacks.clients.talos.gen.common_pb2 import Data
-from talos_stacks.machinery.pki import SERVER
+from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.ports import TALOS_API_PORT
-from talos_stacks.simulator.machine.pki import Authority, server_context
+from talos_stacks.simulator.machine.pki import CertificateAuthority, server_context
 
 _MESSAGE = 1024  # bytes of the snapshot
 _BURST = 32  # messages in one write: the 32 KiB buffer of Go's gRPC server
@@ -34,7 +34,7 @@ _SERVICE = "/machine.MachineService"
 
 
 @contextlib.contextmanager
-def serving(address: str, authority: Authority, size: int) -> Iterator[None]:
+def serving(address: str, authority: CertificateAuthority, size: int) -> Iterator[None]:
     """Serve a snapshot of about ``size`` bytes from a subprocess. Raises OSError if the port is in use."""
     context = multiprocessing.get_context("spawn")
     parent_end, child_end = context.Pipe()
@@ -50,9 +50,9 @@ def serving(address: str, authority: Authority, size: int) -> Iterator[None]:
         process.join()
 
 
-def _run(address: str, authority: Authority, size: int, parent: Connection) -> None:
+def _run(address: str, authority: CertificateAuthority, size: int, parent: Connection) -> None:
     async def serve() -> None:
-        context = server_context(authority.issue("bench", [SERVER], hosts=[address]), authority.crt, h2=True)
+        context = server_context(authority.issue("bench", [SERVER_AUTH], hosts=[address]), authority.crt, h2=True)
         try:
             await Server([_ControlPlane(size)], status_details_codec=NoDetails()).start(
                 address, TALOS_API_PORT, ssl=context

@@ -9,8 +9,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.pulumi_cli.tools import PULUMI, binary
-from talos_stacks.simulator.exec import entering
+from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
+from talos_stacks.simulator.exec import wrap_command
 from talos_stacks.simulator.run import Run
 from tools import ROOT
 from tools.bench import processes, topologies
@@ -21,7 +21,7 @@ BARE = "bare"
 _QUIET = ("--non-interactive", "--suppress-outputs", "--suppress-progress", "--color=never")
 
 
-class Stage:
+class BenchLab:
     """A lab with the machines of one topology. Each measurement includes the simulator's processes."""
 
     def __init__(
@@ -34,7 +34,7 @@ class Stage:
         self.project = folder / "project"
         topologies.write(self.project, topology)
         self.run = Run(topologies.STACK, folder / "runs")
-        self._engine = str(binary(PULUMI, lambda _: None))
+        self._engine = str(ensure_tool(PULUMI, lambda _: None))
 
     def start(self) -> None:
         """Start the simulator and create an empty stack."""
@@ -62,7 +62,7 @@ class Stage:
         stack = BARE if project else topologies.STACK
         command = [self._engine, "--cwd", str(project or self.run.project), *arguments, "--stack", stack]
         return processes.run(
-            entering(self.run, command), self.environment() | variables, self.simulator_pids(), self.sample_interval
+            wrap_command(self.run, command), self.environment() | variables, self.simulator_pids(), self.sample_interval
         )
 
     def environment(self) -> dict[str, str]:
@@ -83,10 +83,10 @@ class Stage:
 
 
 @contextmanager
-def staged(nodes: int, sample_interval: float = processes.SAMPLE_INTERVAL) -> Iterator[Stage]:
+def bench_lab(nodes: int, sample_interval: float = processes.SAMPLE_INTERVAL) -> Iterator[BenchLab]:
     """Start a lab with ``nodes`` machines, and stop it on exit."""
     with tempfile.TemporaryDirectory(prefix="talos-stacks-bench-") as folder:
-        stage = Stage(Path(folder), topologies.cluster(nodes), sample_interval)
+        stage = BenchLab(Path(folder), topologies.cluster(nodes), sample_interval)
         stage.start()
         try:
             yield stage

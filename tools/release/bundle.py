@@ -12,19 +12,19 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from talos_stacks.cli.plugins import PACKAGES, find, package_version
-from talos_stacks.pulumi_cli.tools import PULUMI, installed
+from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, VERSITYGW
 
 TOOLS = (PULUMI, ETCD, ETCDUTL, VERSITYGW)
 NAME = "talos-stacks-offline"
 
 
-def fill(root: Path, wheels: Path) -> Iterator[str]:
+def populate(root: Path, wheels: Path) -> Iterator[str]:
     """Copy the bundle's contents into a new directory. Yield a message for each missing item."""
     shutil.copytree(wheels, root / "wheels", ignore=shutil.ignore_patterns(".*"))
     shutil.copy(Path(__file__).with_name("install"), root)
     for tool in TOOLS:
-        if program := installed(tool):
+        if program := find_tool(tool):
             _copy(program, root / "tools" / f"{tool.name}-{tool.version}" / tool.name)
         else:
             yield f"{tool.name}: run `make tools` to build it"
@@ -42,7 +42,7 @@ def fill(root: Path, wheels: Path) -> Iterator[str]:
 def bundle(wheels: Path, archive: Path) -> Iterator[str]:
     """Write the archive. Yield a message for each missing item."""
     with tempfile.TemporaryDirectory() as folder:
-        yield from fill(Path(folder, NAME), wheels)
+        yield from populate(Path(folder, NAME), wheels)
         archive.parent.mkdir(parents=True, exist_ok=True)
         with tarfile.open(archive, "w:gz", compresslevel=6) as tar:
             tar.add(Path(folder, NAME), NAME)

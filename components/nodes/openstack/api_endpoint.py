@@ -7,7 +7,7 @@ from pulumi_openstack import loadbalancer, networking
 
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Topology
-from talos_stacks.topology.platforms.openstack.rules import balanced
+from talos_stacks.topology.platforms.openstack.rules import load_balancer_addresses
 
 from .network import Network
 from .provider import settings_of
@@ -17,18 +17,18 @@ _IDLE_TIMEOUT_MS = 10 * 60 * 1000
 
 
 @dataclass(frozen=True)
-class Entrance:
+class ApiEndpoint:
     """``pool`` is the ID of the load balancer pool for the control planes, or None without a load balancer."""
 
     pool: pulumi.Input[str] | None
 
 
-def entrance(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> Entrance:
+def create_api_endpoint(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> ApiEndpoint:
     """Create the endpoint resources that the topology requires."""
     settings = settings_of(topology)
     port: pulumi.Input[str] | None = settings.vip_port
     pool: pulumi.Input[str] | None = settings.load_balancer_pool
-    routed = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(depends_on=network.routed))
+    routed = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(depends_on=network.router_interfaces))
     if topology.network.vip and not port:
         port = _vip_port(topology, network, routed).id
     if settings.load_balancer:
@@ -37,7 +37,7 @@ def entrance(topology: Topology, network: Network, opts: pulumi.ResourceOptions)
         networking.FloatingIpAssociate(
             "api", region=settings.region, floating_ip=str(settings.floating_address), port_id=port, opts=routed
         )
-    return Entrance(pool)
+    return ApiEndpoint(pool)
 
 
 def _vip_port(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> networking.Port:
@@ -47,7 +47,7 @@ def _vip_port(topology: Topology, network: Network, opts: pulumi.ResourceOptions
         name=f"{topology.name}-vip",
         region=settings_of(topology).region,
         network_id=network.id,
-        fixed_ips=network.fixed(topology.network.vips),
+        fixed_ips=network.fixed_ips(topology.network.vips),
         no_security_groups=True,
         opts=opts,
     )
@@ -57,7 +57,7 @@ def _load_balancer(
     topology: Topology, network: Network, opts: pulumi.ResourceOptions
 ) -> tuple[pulumi.Output[str], pulumi.Output[str]]:
     """Balance and monitor plain TCP: the API servers terminate TLS and reject anonymous requests."""
-    name, region, (address,) = f"{topology.name}-api", settings_of(topology).region, balanced(topology)
+    name, region, (address,) = f"{topology.name}-api", settings_of(topology).region, load_balancer_addresses(topology)
     balancer = loadbalancer.LoadBalancer(
         "api", name=name, region=region, vip_subnet_id=network.subnet, vip_address=str(address), opts=opts
     )

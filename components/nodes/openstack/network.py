@@ -19,7 +19,7 @@ class Network:
     id: pulumi.Input[str]
     subnets: Mapping[int, pulumi.Input[str]]
     """The subnet IDs by IP version."""
-    routed: Sequence[pulumi.Resource] = ()
+    router_interfaces: Sequence[pulumi.Resource] = ()
     """The router interfaces that give new subnets external connectivity."""
 
     @property
@@ -27,7 +27,7 @@ class Network:
         """The ID of the IPv4 subnet."""
         return self.subnets[4]
 
-    def fixed(self, addresses: Iterable[AnyAddress]) -> list[networking.PortFixedIpArgs]:
+    def fixed_ips(self, addresses: Iterable[AnyAddress]) -> list[networking.PortFixedIpArgs]:
         """Return the fixed IP arguments that assign these addresses to a port."""
         return [
             networking.PortFixedIpArgs(subnet_id=self.subnets[address.version], ip_address=str(address))
@@ -35,7 +35,7 @@ class Network:
         ]
 
 
-def network(topology: Topology, opts: pulumi.ResourceOptions) -> Network:
+def get_or_create_network(topology: Topology, opts: pulumi.ResourceOptions) -> Network:
     """Return the network that the topology names, or create one."""
     settings, region = settings_of(topology), settings_of(topology).region
     if settings.network:

@@ -8,7 +8,7 @@ from pulumi_openstack import blockstorage, compute, loadbalancer, networking
 from talos_stacks.findings import Path
 from talos_stacks.ports import KUBERNETES_API_PORT
 
-from ..base import NodeArgs, NodeComponent, ProvisionedNode, patience
+from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
 from .platform import Platform
 from .provider import server_of, settings_of
 
@@ -48,8 +48,8 @@ class Node(NodeComponent):
         server = self._server(self._port())
         # Volume attachments count as part of the machine, so they are deleted only after the node is drained.
         resources = (server, *self._volumes(server))
-        if self._node.is_controlplane and self._platform.entrance.pool:
-            self._add_pool_member(self._platform.entrance.pool)
+        if self._node.is_controlplane and self._platform.api_endpoint.pool:
+            self._add_pool_member(self._platform.api_endpoint.pool)
         self.provisioned = ProvisionedNode(name, str(self._node.address), resources=resources, component=self)
 
     def _port(self) -> pulumi.Input[str]:
@@ -58,7 +58,7 @@ class Node(NodeComponent):
         group = self._platform.security_groups[node.machine_type]
         extra_groups = () if node.is_controlplane else self._settings.security_groups
         groups: list[pulumi.Input[str]] = [group.id, *extra_groups]
-        opts = self._options(depends_on=[*group.rules, *network.routed, *self._args.before])
+        opts = self._options(depends_on=[*group.rules, *network.router_interfaces, *self._args.kubeadm_removals])
         if node.port:
             return networking.PortSecGroupAssociate(
                 self._name, region=self._settings.region, port_id=node.port, security_group_ids=groups, opts=opts
@@ -70,7 +70,7 @@ class Node(NodeComponent):
             name=self._name,
             region=self._settings.region,
             network_id=network.id,
-            fixed_ips=network.fixed(node.addresses),
+            fixed_ips=network.fixed_ips(node.addresses),
             allowed_address_pairs=[
                 networking.PortAllowedAddressPairArgs(ip_address=str(allowed)) for allowed in (*vips, *pods)
             ],
@@ -79,9 +79,9 @@ class Node(NodeComponent):
         ).id
 
     def _server(self, port: pulumi.Input[str]) -> compute.Instance:
-        adoption, gates = self._args.adoption, self._args.gates
+        adoption, gates = self._args.importer, self._args.hooks
         if self._node.adopt:
-            gates = adoption.gates(self._name, self._args.topology.place_of(self._node), _SERVER_KEYS, {"name"}, gates)
+            gates = adoption.hooks(self._name, self._args.topology.place_of(self._node), _SERVER_KEYS, {"name"}, gates)
         boot, image = self._settings.boot_volume_of(self._node), self._platform.image(self._node).id
         volume = boot and compute.InstanceBlockDeviceArgs(
             source_type="image",
@@ -112,18 +112,18 @@ class Node(NodeComponent):
                 hooks=gates,
                 protect=self._args.protected or None,  # None inherits the option
                 delete_before_replace=True,
-                custom_timeouts=patience(self._args.topology),
+                custom_timeouts=machine_timeouts(self._args.topology),
                 depends_on=self._args.providers,
             ),
         )
 
     def _volumes(self, server: compute.Instance) -> Iterator[compute.VolumeAttach]:
-        region, adoption = self._settings.region, self._args.adoption
+        region, adoption = self._settings.region, self._args.importer
         for key, settings in self._node.volumes.items():
             name, gates, attachment_id = f"{self._name}-{key}", None, None
             if settings.adopt:
                 location = (*self._args.topology.place_of(self._node), "volumes", key)
-                gates = adoption.gates(name, location, _VOLUME_KEYS, {"enableOnlineResize", "name"})
+                gates = adoption.hooks(name, location, _VOLUME_KEYS, {"enableOnlineResize", "name"})
                 attachment_id = f"{self._node.adopt}/{settings.adopt}" if self._node.adopt else None
             volume = blockstorage.Volume(
                 name,
@@ -151,5 +151,5 @@ class Node(NodeComponent):
             subnet_id=self._platform.network.subnet,
             address=str(self._node.address),
             protocol_port=KUBERNETES_API_PORT,
-            opts=self._options(depends_on=list(self._args.before)),
+            opts=self._options(depends_on=list(self._args.kubeadm_removals)),
         )

@@ -9,10 +9,10 @@ from talos_stacks.machineconfig import DiskImage, disk_image
 from talos_stacks.topology import Node, Topology
 
 from ..base import PlatformArgs
-from .api_endpoint import entrance
-from .network import network
+from .api_endpoint import create_api_endpoint
+from .network import get_or_create_network
 from .provider import provider, settings_of
-from .security import security_groups
+from .security import create_security_groups
 
 
 class Platform(pulumi.ComponentResource):
@@ -29,10 +29,10 @@ class Platform(pulumi.ComponentResource):
         self._args, topology = args, args.topology
         self.provider = provider(name, settings_of(topology), args.config, self)
         self._child = child = pulumi.ResourceOptions(parent=self, provider=self.provider)
-        self.network = network(topology, child)
-        self.security_groups = security_groups(topology, child)
+        self.network = get_or_create_network(topology, child)
+        self.security_groups = create_security_groups(topology, child)
         self.server_groups = _server_groups(topology, child)
-        self.entrance = entrance(topology, self.network, child)
+        self.api_endpoint = create_api_endpoint(topology, self.network, child)
         self._images: dict[str, images.Image] = {}
         for node in topology.nodes:
             self.image(node)

@@ -13,7 +13,7 @@ from .provider import settings_of
 
 
 @dataclass(frozen=True)
-class Group:
+class SecurityGroup:
     """A security group and its rules. Ports depend on the rules, so that traffic is allowed until a port is deleted."""
 
     id: pulumi.Output[str]
@@ -21,7 +21,7 @@ class Group:
 
 
 @dataclass(frozen=True)
-class Rule:
+class IngressRule:
     """An ingress rule. Without a protocol it allows all protocols."""
 
     name: str
@@ -30,13 +30,13 @@ class Rule:
     subnet: str
 
 
-def security_groups(topology: Topology, opts: pulumi.ResourceOptions) -> Mapping[MachineType, Group]:
+def create_security_groups(topology: Topology, opts: pulumi.ResourceOptions) -> Mapping[MachineType, SecurityGroup]:
     """Create a group for each machine type in the topology. Egress is not restricted."""
     nodes = {node.machine_type: node for node in topology.nodes}
     return {machine_type: _group(topology, node, opts) for machine_type, node in nodes.items()}
 
 
-def _group(topology: Topology, node: Node, opts: pulumi.ResourceOptions) -> Group:
+def _group(topology: Topology, node: Node, opts: pulumi.ResourceOptions) -> SecurityGroup:
     kind, region = node.machine_type, settings_of(topology).region
     group = networking.SecGroup(kind, name=f"{topology.name}-{kind}", region=region, opts=opts)
     rules = [
@@ -54,27 +54,27 @@ def _group(topology: Topology, node: Node, opts: pulumi.ResourceOptions) -> Grou
         )
         for rule in _rules(topology, node)
     ]
-    return Group(group.id, rules)
+    return SecurityGroup(group.id, rules)
 
 
-def _rules(topology: Topology, node: Node) -> Iterator[Rule]:
+def _rules(topology: Topology, node: Node) -> Iterator[IngressRule]:
     for subnet in topology.network.nodes:
-        yield Rule(f"icmp-{subnet}", "icmp" if subnet.version == 4 else "ipv6-icmp", (None, None), str(subnet))
+        yield IngressRule(f"icmp-{subnet}", "icmp" if subnet.version == 4 else "ipv6-icmp", (None, None), str(subnet))
     for pods in topology.network.pod_subnets if settings_of(topology).routes_pods else ():
-        yield Rule(f"pods-{pods}", None, (None, None), str(pods))
+        yield IngressRule(f"pods-{pods}", None, (None, None), str(pods))
     for opening in Ingress(topology, node).openings:
         yield from _rules_for(opening)
 
 
-def _rules_for(opening: Opening) -> Iterator[Rule]:
+def _rules_for(opening: Opening) -> Iterator[IngressRule]:
     if not opening.ports:
         for subnet in _outermost(opening.subnets):
-            yield Rule(f"{opening.name}-{subnet}", opening.protocol, (None, None), subnet)
+            yield IngressRule(f"{opening.name}-{subnet}", opening.protocol, (None, None), subnet)
     for ports in opening.ports:
         first, _, last = str(ports).partition("-")
         for subnet in _outermost(opening.subnets):
             name = f"{opening.name}-{ports}-{subnet}"
-            yield Rule(name, opening.protocol, (int(first), int(last or first)), subnet)
+            yield IngressRule(name, opening.protocol, (int(first), int(last or first)), subnet)
 
 
 def _outermost(subnets: Subnets) -> Iterator[str]:

@@ -64,9 +64,9 @@ class Node(NodeComponent):
         node, settings = vm_of(args.node), settings_of(args.topology)
         self._child = pulumi.ResourceOptions(parent=self, provider=platform.provider)
         import_id = f"{settings.host_of(node)}/{node.vm_id}" if node.adopt else None
-        gates = args.gates
+        gates = args.hooks
         if node.adopt:
-            gates = args.adoption.gates(name, args.topology.place_of(node), _KEYS, _HARMLESS_INPUTS, gates)
+            gates = args.importer.hooks(name, args.topology.place_of(node), _KEYS, _HARMLESS_INPUTS, gates)
         agent = args.topology.image_of(node).has("qemu-guest-agent")
         timeout = args.topology.rollout.timeout
         vm = proxmoxve.VmLegacy(
@@ -100,7 +100,7 @@ class Node(NodeComponent):
             timeout_start_vm=timeout,
             timeout_stop_vm=timeout,
             opts=self._options(
-                args.adoption.options("VmLegacy", name, import_id),
+                args.importer.options("VmLegacy", name, import_id),
                 ignore_changes=[*UNMANAGED_INPUTS, *TIMEOUT_INPUTS],
                 # An installed system boots only with the firmware that it was installed with.
                 replace_on_changes=[] if node.adopt else ["bios"],

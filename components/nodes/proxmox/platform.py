@@ -37,7 +37,7 @@ class Platform(pulumi.ComponentResource):
         self._images: dict[tuple[str, str], download.File] = {}
         for node in args.topology.nodes:
             self.image(node)
-        for line in elsewhere(args):
+        for line in describe_migrated_vms(args):
             pulumi.log.info(line)
         self.register_outputs({"images": [image.id for image in self._images.values()]})
 
@@ -73,7 +73,7 @@ class Platform(pulumi.ComponentResource):
         )
 
 
-def elsewhere(args: PlatformArgs) -> Iterator[str]:
+def describe_migrated_vms(args: PlatformArgs) -> Iterator[str]:
     """Describe each VM that is not on its configured host, because a user or Proxmox VE has migrated it."""
     hosts = {
         resource_name(resource): resource["outputs"].get("nodeName")

@@ -4,17 +4,17 @@ from collections.abc import Iterator
 
 from talos_stacks.topology import Node, Topology
 
-from ..base import Disk, Known
+from ..base import OutputsLookup, ResizableDisk
 from .provider import vm_of
 
 
-def disks(topology: Topology, node: Node, known: Known) -> Iterator[Disk]:
+def disks(topology: Topology, node: Node, known: OutputsLookup) -> Iterator[ResizableDisk]:
     """Yield the system disk and the data disks."""
     vm, outputs = vm_of(node), known("VmLegacy", node.name)
     if (outputs.get("vmId"), outputs.get("bios")) != (vm.vm_id, vm.bios):  # the VM is new or will be replaced
         return
     sizes = {disk["interface"]: disk["size"] for disk in outputs["disks"]}
     location = topology.place_of(node)
-    yield Disk((*location, "diskSize"), vm.disk_size, sizes.get("scsi0"))
+    yield ResizableDisk((*location, "diskSize"), vm.disk_size, sizes.get("scsi0"))
     for name, disk in vm.volumes.items():
-        yield Disk((*location, "volumes", name, "size"), disk.size, sizes.get(f"scsi{disk.slot}"))
+        yield ResizableDisk((*location, "volumes", name, "size"), disk.size, sizes.get(f"scsi{disk.slot}"))

@@ -5,7 +5,7 @@ from pulumiverse_scaleway import loadbalancers
 
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Topology
-from talos_stacks.topology.platforms.scaleway.rules import balanced
+from talos_stacks.topology.platforms.scaleway.rules import load_balancer_addresses
 
 from .network import Network
 from .provider import settings_of
@@ -14,15 +14,15 @@ _IDLE_TIMEOUT = "1h"
 """The defaults of 5 and 15 minutes disconnect an idle `kubectl exec` or `kubectl logs -f`."""
 
 
-def load_balancer(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> None:
+def create_load_balancer(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> None:
     """Create the load balancer, if the topology has one. Its address is reserved, so certificates can list it early.
 
     It balances and checks plain TCP: the API servers terminate TLS and reject anonymous requests.
     """
-    settings, place, name = settings_of(topology), network.place, _name(topology)
+    settings, place, name = settings_of(topology), network.locality, _name(topology)
     if not settings.load_balancer:
         return
-    (address,) = balanced(topology)
+    (address,) = load_balancer_addresses(topology)
     balancer = loadbalancers.LoadBalancer(
         "api",
         name=name,

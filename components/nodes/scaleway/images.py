@@ -8,14 +8,14 @@ import pulumi
 from pulumiverse_scaleway import block, instance
 from pulumiverse_scaleway import object as storage
 
-from talos_stacks.lifecycle.foundation_guard.spec import marks_of
+from talos_stacks.lifecycle.foundation_guard.spec import tags_for_stack
 from talos_stacks.machineconfig import disk_image
 from talos_stacks.pulumi_state import resource_kind, resource_name
 from talos_stacks.topology import Node
 
 from ...resources.node import PACKAGE
 from ..base import PlatformArgs
-from .provider import Keys, object_storage, place_of, settings_of
+from .provider import ScalewayLifecycleProvider, locality_of, object_storage_url, settings_of
 
 _ARCHITECTURES = {"amd64": "x86_64", "arm64": "arm64"}
 _GB = 10**9
@@ -39,8 +39,10 @@ class Images:
     """
 
     def __init__(self, args: PlatformArgs, opts: pulumi.ResourceOptions) -> None:
-        self._args, self._opts, self._place = args, opts, place_of(args.topology)
-        self._storage = Keys("object-storage", self._place, args.config, pulumi.ResourceOptions(parent=opts.parent))
+        self._args, self._opts, self._place = args, opts, locality_of(args.topology)
+        self._storage = ScalewayLifecycleProvider(
+            "object-storage", self._place, args.config, pulumi.ResourceOptions(parent=opts.parent)
+        )
         self._bucket = storage.Bucket(
             "images",
             name=settings_of(args.topology).bucket_of(args.topology.name),
@@ -53,12 +55,12 @@ class Images:
         )
         self._image_ids: dict[str, pulumi.Output[str]] = {}
         for node in args.topology.nodes:
-            self.of(node)
-        for name, url in in_use(args.state):
+            self.image_id(node)
+        for name, url in images_in_use(args.state):
             if name not in self._image_ids:
                 self._image_ids[name] = self._import_image(name, url)
 
-    def of(self, node: Node) -> pulumi.Output[str]:
+    def image_id(self, node: Node) -> pulumi.Output[str]:
         """Return the ID of a node's boot image."""
         topology, schematic = self._args.topology, self._args.schematics[node.name]
         boot = disk_image(
@@ -75,13 +77,13 @@ class Images:
         return self._image_ids[boot.file_name]
 
     def _import_image(self, name: str, url: pulumi.Input[str]) -> pulumi.Output[str]:
-        place, topology, tags = self._place, self._args.topology, marks_of(pulumi.get_stack())
+        place, topology, tags = self._place, self._args.topology, tags_for_stack(pulumi.get_stack())
         root_sizes = (settings_of(topology).root_volume_of(node).size for node in topology.nodes)
         file = ImageFile(
             name,
             {
                 "url": url,
-                "endpoint": object_storage(place),
+                "endpoint": object_storage_url(place),
                 "region": place.region,
                 "bucket": self._bucket.name,
                 "key": name,
@@ -108,7 +110,7 @@ class Images:
             zone=place.zone,
             opts=self._opts,
         )
-        return pulumi.Output.all(image.id, image.state).apply(partial(available, name))
+        return pulumi.Output.all(image.id, image.state).apply(partial(require_available, name))
 
 
 def _architecture(name: str) -> str:
@@ -116,7 +118,7 @@ def _architecture(name: str) -> str:
     return _ARCHITECTURES[name.removesuffix(".qcow2").rpartition("-")[2]]
 
 
-def in_use(state: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, str]]:
+def images_in_use(state: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, str]]:
     """Yield the name and URL of each image in the state that an Instance in the state was created from."""
     servers, images, files = (_by_name(kind, state) for kind in ("Server", "Image", "ImageFile"))
     used = {server["inputs"].get("image") for server in servers.values()}
@@ -129,7 +131,7 @@ def _by_name(kind: str, state: Sequence[Mapping[str, Any]]) -> Mapping[str, Mapp
     return {resource_name(resource): resource for resource in state if resource_kind(resource) == kind}
 
 
-def available(name: str, id_and_state: Sequence[str]) -> str:
+def require_available(name: str, id_and_state: Sequence[str]) -> str:
     """Return the image's ID if it is usable. The provider also reports success after a failed snapshot import."""
     image_id, state = id_and_state
     if state != "available":

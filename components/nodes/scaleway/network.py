@@ -8,11 +8,11 @@ import pulumi
 from pulumiverse_scaleway import ipam
 from pulumiverse_scaleway import network as vpc
 
-from talos_stacks.lifecycle.foundation_guard.spec import marks_of
+from talos_stacks.lifecycle.foundation_guard.spec import tags_for_stack
 from talos_stacks.topology import Topology
 
-from ..base import Ground
-from .provider import Place, place_of, settings_of
+from ..base import FoundationNetwork
+from .provider import Locality, locality_of, settings_of
 
 
 @dataclass(frozen=True)
@@ -20,10 +20,10 @@ class Network:
     """The private network in which addresses are reserved."""
 
     id: pulumi.Input[str]
-    place: Place
+    locality: Locality
     gateway: pulumi.Input[str] | None = None
     """The ID of the public gateway, if it is known."""
-    routed: Sequence[pulumi.Resource] = ()
+    route_dependencies: Sequence[pulumi.Resource] = ()
     """The resources that must exist for DHCP to give a machine its default route."""
     tags: Sequence[str] = ()
     """The tags of reserved addresses. A foundation detects by these tags that a cluster uses it."""
@@ -35,15 +35,17 @@ class Network:
             address=str(address),
             sources=[ipam.IpSourceArgs(private_network_id=self.id)],
             tags=self.tags,
-            project_id=self.place.project,
-            region=self.place.region,
+            project_id=self.locality.project,
+            region=self.locality.region,
             opts=opts,
         )
 
 
-def network(topology: Topology, ground: Ground | None, opts: pulumi.ResourceOptions) -> Network:
+def get_or_create_network(
+    topology: Topology, ground: FoundationNetwork | None, opts: pulumi.ResourceOptions
+) -> Network:
     """Return the foundation's network, or the one that the topology names, or create one with a gateway."""
-    settings, place, tags = settings_of(topology), place_of(topology), marks_of(pulumi.get_stack())
+    settings, place, tags = settings_of(topology), locality_of(topology), tags_for_stack(pulumi.get_stack())
     gateway, gateway_address = settings.gateway, topology.network.gateway
     if ground:
         return Network(ground.network, place, ground.gateway, tags=tags)
@@ -52,14 +54,14 @@ def network(topology: Topology, ground: Ground | None, opts: pulumi.ResourceOpti
         return Network(place.regional(settings.private_network), place, gateway_id, tags=tags)
     (nodes,) = [subnet for subnet in topology.network.nodes if isinstance(subnet, IPv4Network)]
     assert gateway.ip and gateway_address  # noqa: S101 - validation requires both for a new network
-    created = Network(private_network(topology.name, nodes, settings.vpc, place, opts).id, place, tags=tags)
-    new_gateway = public_gateway(topology.name, gateway.ip, gateway.type, place, opts)
-    attachment = way_out(new_gateway.id, created, gateway_address, opts)
-    return replace(created, gateway=attachment.gateway_id, routed=(attachment,))
+    created = Network(create_private_network(topology.name, nodes, settings.vpc, place, opts).id, place, tags=tags)
+    new_gateway = create_public_gateway(topology.name, gateway.ip, gateway.type, place, opts)
+    attachment = attach_gateway(new_gateway.id, created, gateway_address, opts)
+    return replace(created, gateway=attachment.gateway_id, route_dependencies=(attachment,))
 
 
-def private_network(
-    name: str, subnet: IPv4Network, vpc_id: str | None, place: Place, opts: pulumi.ResourceOptions
+def create_private_network(
+    name: str, subnet: IPv4Network, vpc_id: str | None, place: Locality, opts: pulumi.ResourceOptions
 ) -> vpc.PrivateNetwork:
     """Create a private network in the VPC ``vpc_id``, or in a new VPC."""
     return vpc.PrivateNetwork(
@@ -73,11 +75,13 @@ def private_network(
     )
 
 
-def _vpc(name: str, place: Place, opts: pulumi.ResourceOptions) -> pulumi.Output[str]:
+def _vpc(name: str, place: Locality, opts: pulumi.ResourceOptions) -> pulumi.Output[str]:
     return vpc.Vpc("vpc", name=name, project_id=place.project, region=place.region, opts=opts).id
 
 
-def public_gateway(name: str, ip: str, kind: str, place: Place, opts: pulumi.ResourceOptions) -> vpc.PublicGateway:
+def create_public_gateway(
+    name: str, ip: str, kind: str, place: Locality, opts: pulumi.ResourceOptions
+) -> vpc.PublicGateway:
     """Create a public gateway with an IP address that is already reserved."""
     return vpc.PublicGateway(
         "gateway",
@@ -91,7 +95,7 @@ def public_gateway(name: str, ip: str, kind: str, place: Place, opts: pulumi.Res
     )
 
 
-def way_out(
+def attach_gateway(
     gateway: pulumi.Input[str], network: Network, address: IPv4Address, opts: pulumi.ResourceOptions
 ) -> vpc.GatewayNetwork:
     """Attach a gateway to a network and push its default route over DHCP. Machines need the route to pull images."""
@@ -102,6 +106,6 @@ def way_out(
         private_network_id=network.id,
         enable_masquerade=True,
         ipam_configs=[vpc.GatewayNetworkIpamConfigArgs(push_default_route=True, ipam_ip_id=reserved.id)],
-        zone=network.place.zone,
+        zone=network.locality.zone,
         opts=opts,
     )

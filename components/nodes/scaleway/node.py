@@ -8,11 +8,11 @@ from pulumiverse_scaleway import block, instance
 from talos_stacks.findings import Path
 from talos_stacks.topology.platforms.scaleway.node import BlockVolume
 
-from ..base import NodeArgs, NodeComponent, ProvisionedNode, patience
-from ..imports import first_asked
+from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
+from ..imports import prepend_hook
 from .platform import Platform
-from .port_forwards import leave_open
-from .provider import instance_of, place_of, settings_of
+from .port_forwards import create_port_forwards
+from .provider import instance_of, locality_of, settings_of
 
 _SERVER_KEYS: Mapping[str, Path] = {
     "additionalVolumeIds": ("volumes",),
@@ -37,20 +37,22 @@ class Node(NodeComponent):
         super().__init__("talos-stacks:scaleway:Node", name, None, opts)
         self._name, self._args, self._node = name, args, instance_of(args.node)
         self._platform: Platform = args.platform
-        self._place = place_of(args.topology)
+        self._place = locality_of(args.topology)
         self._child = pulumi.ResourceOptions(parent=self, provider=self._platform.provider)
         server = self._server()
         nic = self._private_nic(server)
-        leave_open(args.topology, self._platform.network, [self._node.address], self._options(depends_on=[nic]))
+        create_port_forwards(
+            args.topology, self._platform.network, [self._node.address], self._options(depends_on=[nic])
+        )
         self.provisioned = ProvisionedNode(name, str(self._node.address), resources=(server, nic), component=self)
 
     def _server(self) -> instance.Server:
         args, node, place = self._args, self._node, self._place
-        gates, import_id = first_asked(self._platform.volume_removal_hook, args.gates), None
+        gates, import_id = prepend_hook(self._platform.volume_removal_hook, args.hooks), None
         if node.adopt:
             import_id = place.zoned(node.adopt.id)
             location = args.topology.place_of(node)
-            gates = args.adoption.gates(self._name, location, _SERVER_KEYS, {"name", "tags"}, gates)
+            gates = args.importer.hooks(self._name, location, _SERVER_KEYS, {"name", "tags"}, gates)
         root = settings_of(args.topology).root_volume_of(node)
         ephemeral = [self._volume("ephemeral", node.ephemeral, "ephemeral")] if node.ephemeral else []
         return instance.Server(
@@ -58,7 +60,7 @@ class Node(NodeComponent):
             # The cloud controller manager finds a Node by the name of its Instance.
             name=self._name,
             type=node.type,
-            image=self._platform.images.of(node),
+            image=self._platform.images.image_id(node),
             tags=["talos", args.topology.name, node.role],
             placement_group_id=self._platform.placement_groups[node.role].id,
             root_volume=instance.ServerRootVolumeArgs(volume_type=root.type, size_in_gb=root.size),
@@ -66,20 +68,20 @@ class Node(NodeComponent):
             project_id=place.project,
             zone=place.zone,
             opts=self._options(
-                args.adoption.options("Server", self._name, import_id),
+                args.importer.options("Server", self._name, import_id),
                 ignore_changes=["image", "placementGroupId", "cloudInit", "userData"],
                 hooks=gates,
                 protect=args.protected or None,  # None inherits the option
                 delete_before_replace=True,
                 # Otherwise a new machine would start with the old machine's /var.
                 replace_with=ephemeral,
-                custom_timeouts=patience(args.topology),
-                depends_on=[*self._platform.network.routed, *args.providers],
+                custom_timeouts=machine_timeouts(args.topology),
+                depends_on=[*self._platform.network.route_dependencies, *args.providers],
             ),
         )
 
     def _private_nic(self, server: instance.Server) -> instance.PrivateNic:
-        network, adopt, options = self._platform.network, self._node.adopt, self._args.adoption.options
+        network, adopt, options = self._platform.network, self._node.adopt, self._args.importer.options
         place = self._place
         reserved = options("Ip", self._name, place.regional(adopt.address) if adopt else None)
         address = network.reserve(self._name, self._node.address, self._options(reserved))
@@ -104,7 +106,7 @@ class Node(NodeComponent):
         if settings.adopt:
             import_id = self._place.zoned(settings.adopt)
             location = (*self._args.topology.place_of(self._node), *key_path)
-            gates = self._args.adoption.gates(name, location, _VOLUME_KEYS, {"name"})
+            gates = self._args.importer.hooks(name, location, _VOLUME_KEYS, {"name"})
         return block.Volume(
             name,
             name=name,
@@ -112,5 +114,5 @@ class Node(NodeComponent):
             iops=settings.iops,
             project_id=self._place.project,
             zone=self._place.zone,
-            opts=self._options(self._args.adoption.options("Volume", name, import_id), hooks=gates),
+            opts=self._options(self._args.importer.options("Volume", name, import_id), hooks=gates),
         )

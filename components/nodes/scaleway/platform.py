@@ -9,11 +9,11 @@ from pulumiverse_scaleway import instance
 from talos_stacks.topology import Topology
 
 from ..base import PlatformArgs
-from .api_endpoint import load_balancer
+from .api_endpoint import create_load_balancer
 from .images import Images
-from .network import network
-from .port_forwards import leave_open, new_machines, warn
-from .provider import place_of, provider, settings_of
+from .network import get_or_create_network
+from .port_forwards import create_port_forwards, unconfigured_nodes, warn_of_exposure
+from .provider import locality_of, provider, settings_of
 from .route import check_route
 
 
@@ -24,23 +24,23 @@ class Platform(pulumi.ComponentResource):
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("talos-stacks:scaleway:Platform", name, None, opts)
-        topology, place = args.topology, place_of(args.topology)
+        topology, place = args.topology, locality_of(args.topology)
         self.provider = provider(name, place, args.config, self)
         child = pulumi.ResourceOptions(parent=self, provider=self.provider)
-        self.network = network(topology, args.ground, child)
-        if not self.network.routed and new_machines(topology, args.state):
+        self.network = get_or_create_network(topology, args.foundation_network, child)
+        if not self.network.route_dependencies and unconfigured_nodes(topology, args.state):
             check_route(topology, self.network, args.config)
         self.placement_groups = _placement_groups(topology, child)
-        load_balancer(topology, self.network, child)
-        leave_open(topology, self.network, topology.api_server.load_balancers, child)
-        warn(topology, args.state)
+        create_load_balancer(topology, self.network, child)
+        create_port_forwards(topology, self.network, topology.api_server.load_balancers, child)
+        warn_of_exposure(topology, args.state)
         self.images = Images(args, child)
         self.volume_removal_hook = _volume_removal_hook()
         self.register_outputs({})
 
 
 def _placement_groups(topology: Topology, opts: pulumi.ResourceOptions) -> Mapping[str, instance.PlacementGroup]:
-    modes, place = settings_of(topology).placement_groups, place_of(topology)
+    modes, place = settings_of(topology).placement_groups, locality_of(topology)
     return {
         role: instance.PlacementGroup(
             role,
@@ -57,10 +57,12 @@ def _placement_groups(topology: Topology, opts: pulumi.ResourceOptions) -> Mappi
 
 def _volume_removal_hook() -> pulumi.ResourceHook:
     """Return the hook that all Instances share. Its error fails a preview, and stops an update before the change."""
-    return pulumi.ResourceHook("what becomes of an Instance", tell, pulumi.ResourceHookOptions(on_dry_run=True))
+    return pulumi.ResourceHook(
+        "what becomes of an Instance", reject_volume_removal, pulumi.ResourceHookOptions(on_dry_run=True)
+    )
 
 
-async def tell(args: pulumi.ResourceHookArgs) -> None:
+async def reject_volume_removal(args: pulumi.ResourceHookArgs) -> None:
     """Raise ``pulumi.RunError`` if an update detaches a volume."""
     old, new = args.old_inputs or {}, args.new_inputs or {}
     if _volume_ids(old) - _volume_ids(new):

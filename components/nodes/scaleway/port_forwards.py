@@ -11,19 +11,21 @@ from talos_stacks.topology import Topology, port_forwards
 
 from ...changes.messages import name_list
 from .network import Network
-from .provider import place_of
+from .provider import locality_of
 
 _RULE = "PublicGatewayPatRule"
 _KEY = "platform.talosApi.open"
 
 
-def leave_open(topology: Topology, network: Network, addresses: Iterable[object], opts: pulumi.ResourceOptions) -> None:
+def create_port_forwards(
+    topology: Topology, network: Network, addresses: Iterable[object], opts: pulumi.ResourceOptions
+) -> None:
     """Create the PAT rules for these addresses if the stack file keeps the ports open permanently."""
     if topology.platform.door is not True:
         return
     assert network.gateway  # noqa: S101 - the cluster creates the gateway, or validation requires its ID
     targets = {str(address) for address in addresses}
-    for forward in port_forwards.openings(topology):
+    for forward in port_forwards.gateway_ports(topology):
         if str(forward.address) in targets:
             vpc.PublicGatewayPatRule(
                 f"{forward.address}-{forward.port}",
@@ -32,12 +34,12 @@ def leave_open(topology: Topology, network: Network, addresses: Iterable[object]
                 private_port=forward.port,
                 public_port=forward.public_port,
                 protocol="tcp",
-                zone=place_of(topology).zone,
+                zone=locality_of(topology).zone,
                 opts=opts,
             )
 
 
-def warn(topology: Topology, state: Sequence[Mapping[str, Any]]) -> None:
+def warn_of_exposure(topology: Topology, state: Sequence[Mapping[str, Any]]) -> None:
     """Warn that the nodes are exposed to the Internet, and that unconfigured nodes accept a config from anyone."""
     if not topology.platform.door:
         return
@@ -48,14 +50,14 @@ def warn(topology: Topology, state: Sequence[Mapping[str, Any]]) -> None:
             f"{_KEY}: the APIs of all nodes are open to the Internet {since}; set it to false or during-up when you"
             " no longer need this"
         )
-    if unconfigured := new_machines(topology, state):
+    if unconfigured := unconfigured_nodes(topology, state):
         pulumi.log.warn(
             f"{_KEY}: {name_list(unconfigured)}: until a new node is configured, it accepts a machine config from"
             " anyone who finds its port"
         )
 
 
-def new_machines(topology: Topology, state: Sequence[Mapping[str, Any]]) -> list[str]:
+def unconfigured_nodes(topology: Topology, state: Sequence[Mapping[str, Any]]) -> list[str]:
     """Return the names of the nodes that have no machine config yet."""
     configured = {resource_name(resource) for resource in state if resource_kind(resource) == "ConfigurationApply"}
     return [node.name for node in topology.nodes if node.name not in configured]

@@ -23,7 +23,7 @@ _FORBIDDEN_VARIABLES = """
 
 
 @dataclass(frozen=True)
-class Place:
+class Locality:
     """A project, region and zone. Each resource sets them explicitly, which takes precedence over the environment."""
 
     project: str
@@ -41,10 +41,10 @@ class Place:
 
 def environment(topology: Topology) -> Mapping[str, str | None]:
     """Return the variables that override the provider's arguments, each with its value in the stack file, or None."""
-    return shell(place_of(topology))
+    return environment_for(locality_of(topology))
 
 
-def shell(place: Place) -> Mapping[str, str | None]:
+def environment_for(place: Locality) -> Mapping[str, str | None]:
     """Return the provider's environment variables with the values that match a location, or None if none may be set."""
     regions = dict.fromkeys(("SCW_DEFAULT_REGION", "SCW_REGION", "SCALEWAY_REGION"), place.region)
     storage = ("SCW_S3_ENDPOINT", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3")
@@ -53,12 +53,12 @@ def shell(place: Place) -> Mapping[str, str | None]:
         "SCW_DEFAULT_PROJECT_ID": place.project,
         "SCW_DEFAULT_ZONE": place.zone,
         **regions,
-        **dict.fromkeys(storage, object_storage(place)),
+        **dict.fromkeys(storage, object_storage_url(place)),
         **dict.fromkeys(_FORBIDDEN_VARIABLES.split()),
     }
 
 
-def object_storage(place: Place) -> str:
+def object_storage_url(place: Locality) -> str:
     """Return the URL of the region's object storage."""
     return f"https://s3.{place.region}.scw.cloud"
 
@@ -68,7 +68,7 @@ def lifecycle_secrets(topology: Topology) -> Collection[str]:
     return ACCESS_KEY, SECRET_KEY
 
 
-def provider(name: str, place: Place, config: pulumi.Config, parent: pulumi.Resource) -> pulumi.ProviderResource:
+def provider(name: str, place: Locality, config: pulumi.Config, parent: pulumi.Resource) -> pulumi.ProviderResource:
     """Return the provider that ``parent`` has inherited, or create one.
 
     The profile file of the Scaleway CLI only fills in arguments that are not set here.
@@ -85,10 +85,10 @@ def provider(name: str, place: Place, config: pulumi.Config, parent: pulumi.Reso
     )
 
 
-class Keys(pulumi.ProviderResource):
+class ScalewayLifecycleProvider(pulumi.ProviderResource):
     """A talos-lifecycle provider with the Scaleway API keys, for object storage and the Scaleway API."""
 
-    def __init__(self, name: str, place: Place, config: pulumi.Config, opts: pulumi.ResourceOptions) -> None:
+    def __init__(self, name: str, place: Locality, config: pulumi.Config, opts: pulumi.ResourceOptions) -> None:
         """Object storage selects the project by a suffix of the access key."""
         access = config.require_secret(ACCESS_KEY).apply(lambda key: f"{key}@{place.project}")
         keys = {"accessKey": access, "secretKey": config.require_secret(SECRET_KEY)}
@@ -101,10 +101,10 @@ def settings_of(topology: Topology) -> ScalewaySettings:
     return topology.platform
 
 
-def place_of(topology: Topology) -> Place:
+def locality_of(topology: Topology) -> Locality:
     """Return the cluster's project, region and zone."""
     settings = settings_of(topology)
-    return Place(settings.project, settings.region, settings.zone)
+    return Locality(settings.project, settings.region, settings.zone)
 
 
 def instance_of(node: Node) -> ScalewayNode:

@@ -15,7 +15,7 @@ _TIMEOUT = 5.0  # seconds; a preview must also work when the API is unreachable
 def check_route(topology: Topology, network: Network, config: pulumi.Config) -> None:
     """Warn if no gateway pushes a default route. It is not an error, because another part of the VPC may push one."""
     location = "platform.foundation" if settings_of(topology).foundation else "platform.privateNetwork"
-    gateway = pulumi.Output.from_input(network.gateway or network.place.zone)
+    gateway = pulumi.Output.from_input(network.gateway or network.locality.zone)
     zone = gateway.apply(lambda gateway_id: gateway_id.partition("/")[0])
     key = config.require_secret(SECRET_KEY)
     _: pulumi.Output[None] = pulumi.Output.all(location, network.id, zone, key).apply(_warn_if_no_route)

@@ -5,11 +5,11 @@ import os
 import sys
 from pathlib import Path
 
-from talos_stacks.cli.comment.host import Host, HostError, host_of
+from talos_stacks.cli.comment.host import GitHostClient, GitHostError, client_for_ci
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import Parsers, command
-from talos_stacks.cli.terminal import tell
-from talos_stacks.cli.texts import text_in
+from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.terminal import print_progress
+from talos_stacks.cli.texts import read_text_file
 
 _ABOUT = """Post a text as a comment on the pull or merge request that the current CI pipeline runs for. An
 existing comment with the same first line is updated instead, so each stack has one comment.
@@ -27,7 +27,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "comment", run, summary="post a comment on a merge request from CI", about=_ABOUT, epilog=_EPILOG
     )
     parser.add_argument("file", metavar="FILE", help="the file with the text, or - for standard input")
@@ -36,16 +36,16 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Post the text, or update what an earlier pipeline posted."""
-    text = sys.stdin.read() if options.file == "-" else text_in(Path(options.file))
+    text = sys.stdin.read() if options.file == "-" else read_text_file(Path(options.file))
     try:
-        with host_of(os.environ) as host:
-            tell(_post(host, text, options.issue))
-    except HostError as error:
+        with client_for_ci(os.environ) as host:
+            print_progress(_post(host, text, options.issue))
+    except GitHostError as error:
         raise CliError(str(error)) from None
     return 0
 
 
-def _post(host: Host, text: str, issue: str | None) -> str:
+def _post(host: GitHostClient, text: str, issue: str | None) -> str:
     if issue:
         return host.issue(issue, text)
     if not text.strip():

@@ -15,7 +15,7 @@ _PAGE_SIZE = 100  # the maximum that both APIs allow
 _MAX_ERROR_LENGTH = 200  # characters of an error response to show
 
 
-class HostError(Exception):
+class GitHostError(Exception):
     """A CI variable is missing, or the API returned an error. The message never contains the token."""
 
 
@@ -33,7 +33,7 @@ class Collection:
     """The ``state`` filter that selects open issues."""
 
 
-class Host:
+class GitHostClient:
     """A client for one repository, used as a context manager. Its methods return a summary or raise HostError."""
 
     def __init__(self, api: str, headers: Mapping[str, str], comments: Collection | None, issues: Collection) -> None:
@@ -52,7 +52,7 @@ class Host:
     def comment(self, text: str) -> str:
         """Post a comment, or update the one with the same first line."""
         if self._comments is None:
-            raise HostError("this pipeline does not run for a merge request; name an issue with --issue")
+            raise GitHostError("this pipeline does not run for a merge request; name an issue with --issue")
         first_line = text.splitlines()[0]
         earlier = (item for item in self._list(self._comments) if str(item["body"]).startswith(first_line))
         return self._upsert(self._comments, next(earlier, None), {"body": text}, "comment")
@@ -92,9 +92,9 @@ class Host:
         try:
             response = self._http.request(method, path, **options)
         except httpx.HTTPError as error:
-            raise HostError(f"cannot reach {self._http.base_url}: {type(error).__name__}") from None
+            raise GitHostError(f"cannot reach {self._http.base_url}: {type(error).__name__}") from None
         if response.is_error:
-            raise HostError(
+            raise GitHostError(
                 f"{method} {path}: {response.status_code} {' '.join(response.text.split())[:_MAX_ERROR_LENGTH]}"
             )
         return response
@@ -105,22 +105,22 @@ def _has_title(issue: Mapping[str, Any], title: str) -> bool:
     return issue["title"] == title and "pull_request" not in issue
 
 
-def host_of(environment: Mapping[str, str]) -> Host:
+def client_for_ci(environment: Mapping[str, str]) -> GitHostClient:
     """Return a client for the CI system that this runs in. Raises HostError if a variable is missing."""
     if environment.get("GITHUB_ACTIONS"):
         return _github(environment)
     if environment.get("GITLAB_CI"):
         return _gitlab(environment)
-    raise HostError("not running in GitHub Actions or GitLab CI: neither GITHUB_ACTIONS nor GITLAB_CI is set")
+    raise GitHostError("not running in GitHub Actions or GitLab CI: neither GITHUB_ACTIONS nor GITLAB_CI is set")
 
 
-def _github(environment: Mapping[str, str]) -> Host:
+def _github(environment: Mapping[str, str]) -> GitHostClient:
     headers = {"Authorization": f"Bearer {_require(environment, 'GITHUB_TOKEN')}"}
     issues = f"/repos/{_require(environment, 'GITHUB_REPOSITORY')}/issues"
     event = json.loads(Path(_require(environment, "GITHUB_EVENT_PATH")).read_text(encoding="utf-8"))
     pull_request = (event.get("pull_request") or {}).get("number")
     comments = Collection(f"{issues}/{pull_request}/comments", f"{issues}/comments/{{id}}", "id", "body", "PATCH")
-    return Host(
+    return GitHostClient(
         _require(environment, "GITHUB_API_URL"),
         headers,
         comments if pull_request else None,
@@ -128,11 +128,11 @@ def _github(environment: Mapping[str, str]) -> Host:
     )
 
 
-def _gitlab(environment: Mapping[str, str]) -> Host:
+def _gitlab(environment: Mapping[str, str]) -> GitHostClient:
     project = f"/projects/{quote(_require(environment, 'CI_PROJECT_ID'), safe='')}"
     notes = f"{project}/merge_requests/{environment.get('CI_MERGE_REQUEST_IID')}/notes"
     comments = Collection(notes, f"{notes}/{{id}}", "id", "body", "PUT")
-    return Host(
+    return GitHostClient(
         _require(environment, "CI_API_V4_URL"),
         {"PRIVATE-TOKEN": _require(environment, "GITLAB_TOKEN")},
         comments if environment.get("CI_MERGE_REQUEST_IID") else None,
@@ -143,5 +143,5 @@ def _gitlab(environment: Mapping[str, str]) -> Host:
 def _require(environment: Mapping[str, str], name: str) -> str:
     value = environment.get(name)
     if not value:
-        raise HostError(f"{name} is not set in this job")
+        raise GitHostError(f"{name} is not set in this job")
     return value

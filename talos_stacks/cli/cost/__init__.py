@@ -6,14 +6,14 @@ from dataclasses import asdict
 from decimal import Decimal
 from typing import Any
 
-from talos_stacks.cli.cluster_context import topology_of
+from talos_stacks.cli.cluster_context import load_topology
 from talos_stacks.cli.cost.bill import Bill, Part, PriceList
 from talos_stacks.cli.cost.platforms import PLATFORMS, scaleway
-from talos_stacks.cli.foundations import foundation_of
-from talos_stacks.cli.options import Parsers, command, output_option, selected, stack_option
+from talos_stacks.cli.foundations import read_foundation
+from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, selected_stacks
 from talos_stacks.cli.stackfile import StackFile
-from talos_stacks.cli.table import table
-from talos_stacks.cli.terminal import say, say_json
+from talos_stacks.cli.table import format_table
+from talos_stacks.cli.terminal import print_json, print_result
 
 _ABOUT = """List the billable resources that `up` creates, with their monthly list prices. The prices come from
 dated tables that ship with talos-stacks; so far these cover Scaleway Instances in fr-par-1. A price
@@ -28,27 +28,27 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(parsers, "cost", run, summary="estimate a stack's monthly cost", about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser)
-    output_option(parser)
+    parser = add_command(parsers, "cost", run, summary="estimate a stack's monthly cost", about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser)
+    add_output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Print a bill for each stack."""
-    bills = {stack.name: _build_bill(stack) for stack in selected(options, clusters=False)}
+    bills = {stack.name: _build_bill(stack) for stack in selected_stacks(options, clusters=False)}
     if options.output == "json":
-        say_json([_to_json(name, bill) for name, bill in bills.items()])
+        print_json([_to_json(name, bill) for name, bill in bills.items()])
     else:
-        say("\n\n".join("\n".join(_format_bill(name, bill)) for name, bill in bills.items()))
+        print_result("\n\n".join("\n".join(_format_bill(name, bill)) for name, bill in bills.items()))
     return 0
 
 
 def _build_bill(stack: StackFile) -> Bill:
-    foundation = foundation_of(stack)
-    foundation_parts = tuple(scaleway.below(foundation)) if foundation else ()
+    foundation = read_foundation(stack)
+    foundation_parts = tuple(scaleway.foundation_parts(foundation)) if foundation else ()
     if foundation and not stack.has_cluster:
         return Bill("scaleway", foundation.zone, foundation_parts, PriceList.of("scaleway", foundation.zone))
-    topology = topology_of(stack)
+    topology = load_topology(stack)
     kind = topology.platform.kind
     if kind not in PLATFORMS:
         return Bill(kind, "", (), None)
@@ -62,7 +62,7 @@ def _format_bill(name: str, bill: Bill) -> Iterator[str]:
         yield f"{name}: list prices of {where} on {prices.date}, in {prices.currency} per month"
     else:
         yield f"{name}: no list prices of {where} are known"
-    yield from table([_row(part, bill.price(part)) for part in bill.parts])
+    yield from format_table([_row(part, bill.price(part)) for part in bill.parts])
     if bill.parts:
         unknown = f", and items with unknown prices: {', '.join(bill.unknown)}" if bill.unknown else ""
         yield f"total: {_format_price(bill.total)}, excluding tax and usage-based charges{unknown}"

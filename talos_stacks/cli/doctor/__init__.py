@@ -5,17 +5,33 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from itertools import chain
 
-from talos_stacks.cli.doctor.backend import backend
-from talos_stacks.cli.doctor.machine import engine, environment, language_host, plugins, tools
-from talos_stacks.cli.doctor.network import clock, machines
-from talos_stacks.cli.doctor.proxy import proxy
-from talos_stacks.cli.doctor.results import Seen, Subject
-from talos_stacks.cli.options import Parsers, command, output_option, project, stack_option
+from talos_stacks.cli.doctor.backend import check_backend
+from talos_stacks.cli.doctor.machine import (
+    check_language_host,
+    check_plugins,
+    check_pulumi,
+    check_tools,
+    check_virtualenv,
+)
+from talos_stacks.cli.doctor.network import check_factory_and_clock, check_nodes
+from talos_stacks.cli.doctor.proxy import check_proxy
+from talos_stacks.cli.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, resolve_project
 from talos_stacks.cli.rendered_configs import prepare
 from talos_stacks.cli.stackfile import read
-from talos_stacks.cli.terminal import paint, say, say_json
+from talos_stacks.cli.terminal import colorize, print_json, print_result
 
-_CHECKS = (engine, language_host, environment, plugins, tools, backend, proxy, clock, machines)
+_CHECKS = (
+    check_pulumi,
+    check_language_host,
+    check_virtualenv,
+    check_plugins,
+    check_tools,
+    check_backend,
+    check_proxy,
+    check_factory_and_clock,
+    check_nodes,
+)
 """Functions that yield diagnoses. They run concurrently, and are reported in this order."""
 _ABOUT = """Check what an update needs besides the stack file: Pulumi, its language host and provider plugins, the
 virtual environment, the state backend, secrets, proxy variables, the Image Factory, the clock, and
@@ -35,38 +51,38 @@ _MARKS = {"good": ("✓", "green"), "notice": ("!", "yellow"), "bad": ("✗", "r
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "doctor", run, summary="check tools, backend and connectivity", about=_ABOUT, epilog=_EPILOG
     )
-    stack_option(parser, "run only the checks that need no stack")
-    output_option(parser)
+    add_stack_option(parser, "run only the checks that need no stack")
+    add_output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Run all checks concurrently and print their results."""
-    folder = project(options)
+    folder = resolve_project(options)
     stack = read(options.stack, folder) if options.stack else None
     topology = prepare(stack).plan.topology if stack and stack.has_cluster else None
-    subject = Subject(folder, stack, topology)
+    subject = CheckTarget(folder, stack, topology)
     with ThreadPoolExecutor(len(_CHECKS)) as executor:
         results = list(chain.from_iterable(executor.map(lambda check: tuple(check(subject)), _CHECKS)))
     if options.output == "json":
-        say_json(
+        print_json(
             [
-                {"what": result.what, "state": result.state, "says": result.says, "cure": result.cure}
+                {"what": result.name, "state": result.state, "says": result.message, "cure": result.hint}
                 for result in results
             ]
         )
     else:
         for line in _format_results(results):
-            say(line)
+            print_result(line)
     return 2 if any(result.state == "bad" for result in results) else 0
 
 
-def _format_results(results: Sequence[Seen]) -> Iterator[str]:
-    width = max(len(result.what) for result in results)
+def _format_results(results: Sequence[Diagnosis]) -> Iterator[str]:
+    width = max(len(result.name) for result in results)
     for result in results:
         mark, color = _MARKS[result.state]
-        yield f"{paint(mark, color)} {result.what.ljust(width)}  {result.says}"
-        if result.cure:
-            yield f"  {' ' * width}  {result.cure}"
+        yield f"{colorize(mark, color)} {result.name.ljust(width)}  {result.message}"
+        if result.hint:
+            yield f"  {' ' * width}  {result.hint}"

@@ -8,60 +8,64 @@ from collections.abc import Iterator
 from importlib.metadata import version
 from pathlib import Path
 
-from talos_stacks.cli.doctor.results import Seen, Subject
+from talos_stacks.cli.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.plugins import find, package_version
-from talos_stacks.pulumi_cli.tools import PULUMI, dotted, installed, misfit, version_of
+from talos_stacks.pulumi_cli.tools import PULUMI, find_tool, format_version, version_of, version_problem
 
 _PLATFORM_PLUGINS = {"openstack": "openstack", "proxmox": "proxmoxve", "scaleway": "scaleway"}
 """The Pulumi provider that creates each platform's machines."""
 
 
-def engine(_: Subject) -> Iterator[Seen]:
+def check_pulumi(_: CheckTarget) -> Iterator[Diagnosis]:
     """Check that a supported Pulumi is on PATH, is cached, or can be built."""
-    executable, problem = installed(PULUMI), "pulumi is not on PATH"
+    executable, problem = find_tool(PULUMI), "pulumi is not on PATH"
     if path := shutil.which(PULUMI.name):
-        problem = misfit(PULUMI, Path(path))
+        problem = version_problem(PULUMI, Path(path))
     if executable:
         numbers = version_of(PULUMI, executable)
-        yield Seen("engine", "good", f"pulumi {dotted(numbers or ())}, {executable}")
+        yield Diagnosis("engine", "good", f"pulumi {format_version(numbers or ())}, {executable}")
         if path and problem:
-            yield Seen(
+            yield Diagnosis(
                 "pulumi on PATH", "notice", problem, "update it, or use `make up` and `talos-stacks-pulumi` instead"
             )
     elif shutil.which("go"):
-        yield Seen("engine", "notice", f"{problem}; the first run will build it, which takes {PULUMI.duration}")
+        yield Diagnosis("engine", "notice", f"{problem}; the first run will build it, which takes {PULUMI.build_time}")
     else:
-        yield Seen("engine", "bad", f"{problem}, and Go is not available to build it", "install pulumi or Go")
+        yield Diagnosis("engine", "bad", f"{problem}, and Go is not available to build it", "install pulumi or Go")
 
 
-def language_host(_: Subject) -> Iterator[Seen]:
+def check_language_host(_: CheckTarget) -> Iterator[Diagnosis]:
     """Check for the Python language host, which is part of Pulumi's official releases."""
     if executable := shutil.which("pulumi-language-python"):
-        yield Seen("language host", "good", executable)
+        yield Diagnosis("language host", "good", executable)
     else:
-        cure = "`make up` uses a built-in fallback; to run plain `pulumi up`, install an official Pulumi release"
-        yield Seen("language host", "notice", "pulumi-language-python is not on PATH", cure)
+        hint = "`make up` uses a built-in fallback; to run plain `pulumi up`, install an official Pulumi release"
+        yield Diagnosis("language host", "notice", "pulumi-language-python is not on PATH", hint)
 
 
-def environment(subject: Subject) -> Iterator[Seen]:
+def check_virtualenv(subject: CheckTarget) -> Iterator[Diagnosis]:
     """Check the project's virtual environment, and that this talos-stacks is the version it pins."""
     if not (subject.folder / ".venv/bin/python").exists():
-        yield Seen("program", "bad", f"{subject.folder} has no .venv, which Pulumi runs the program in", "make setup")
+        yield Diagnosis(
+            "program", "bad", f"{subject.folder} has no .venv, which Pulumi runs the program in", "make setup"
+        )
         return
     python_path = subject.folder / ".venv/bin/python"
     if not _has_pip(python_path):
         problem = "`python -m pip` fails in .venv, and Pulumi runs it before every preview"
-        yield Seen("pip", "bad", problem, f"{python_path} -m ensurepip, or remove .venv and run `make setup`")
+        yield Diagnosis("pip", "bad", problem, f"{python_path} -m ensurepip, or remove .venv and run `make setup`")
     current = version("talos-stacks")
     requirements = subject.folder / "requirements.txt"
     text = requirements.read_text(encoding="utf-8") if requirements.exists() else ""
     pinned = re.search(r"^talos-stacks(?:==| @ \S+/talos_stacks-)([^\s-]+)", text, re.M)
     python = ".".join(map(str, sys.version_info[:3]))
     if pinned and pinned[1] != current:
-        cure = "reinstall the pinned version: `rm -r .venv`, then `make setup`"
-        yield Seen("program", "bad", f"this is talos-stacks {current}, but requirements.txt pins {pinned[1]}", cure)
+        hint = "reinstall the pinned version: `rm -r .venv`, then `make setup`"
+        yield Diagnosis(
+            "program", "bad", f"this is talos-stacks {current}, but requirements.txt pins {pinned[1]}", hint
+        )
     else:
-        yield Seen("program", "good", f"talos-stacks {current}, Python {python}")
+        yield Diagnosis("program", "good", f"talos-stacks {current}, Python {python}")
 
 
 def _has_pip(python: Path) -> bool:
@@ -72,28 +76,28 @@ def _has_pip(python: Path) -> bool:
         return False
 
 
-def plugins(subject: Subject) -> Iterator[Seen]:
+def check_plugins(subject: CheckTarget) -> Iterator[Diagnosis]:
     """Check for the provider plugins that an update starts."""
     providers = ["talos"]
     if subject.topology and subject.topology.platform.kind in _PLATFORM_PLUGINS:
         providers.append(_PLATFORM_PLUGINS[subject.topology.platform.kind])
     for name in providers:
         if executable := find(name):
-            yield Seen(f"plugin {name}", "good", str(executable))
+            yield Diagnosis(f"plugin {name}", "good", str(executable))
         else:
             message = (
                 f"{package_version(name)} is not installed; the first run downloads it"
                 " from github.com or get.pulumi.com"
             )
-            yield Seen(
+            yield Diagnosis(
                 f"plugin {name}", "notice", message, "without Internet access, run `make bundle` on another machine"
             )
 
 
-def tools(_: Subject) -> Iterator[Seen]:
+def check_tools(_: CheckTarget) -> Iterator[Diagnosis]:
     """Check for the optional tools talosctl and kubectl."""
     missing = [name for name in ("talosctl", "kubectl") if not shutil.which(name)]
     if missing:
-        yield Seen("tools", "notice", f"not on PATH: {', '.join(missing)}; useful for operators, but not required")
+        yield Diagnosis("tools", "notice", f"not on PATH: {', '.join(missing)}; useful for operators, but not required")
     else:
-        yield Seen("tools", "good", "talosctl and kubectl are on PATH")
+        yield Diagnosis("tools", "good", "talosctl and kubectl are on PATH")

@@ -5,20 +5,20 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from ipaddress import IPv4Address, ip_network
 
-from talos_stacks.cli.doctor.results import Seen, Subject
+from talos_stacks.cli.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.topology.runner_proxy import proxy_conflict
 
 _PULUMI_ADDRESS = IPv4Address("127.0.0.1")
 
 
-def proxy(subject: Subject) -> Iterator[Seen]:
+def check_proxy(subject: CheckTarget) -> Iterator[Diagnosis]:
     """Report variables that divert connections to the nodes, or from the program to Pulumi."""
     if subject.topology and (conflict := proxy_conflict(subject.topology, os.environ)):
-        yield Seen("proxy", "bad", *conflict)
+        yield Diagnosis("proxy", "bad", *conflict)
     if variable := _pulumi_proxy(os.environ):
         problem = f"{variable} sends the program to Pulumi through a proxy: `make up` works, plain `pulumi` does not"
         exceptions = "no_grpc_proxy" if "no_grpc_proxy" in os.environ else "no_proxy"
-        yield Seen("proxy", "notice", problem, f"add {_PULUMI_ADDRESS} to {exceptions}, in lowercase")
+        yield Diagnosis("proxy", "notice", problem, f"add {_PULUMI_ADDRESS} to {exceptions}, in lowercase")
 
 
 def _pulumi_proxy(environment: Mapping[str, str]) -> str | None:

@@ -9,7 +9,7 @@ from talos_stacks.topology import Topology
 
 
 @dataclass(frozen=True)
-class Subject:
+class CheckTarget:
     """The project to check and, if one is selected, a stack and its cluster's topology."""
 
     folder: Path
@@ -18,10 +18,10 @@ class Subject:
 
 
 @dataclass(frozen=True)
-class Seen:
-    """The result of one check. A notice does not block an update. ``cure`` is the fix for a problem."""
+class Diagnosis:
+    """The result of one check. A notice does not block an update. ``hint`` is the fix for a problem."""
 
-    what: str
+    name: str
     state: Literal["good", "notice", "bad"]
-    says: str
-    cure: str = ""
+    message: str
+    hint: str = ""

@@ -1,7 +1,7 @@
 """`talos-stacks etcd`: inspect, back up, defragment and restore etcd."""
 
 from talos_stacks.cli.etcd import decrypt, defragment, key, restore, snapshot, status
-from talos_stacks.cli.options import EXIT_CODES, Parsers, group
+from talos_stacks.cli.options import EXIT_CODES, Parsers, add_command_group
 
 _COMMANDS = (snapshot, status, defragment, restore, decrypt, key)
 _ABOUT = """Inspect, back up, defragment and restore a stack's etcd cluster, which stores all Kubernetes objects.
@@ -19,7 +19,7 @@ _EPILOG = f"""examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command and its subcommands."""
-    group(
+    add_command_group(
         parsers,
         "etcd",
         _COMMANDS,

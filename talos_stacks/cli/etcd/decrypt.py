@@ -5,13 +5,13 @@ import os
 from pathlib import Path
 
 from talos_stacks.cli import backend
-from talos_stacks.cli.cluster_context import answered, topology_of
+from talos_stacks.cli.cluster_context import load_topology, run_async
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, one, stack_option
-from talos_stacks.cli.terminal import say
-from talos_stacks.lifecycle.snapshots.encryption import Sealed
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY, place_of
-from talos_stacks.lifecycle.snapshots.storage import Place
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.terminal import print_result
+from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 
 _ABOUT = """Fetch a snapshot, decrypt it with the stack's age identity, verify its hash, and write it to a new file
 that only you can read. The file contains every Secret of the cluster, so delete it when you are done.
@@ -23,21 +23,21 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(parsers, "decrypt", run, summary="verify and decrypt a snapshot", about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser, SINGLE_STACK)
+    parser = add_command(parsers, "decrypt", run, summary="verify and decrypt a snapshot", about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser, SINGLE_STACK)
     parser.add_argument("snapshot", metavar="SNAPSHOT", help="a file or an s3:// URL")
     parser.add_argument("file", type=Path, metavar="FILE", help="the output file, which must not exist")
-    identity_option(parser)
+    add_identity_option(parser)
 
 
-def identity_option(parser: argparse.ArgumentParser) -> None:
+def add_identity_option(parser: argparse.ArgumentParser) -> None:
     """Add --identity."""
     parser.add_argument(
         "--identity", type=Path, metavar="FILE", help="decrypt with this age identity instead of the stack's"
     )
 
 
-def identity_in(file: Path) -> str:
+def read_identity(file: Path) -> str:
     """Return the content of an age identity file. Raises CliError."""
     try:
         return file.read_text(encoding="utf-8")
@@ -47,19 +47,19 @@ def identity_in(file: Path) -> str:
 
 def run(options: argparse.Namespace) -> int:
     """Verify the snapshot, then write it."""
-    stack = one(options)
-    backup = topology_of(stack).backup
-    storage = place_of(backup, Path()) if backup else Place("", Path())
-    identity = identity_in(options.identity) if options.identity else backend.config(stack).get(IDENTITY, "")
-    return answered(lambda: _decrypt(storage, options.snapshot, identity, options.file))
+    stack = selected_stack(options)
+    backup = load_topology(stack).backup
+    storage = storage_for(backup, Path()) if backup else SnapshotStorage("", Path())
+    identity = read_identity(options.identity) if options.identity else backend.secret_config(stack).get(IDENTITY, "")
+    return run_async(lambda: _decrypt(storage, options.snapshot, identity, options.file))
 
 
-async def _decrypt(storage: Place, source: str, identity: str, target: Path) -> int:
+async def _decrypt(storage: SnapshotStorage, source: str, identity: str, target: Path) -> int:
     with storage.reading(source) as file:
-        snapshot = Sealed(file, identity)
+        snapshot = SnapshotFile(file, identity)
         database = snapshot.check()
         with os.fdopen(os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as output:
-            async for chunk in snapshot.pieces():
+            async for chunk in snapshot.chunks():
                 output.write(chunk)
-    say(f"{target}: {database.size} bytes, sha256 {database.sha256[:16]}")
+    print_result(f"{target}: {database.size} bytes, sha256 {database.sha256[:16]}")
     return 0

@@ -2,12 +2,12 @@
 
 import argparse
 
-from talos_stacks.cli.cluster_context import Living, answered, living
+from talos_stacks.cli.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, stack_option, talosconfig_option
-from talos_stacks.cli.terminal import say, tell
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
+from talos_stacks.cli.terminal import print_progress, print_result
 from talos_stacks.clients.talos import etcd_maintenance
-from talos_stacks.clients.talos.etcd_maintenance import Upkeep
+from talos_stacks.clients.talos.etcd_maintenance import EtcdReport
 from talos_stacks.clients.talos.polling import label
 from talos_stacks.topology import Node
 
@@ -23,37 +23,37 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "defragment", run, summary="reclaim free space in the database", about=_ABOUT, epilog=_EPILOG
     )
-    stack_option(parser, SINGLE_STACK)
-    talosconfig_option(parser)
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
     parser.add_argument("--disarm", action="store_true", help="clear the NOSPACE alarm after all members are done")
 
 
 def run(options: argparse.Namespace) -> int:
     """Defragment all members."""
-    context = living(options)
-    answered(lambda: _defragment(context, disarm=options.disarm))
+    context = load_context(options)
+    run_async(lambda: _defragment(context, disarm=options.disarm))
     return 0
 
 
-async def _defragment(context: Living, *, disarm: bool) -> None:
+async def _defragment(context: ClusterContext, *, disarm: bool) -> None:
     overview = await _inspect(context)
     control_planes, accept_loss = context.topology.controlplanes, context.topology.rollout.accept_quorum_loss
     for node in _leader_last(context, overview):
-        tell(f"{label(node)}: defragmenting")
+        print_progress(f"{label(node)}: defragmenting")
         before, after = await etcd_maintenance.defragment(
-            node, control_planes, context.credentials, patience=context.patience, accept_loss=accept_loss
+            node, control_planes, context.credentials, wait_options=context.wait_options, accept_loss=accept_loss
         )
-        say(f"{node.name}: {before} bytes before, {after} after")
+        print_result(f"{node.name}: {before} bytes before, {after} after")
     if disarm:
         await _disarm(context)
 
 
-async def _inspect(context: Living) -> Upkeep:
-    async with context.patience.fleet(context.credentials) as fleet:
-        overview = await etcd_maintenance.look(fleet, context.topology.controlplanes)
+async def _inspect(context: ClusterContext) -> EtcdReport:
+    async with context.wait_options.client_pool(context.credentials) as client_pool:
+        overview = await etcd_maintenance.collect_report(client_pool, context.topology.controlplanes)
     if overview.etcd.has_quorum is False:
         raise CliError("etcd has lost quorum, so nothing was defragmented; see `talos-stacks etcd status`")
     if overview.alarms is None:
@@ -64,24 +64,24 @@ async def _inspect(context: Living) -> Upkeep:
     return overview
 
 
-def _leader_last(context: Living, overview: Upkeep) -> list[Node]:
+def _leader_last(context: ClusterContext, overview: EtcdReport) -> list[Node]:
     """Return the control planes that have an etcd member, the leader last."""
-    member_ids = {membership.view.name: membership.member.id for membership in overview.etcd.seats if membership.view}
+    member_ids = {membership.view.name: membership.info.id for membership in overview.etcd.members if membership.view}
     nodes = [node for node in context.topology.controlplanes if node.name in member_ids]
     return sorted(nodes, key=lambda node: member_ids[node.name] == overview.leader)
 
 
-def _member_name(overview: Upkeep, member: int) -> str:
+def _member_name(overview: EtcdReport, member: int) -> str:
     return next(
-        (membership.name for membership in overview.etcd.seats if membership.member.id == member), f"{member:016x}"
+        (membership.name for membership in overview.etcd.members if membership.info.id == member), f"{member:016x}"
     )
 
 
-async def _disarm(context: Living) -> None:
+async def _disarm(context: ClusterContext) -> None:
     overview = await _inspect(context)
     if not overview.alarms:
-        say("no alarm is active")
+        print_result("no alarm is active")
         return
-    async with context.patience.fleet(context.credentials) as fleet:
-        await (await fleet.client(_leader_last(context, overview)[0])).etcd_disarm()
-    say("cleared the NOSPACE alarm; etcd accepts writes again")
+    async with context.wait_options.client_pool(context.credentials) as client_pool:
+        await (await client_pool.client(_leader_last(context, overview)[0])).etcd_disarm()
+    print_result("cleared the NOSPACE alarm; etcd accepts writes again")

@@ -3,9 +3,9 @@
 import argparse
 
 from talos_stacks.cli import backend
-from talos_stacks.cli.cluster_context import topology_of
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, one, stack_option
-from talos_stacks.cli.terminal import say, tell
+from talos_stacks.cli.cluster_context import load_topology
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.terminal import print_progress, print_result
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 
@@ -23,10 +23,10 @@ _EPILOG = f"""examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "key", run, summary="create or rotate the snapshot encryption key", about=_ABOUT, epilog=_EPILOG
     )
-    stack_option(parser, SINGLE_STACK)
+    add_stack_option(parser, SINGLE_STACK)
     parser.add_argument(
         "--rotate", action="store_true", help="encrypt future snapshots with a new key; the old identities are kept"
     )
@@ -34,22 +34,22 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Print the recipient of the newest key. Create the key first if there is none, or with --rotate."""
-    stack = one(options)
-    backup = topology_of(stack).backup
+    stack = selected_stack(options)
+    backup = load_topology(stack).backup
     recipients = list(backup.recipients if backup else ())
-    identities_text = backend.config(stack).get(IDENTITY, "")
+    identities_text = backend.secret_config(stack).get(IDENTITY, "")
     if options.rotate or not identities_text:
         identities_text = f"{keys.new_identity()}\n{identities_text}".strip()
         backend.set_secret(stack, IDENTITY, identities_text)  # first, so that no snapshot is encrypted to a lost key
-        tell(f"stored {IDENTITY} as a secret of stack {stack.name}; commit {stack.path.name}")
+        print_progress(f"stored {IDENTITY} as a secret of stack {stack.name}; commit {stack.path.name}")
     recipient, *older = (keys.recipient_of(str(identity)) for identity in keys.identities(identities_text))
     for index, configured in enumerate(recipients):
         if options.rotate and configured in older:
             backend.set_value(stack, f"backup.recipients[{index}]", recipient)
             recipients[index] = recipient
-            tell(f"backup.recipients[{index}] is now the new key; older snapshots can still be decrypted")
-    say(recipient)
+            print_progress(f"backup.recipients[{index}] is now the new key; older snapshots can still be decrypted")
+    print_result(recipient)
     if recipient not in recipients:
-        tell(f"add this to the cluster in {stack.path.name}; `to` is a directory or s3://bucket/prefix:")
-        tell(f"  backup: {{ recipients: [{recipient}], to: backups }}")
+        print_progress(f"add this to the cluster in {stack.path.name}; `to` is a directory or s3://bucket/prefix:")
+        print_progress(f"  backup: {{ recipients: [{recipient}], to: backups }}")
     return 0

@@ -6,20 +6,20 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from talos_stacks.cli import audit
-from talos_stacks.cli.cluster_context import Living, answered, living
-from talos_stacks.cli.confirm import confirm, yes_option
+from talos_stacks.cli.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.confirm import add_yes_option, confirm
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.etcd.decrypt import identity_in, identity_option
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, stack_option, talosconfig_option
-from talos_stacks.cli.terminal import say, tell
+from talos_stacks.cli.etcd.decrypt import add_identity_option, read_identity
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
+from talos_stacks.cli.terminal import print_progress, print_result
 from talos_stacks.clients.talos import quorum_loss
 from talos_stacks.clients.talos.polling import label
-from talos_stacks.clients.talos.quorum_loss import Remains, Seen
+from talos_stacks.clients.talos.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import restore
-from talos_stacks.lifecycle.snapshots.database import Database
-from talos_stacks.lifecycle.snapshots.encryption import Sealed
-from talos_stacks.lifecycle.snapshots.settings import IDENTITY, place_of
-from talos_stacks.lifecycle.snapshots.storage import Place
+from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
+from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology import Node, Topology
 
 _ABOUT = """Restore etcd from a snapshot, for a cluster that has permanently lost quorum. The snapshot is decrypted
@@ -41,11 +41,11 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "restore", run, summary="restore a snapshot after permanent quorum loss", about=_ABOUT, epilog=_EPILOG
     )
-    stack_option(parser, SINGLE_STACK)
-    talosconfig_option(parser)
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
     parser.add_argument(
         "snapshot", metavar="SNAPSHOT", help="a file or an s3:// URL, from `etcd snapshot` or from talosctl"
     )
@@ -56,47 +56,55 @@ def add(parsers: Parsers) -> None:
         default=[],
         help="a control plane that is permanently lost; repeatable",
     )
-    identity_option(parser)
+    add_identity_option(parser)
     parser.add_argument(
         "--skip-hash-check", action="store_true", help="accept a database file copied from a node, which has no hash"
     )
-    yes_option(parser)
+    add_yes_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Verify the snapshot and the quorum loss, then restore."""
-    context = living(options)
+    context = load_context(options)
     control_planes = _remaining_control_planes(context, options.lost)
     backup = context.topology.backup
-    storage = place_of(backup, Path()) if backup else Place("", Path())
-    return answered(lambda: _restore(options, context, control_planes, storage))
+    storage = storage_for(backup, Path()) if backup else SnapshotStorage("", Path())
+    return run_async(lambda: _restore(options, context, control_planes, storage))
 
 
-async def _restore(options: argparse.Namespace, context: Living, control_planes: list[Node], storage: Place) -> int:
-    credentials, patience = context.credentials, context.patience
+async def _restore(
+    options: argparse.Namespace, context: ClusterContext, control_planes: list[Node], storage: SnapshotStorage
+) -> int:
+    credentials, wait_options = context.credentials, context.wait_options
     with storage.reading(options.snapshot) as file:
-        snapshot = Sealed(file, _age_identity(options, context))
+        snapshot = SnapshotFile(file, _age_identity(options, context))
         database = snapshot.check(skip_hash=options.skip_hash_check)
         checkpoint = _Checkpoint(context.topology, database, _bootstrap_node(context.topology, control_planes))
         if not await checkpoint.is_done(context):
-            observations = await restore.prove_lost(
-                context.topology.controlplanes, options.lost, credentials, patience=patience
+            observations = await restore.prove_quorum_loss(
+                context.topology.controlplanes, options.lost, credentials, wait_options=wait_options
             )
             _confirm(options, context, observations, database)
-            await restore.empty(observations, credentials, patience=patience)
+            await restore.wipe_etcd(observations, credentials, wait_options=wait_options)
             checkpoint.write()
-            tell(f"{label(checkpoint.node)}: starting etcd from the snapshot")
-            await restore.start(
-                checkpoint.node, snapshot.pieces, credentials, skip_hash=options.skip_hash_check, patience=patience
+            print_progress(f"{label(checkpoint.node)}: starting etcd from the snapshot")
+            await restore.bootstrap_from_snapshot(
+                checkpoint.node,
+                snapshot.chunks,
+                credentials,
+                skip_hash=options.skip_hash_check,
+                wait_options=wait_options,
             )
-    tell(f"{label(checkpoint.node)}: etcd is running from the snapshot; waiting for the other members to join")
-    await restore.until_whole(control_planes, credentials, patience=patience)
+    print_progress(
+        f"{label(checkpoint.node)}: etcd is running from the snapshot; waiting for the other members to join"
+    )
+    await restore.wait_for_control_planes(control_planes, credentials, wait_options=wait_options)
     checkpoint.remove()
     _print_next_steps(context, options.lost)
     return 0
 
 
-def _remaining_control_planes(context: Living, lost: Sequence[str]) -> list[Node]:
+def _remaining_control_planes(context: ClusterContext, lost: Sequence[str]) -> list[Node]:
     """Return the control planes that are not lost. Raises CliError if there are none."""
     control_planes = context.topology.controlplanes
     remaining = [node for node in control_planes if node.name not in lost]
@@ -110,14 +118,19 @@ def _bootstrap_node(topology: Topology, control_planes: Sequence[Node]) -> Node:
     return topology.bootstrap if topology.bootstrap in control_planes else control_planes[0]
 
 
-def _age_identity(options: argparse.Namespace, context: Living) -> str:
+def _age_identity(options: argparse.Namespace, context: ClusterContext) -> str:
     """Return the age identity, or "" if there is none. Only an unencrypted snapshot can be read without one."""
     if options.identity:
-        return identity_in(options.identity)
-    return context.known.config.get(IDENTITY, "") if context.known else ""
+        return read_identity(options.identity)
+    return context.state.config.get(IDENTITY, "") if context.state else ""
 
 
-def _confirm(options: argparse.Namespace, context: Living, observations: Sequence[Seen], database: Database) -> None:
+def _confirm(
+    options: argparse.Namespace,
+    context: ClusterContext,
+    observations: Sequence[EtcdDataObservation],
+    database: SnapshotVerifier,
+) -> None:
     """Describe the restore and ask for confirmation. Raises CliError without it."""
     names = [node.name for node in context.topology.controlplanes]
     if unknown := [observation for observation in observations if observation.machine.name not in names]:
@@ -131,9 +144,11 @@ def _confirm(options: argparse.Namespace, context: Living, observations: Sequenc
     confirm(options, "\n".join(lines), context.topology.name)
 
 
-def _warnings(context: Living, observations: Sequence[Seen]) -> Iterator[str]:
+def _warnings(context: ClusterContext, observations: Sequence[EtcdDataObservation]) -> Iterator[str]:
     """Yield what else the restore erases, and what it cannot check."""
-    if wiped := [observation.machine.name for observation in observations if observation.remains is Remains.HAS_DATA]:
+    if wiped := [
+        observation.machine.name for observation in observations if observation.state is EtcdDataState.HAS_DATA
+    ]:
         yield (
             f"all of /var (the EPHEMERAL partition) is erased on {', '.join(wiped)}, including local volumes such as"
             " hostPath, local-path and Longhorn's default directory; the snapshot does not contain them"
@@ -153,21 +168,21 @@ def _warnings(context: Living, observations: Sequence[Seen]) -> Iterator[str]:
 class _Checkpoint:
     """Records that this snapshot is about to start on this node, so that a rerun recognizes the restored etcd."""
 
-    def __init__(self, topology: Topology, database: Database, node: Node) -> None:
+    def __init__(self, topology: Topology, database: SnapshotVerifier, node: Node) -> None:
         self.node = node
-        self._path = audit.file().with_name(f"restore-{topology.name}.json")
+        self._path = audit.log_path().with_name(f"restore-{topology.name}.json")
         self._content = {"sha256": database.sha256, "node": node.name, "address": str(node.address)}
 
-    async def is_done(self, context: Living) -> bool:
+    async def is_done(self, context: ClusterContext) -> bool:
         """Return whether etcd has a leader on the node, and this same snapshot was about to start there."""
         try:
             if json.loads(self._path.read_text(encoding="utf-8")) != self._content:
                 return False
         except (OSError, ValueError):
             return False
-        async with context.patience.fleet(context.credentials) as fleet:
-            observation = await quorum_loss.of(fleet, self.node)
-        return observation.remains is Remains.LIVES
+        async with context.wait_options.client_pool(context.credentials) as client_pool:
+            observation = await quorum_loss.observe_node(client_pool, self.node)
+        return observation.state is EtcdDataState.HAS_LEADER
 
     def write(self) -> None:
         """Save the checkpoint. Raises OSError."""
@@ -179,10 +194,12 @@ class _Checkpoint:
         self._path.unlink(missing_ok=True)
 
 
-def _print_next_steps(context: Living, lost: Sequence[str]) -> None:
-    say("etcd is restored, and all remaining control planes are healthy voting members")
+def _print_next_steps(context: ClusterContext, lost: Sequence[str]) -> None:
+    print_result("etcd is restored, and all remaining control planes are healthy voting members")
     for name in lost:
-        say(f"{name} must never come back with its old data; wipe it before powering it on")
-    say("Kubernetes is back at the time of the snapshot; check `kubectl get nodes` and `kubectl get pods -A`")
-    say("if a node still has newer state, run `talosctl -n NODE service kubelet restart`")
-    say(f"then run `make up STACK={context.stack.name}`, and take a new snapshot with `talos-stacks etcd snapshot`")
+        print_result(f"{name} must never come back with its old data; wipe it before powering it on")
+    print_result("Kubernetes is back at the time of the snapshot; check `kubectl get nodes` and `kubectl get pods -A`")
+    print_result("if a node still has newer state, run `talosctl -n NODE service kubelet restart`")
+    print_result(
+        f"then run `make up STACK={context.stack.name}`, and take a new snapshot with `talos-stacks etcd snapshot`"
+    )

@@ -3,13 +3,20 @@
 import argparse
 from pathlib import Path
 
-from talos_stacks.cli.cluster_context import Living, answered, living
+from talos_stacks.cli.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, output_option, stack_option, talosconfig_option
-from talos_stacks.cli.terminal import say, say_json
-from talos_stacks.lifecycle.snapshots.create import take
-from talos_stacks.lifecycle.snapshots.settings import not_recipients, place_of
-from talos_stacks.lifecycle.snapshots.storage import Place
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    add_command,
+    add_output_option,
+    add_stack_option,
+    add_talosconfig_option,
+)
+from talos_stacks.cli.terminal import print_json, print_result
+from talos_stacks.lifecycle.snapshots.create import take_snapshot
+from talos_stacks.lifecycle.snapshots.settings import check_recipients, storage_for
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology.settings import Backup
 
 _ABOUT = """Take a snapshot from a healthy voting member, trying the leader last. If the stream fails, the next
@@ -27,39 +34,39 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(parsers, "snapshot", run, summary="save an encrypted snapshot", about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser, SINGLE_STACK)
-    talosconfig_option(parser)
+    parser = add_command(parsers, "snapshot", run, summary="save an encrypted snapshot", about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
     parser.add_argument("--out", type=Path, metavar="FILE", help="write to this file instead of `backup.to`")
-    output_option(parser)
+    add_output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Take the snapshot and print where it was saved."""
-    context = living(options)
+    context = load_context(options)
     backup = _backup_settings(context)
-    storage, name = place_of(backup, context.stack.folder), ""
+    storage, name = storage_for(backup, context.stack.folder), ""
     if options.out:
-        storage, name = Place(str(options.out.parent), Path()), options.out.name
-    snapshot = answered(
-        lambda: take(
+        storage, name = SnapshotStorage(str(options.out.parent), Path()), options.out.name
+    snapshot = run_async(
+        lambda: take_snapshot(
             context.topology.name,
             context.topology.controlplanes,
             context.credentials,
             storage,
             backup.recipients,
-            patience=context.patience,
+            wait_options=context.wait_options,
             name=name,
         )
     )
     if options.output == "json":
-        say_json({"stack": context.stack.name, **vars(snapshot)})
+        print_json({"stack": context.stack.name, **vars(snapshot)})
     else:
-        say(str(snapshot))
+        print_result(str(snapshot))
     return 0
 
 
-def _backup_settings(context: Living) -> Backup:
+def _backup_settings(context: ClusterContext) -> Backup:
     """Return the stack file's `backup` settings. Raises CliError if they are missing or invalid."""
     backup = context.topology.backup
     if backup is None:
@@ -67,6 +74,6 @@ def _backup_settings(context: Living) -> Backup:
             f"{context.stack.path.name} has no `backup` settings; `talos-stacks etcd key --stack {context.stack.name}`"
             " creates a key and shows what to add"
         )
-    if errors := list(not_recipients(backup)):
-        raise CliError(context.stack.told(errors))
+    if errors := list(check_recipients(backup)):
+        raise CliError(context.stack.format_findings(errors))
     return backup

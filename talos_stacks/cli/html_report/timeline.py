@@ -60,11 +60,11 @@ class Axis:
         for moment in self._offsets:
             if self.at(moment) - last >= 100 / _TICKS and self.at(moment) <= 100 - 50 / _TICKS:
                 last = self.at(moment)
-                ticks.append((last, clock(moment - first)))
+                ticks.append((last, format_duration(moment - first)))
         return ticks
 
 
-def clock(seconds: float) -> str:
+def format_duration(seconds: float) -> str:
     """Format a duration as M:SS, or as H:MM:SS from one hour."""
     minutes, rest = divmod(round(seconds), 60)
     hours, minutes = divmod(minutes, 60)

@@ -2,7 +2,7 @@
 
 from talos_stacks.cli.import_ import cluster, talhelper, talosctl, tofu, topf
 from talos_stacks.cli.import_.common import EXIT_CODES
-from talos_stacks.cli.options import Parsers, group
+from talos_stacks.cli.options import Parsers, add_command_group
 
 _COMMANDS = (cluster, talosctl, talhelper, topf, tofu)
 _ABOUT = """Create a stack from an existing Talos cluster: a stack file, patches for settings that have no key in
@@ -21,7 +21,7 @@ _EPILOG = f"""examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command and its subcommands."""
-    group(
+    add_command_group(
         parsers,
         "import",
         _COMMANDS,

@@ -8,7 +8,7 @@ from talos_stacks.migration.yaml_writer import Blank
 Attributes = Mapping[str, Any]
 
 
-def each_of(kind: str, resources: Iterable[Attributes]) -> list[Attributes]:
+def instances_of(kind: str, resources: Iterable[Attributes]) -> list[Attributes]:
     """Return the attributes of every instance of a resource type, including data sources."""
     return [
         instance["attributes"]
@@ -18,12 +18,12 @@ def each_of(kind: str, resources: Iterable[Attributes]) -> list[Attributes]:
     ]
 
 
-def first(values: Attributes, block: str) -> Attributes:
+def first_block(values: Attributes, block: str) -> Attributes:
     """Return the first nested block with a name, or an empty one."""
     return next(iter(values.get(block) or ()), {})
 
 
-def volumes(ids: Iterable[str]) -> Blank | None:
+def volumes_blank(ids: Iterable[str]) -> Blank | None:
     """Return a blank for a machine's volumes, because the state does not show how Talos uses them."""
     id_list = ", ".join(ids)
     return (
@@ -31,6 +31,6 @@ def volumes(ids: Iterable[str]) -> Blank | None:
     )
 
 
-def said(values: Attributes) -> dict[str, Any]:
+def without_none(values: Attributes) -> dict[str, Any]:
     """Return the values that are not None."""
     return {key: value for key, value in values.items() if value is not None}

@@ -5,14 +5,14 @@ import asyncio
 from ipaddress import IPv4Address
 
 from talos_stacks.cli import running_configs
-from talos_stacks.cli.cluster_context import answered
+from talos_stacks.cli.cluster_context import run_async
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.import_.common import EXIT_CODES, address, options_of, take_over
-from talos_stacks.cli.options import Parsers, command, talosconfig_option
+from talos_stacks.cli.import_.common import EXIT_CODES, add_import_options, first_ipv4, import_machines
+from talos_stacks.cli.options import Parsers, add_command, add_talosconfig_option
 from talos_stacks.clients.kubernetes import Client as KubernetesClient
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Client, Credentials
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import Machine as NodeRef
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.migration.talos import Machine
@@ -28,28 +28,28 @@ _EPILOG = f"""examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(parsers, "cluster", run, summary="import from the running nodes", about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "cluster", run, summary="import from the running nodes", about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("endpoint", type=IPv4Address, metavar="ADDRESS", help="the address of a control plane")
-    talosconfig_option(parser)
-    options_of(parser, with_machines=False)
+    add_talosconfig_option(parser)
+    add_import_options(parser, with_machines=False)
 
 
 def run(options: argparse.Namespace) -> int:
     """Query the nodes and create the stack."""
     if options.talosconfig is None:
         raise CliError("the cluster's talosconfig is required; pass --talosconfig FILE")
-    credentials = running_configs.talosconfig(options.talosconfig)
-    return take_over(options, answered(lambda: _read_machines(options.endpoint, credentials)))
+    credentials = running_configs.read_talosconfig(options.talosconfig)
+    return import_machines(options, run_async(lambda: _read_machines(options.endpoint, credentials)))
 
 
 async def _read_machines(endpoint: IPv4Address, credentials: Credentials) -> list[Machine]:
     """Query every machine that has a Kubernetes Node."""
-    async with Patience(timeout=30).fleet(credentials) as fleet:
+    async with WaitOptions(timeout=30).client_pool(credentials) as client_pool:
         control_plane = NodeRef(str(endpoint), str(endpoint))
-        context, url = await fleet.kubernetes_context(control_plane), fleet.kubernetes_url(control_plane)
+        context, url = await client_pool.kubernetes_context(control_plane), client_pool.kubernetes_url(control_plane)
     try:
         async with KubernetesClient(url, context) as kubernetes:
-            addresses = {node.name: address(*sorted(node.addresses)) for node in await nodes.nodes(kubernetes)}
+            addresses = {node.name: first_ipv4(*sorted(node.addresses)) for node in await nodes.nodes(kubernetes)}
     except KubernetesError as error:
         raise CliError(str(error)) from None
     if without_address := [name for name, ip in addresses.items() if ip is None]:

@@ -8,22 +8,22 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli import backend
-from talos_stacks.cli.compare import against
+from talos_stacks.cli.compare import running_and_rendered
 from talos_stacks.cli.difference import NodeDifference
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.kubeadm.options import finding_json, parse_stack_name
-from talos_stacks.cli.options import output_option, project
-from talos_stacks.cli.rendered_configs import Prepared
+from talos_stacks.cli.options import add_output_option, resolve_project
+from talos_stacks.cli.rendered_configs import PreparedStack
 from talos_stacks.cli.stackfile import StackFile, read
-from talos_stacks.cli.terminal import paint, say, say_json, tell
-from talos_stacks.cli.write_files import write
-from talos_stacks.findings import plural, written
+from talos_stacks.cli.terminal import colorize, print_json, print_progress, print_result
+from talos_stacks.cli.write_files import write_stack_files
+from talos_stacks.findings import format_path, plural
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.placeholder import machine_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.migration.secrets_source import STORED
-from talos_stacks.migration.talos import DISKS, Adopted, Machine, Said, adopt, meant
-from talos_stacks.pulumi_cli.stack_errors import called
+from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
+from talos_stacks.migration.talos import DISKS, ImportedCluster, Machine, NodeSpec, import_cluster, normalize_config
+from talos_stacks.pulumi_cli.stack_errors import pulumi_command_name
 
 _EXIT_FINDINGS = 2
 EXIT_CODES = """exit codes:
@@ -32,7 +32,7 @@ EXIT_CODES = """exit codes:
   2  there are differences, or blanks to fill in"""
 
 
-def options_of(parser: argparse.ArgumentParser, *, with_machines: bool = True) -> None:
+def add_import_options(parser: argparse.ArgumentParser, *, with_machines: bool = True) -> None:
     """Add the shared options. ``with_machines`` adds those for nodes that the input does not fully describe."""
     parser.add_argument(
         "--name", type=parse_stack_name, required=True, metavar="NAME", help="the name of the new stack"
@@ -50,33 +50,35 @@ def options_of(parser: argparse.ArgumentParser, *, with_machines: bool = True) -
             )
     parser.add_argument("--out", type=Path, metavar="DIR", help="the project to write to (default: write nothing)")
     parser.add_argument("--force", action="store_true", help="overwrite existing files that differ")
-    output_option(parser)
+    add_output_option(parser)
 
 
-def take_over(options: argparse.Namespace, machines: Sequence[Machine]) -> int:
+def import_machines(options: argparse.Namespace, machines: Sequence[Machine]) -> int:
     """Create a stack from the machines, write it, and report how it differs from them."""
-    imported = adopt(machines, options.name, project(options) / "patches")
+    imported = import_cluster(machines, options.name, resolve_project(options) / "patches")
     differences = [diff for diff in _differences(options.name, imported, machines) if diff.differs]
     if options.out is not None:
         # Without its secrets, the stack file would create a new cluster, so the backend must be available.
-        if backend.ask(options.out, "whoami").returncode:
-            raise CliError(f"nothing was written; log in to the state backend first with `{called()} login`")
-        write(options.name, imported.files, options.out, force=options.force)
+        if backend.run_in_project(options.out, "whoami").returncode:
+            raise CliError(
+                f"nothing was written; log in to the state backend first with `{pulumi_command_name()} login`"
+            )
+        write_stack_files(options.name, imported.files, options.out, force=options.force)
         _store_secrets(read(options.name, options.out), imported)
     if options.output == "json":
-        say_json(_to_json(options.name, imported, differences))
+        print_json(_to_json(options.name, imported, differences))
     else:
         for line in _format_report(imported, differences):
-            say(line)
+            print_result(line)
     if options.out is not None:
-        tell(
+        print_progress(
             f"wrote {plural(len(imported.files), 'file')} to {options.out};"
             f" next: `talos-stacks check --stack {options.name}`"
         )
     return _EXIT_FINDINGS if differences or imported.blanks else 0
 
 
-def address(*texts: object) -> IPv4Address | None:
+def first_ipv4(*texts: object) -> IPv4Address | None:
     """Return the first IPv4 address in the texts, each of which may be a comma-separated list."""
     for candidate in ",".join(str(text or "") for text in texts).split(","):
         try:
@@ -86,59 +88,59 @@ def address(*texts: object) -> IPv4Address | None:
     return None
 
 
-def _parse_node(machine_type: str, text: str) -> Said:
+def _parse_node(machine_type: str, text: str) -> NodeSpec:
     name, _, address = text.partition("=")
     try:
-        return Said(name, machine_type, IPv4Address(address) if address else None)
+        return NodeSpec(name, machine_type, IPv4Address(address) if address else None)
     except ValueError:
         raise argparse.ArgumentTypeError(f"{text!r} has no valid address; use the form cp-01=10.0.0.11") from None
 
 
-def _differences(stack: str, imported: Adopted, machines: Sequence[Machine]) -> Iterator[NodeDifference]:
+def _differences(stack: str, imported: ImportedCluster, machines: Sequence[Machine]) -> Iterator[NodeDifference]:
     """Yield the changes that the stack would make to each machine."""
     secret_values = (*imported.secrets.values(), *(value for value, _ in machine_secrets(imported.bundle)))
     file = StackFile(stack, Path(f"Pulumi.{stack}.yaml"), {})
-    prepared = Prepared(file, imported.plan, imported.bundle, imported.secrets, secret_values)
+    prepared = PreparedStack(file, imported.plan, imported.bundle, imported.secrets, secret_values)
     for machine in machines:
         node = imported.plan.topology.node(machine.name)
-        sides = against(prepared, node, machine.configuration.text)
+        sides = running_and_rendered(prepared, node, machine.configuration.text)
         contract = imported.plan.topology.versions.contract
-        changes = compare(*(meant(side.shown, machine, contract) for side in sides))
-        disk = written((*imported.plan.topology.place_of(node), "installDisk"))
+        changes = compare(*(normalize_config(side.redacted, machine, contract) for side in sides))
+        disk = format_path((*imported.plan.topology.place_of(node), "installDisk"))
         ignored_paths = DISKS if disk in imported.blanks else ()
         yield NodeDifference(
             stack, machine.name, tuple(change for change in changes if change.path[:3] not in ignored_paths)
         )
 
 
-def _store_secrets(stack: StackFile, imported: Adopted) -> None:
+def _store_secrets(stack: StackFile, imported: ImportedCluster) -> None:
     """Create the stack, and store the machine secrets and the secrets that its patches use."""
-    backend.create(stack)
-    for name, value in {STORED: write_secrets_yaml(imported.bundle), **imported.secrets}.items():
+    backend.create_stack(stack)
+    for name, value in {MACHINE_SECRETS_KEY: write_secrets_yaml(imported.bundle), **imported.secrets}.items():
         backend.set_secret(stack, name, value)
-    tell(f"encrypted {plural(1 + len(imported.secrets), 'secret')} in {stack.path.name}; commit that file")
+    print_progress(f"encrypted {plural(1 + len(imported.secrets), 'secret')} in {stack.path.name}; commit that file")
 
 
-def _format_report(imported: Adopted, differences: Sequence[NodeDifference]) -> Iterator[str]:
+def _format_report(imported: ImportedCluster, differences: Sequence[NodeDifference]) -> Iterator[str]:
     if imported.waived:
-        yield f"{paint('waived, because the cluster already runs this way', 'yellow')}: {len(imported.waived)}"
+        yield f"{colorize('waived, because the cluster already runs this way', 'yellow')}: {len(imported.waived)}"
         yield from (f"  {finding}" for finding in imported.waived)
-    for what in dict.fromkeys(blank.what for blank in imported.blanks.values()):
-        paths = (place for place, blank in imported.blanks.items() if blank.what == what)
-        yield f"{paint('to be filled in', 'yellow')}: {', '.join(paths)}"
+    for what in dict.fromkeys(blank.description for blank in imported.blanks.values()):
+        paths = (place for place, blank in imported.blanks.items() if blank.description == what)
+        yield f"{colorize('to be filled in', 'yellow')}: {', '.join(paths)}"
         yield f"  {what}"
     for diff in differences:
         yield from diff.lines()
     if not differences:
-        yield paint("the stack renders the machine configs that the nodes have", "green")
+        yield colorize("the stack renders the machine configs that the nodes have", "green")
 
 
-def _to_json(stack: str, imported: Adopted, differences: Sequence[NodeDifference]) -> dict[str, Any]:
+def _to_json(stack: str, imported: ImportedCluster, differences: Sequence[NodeDifference]) -> dict[str, Any]:
     return {
         "stack": stack,
         "files": dict(imported.files),
-        "secrets": [STORED, *imported.secrets],
+        "secrets": [MACHINE_SECRETS_KEY, *imported.secrets],
         "waived": [finding_json(finding) for finding in imported.waived],
         "blanks": list(imported.blanks),
-        "differences": [diff.plain() for diff in differences],
+        "differences": [diff.to_json() for diff in differences],
     }

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from ipaddress import ip_address
 from typing import Any
 
-from talos_stacks.cli.import_.attributes import Attributes, each_of, first, said
-from talos_stacks.migration.talos import Machine, Virtual
+from talos_stacks.cli.import_.attributes import Attributes, first_block, instances_of, without_none
+from talos_stacks.migration.talos import Machine, VirtualMachine
 from talos_stacks.migration.yaml_writer import Blank
 
 KIND = "proxmox_virtual_environment_vm"
@@ -15,14 +15,14 @@ _BIOS = "seabios"
 _ENDPOINT = Blank("the URL of the API, such as https://pve.example.internal:8006", "https://fill-in:8006")
 
 
-def virtual(machine: Machine, resources: Sequence[Attributes]) -> Virtual | None:
+def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine | None:
     """Return the settings for the VM with a machine's name or address, or None if there is none."""
-    vms = each_of(KIND, resources)
+    vms = instances_of(KIND, resources)
     match = next((vm for vm in vms if vm.get("name") == machine.name or machine.address in _addresses(vm)), None)
     if match is None:
         return None
     hosts = Counter(vm["node_name"] for vm in vms)
-    cpu, memory, disk, nic = (first(match, block) for block in ("cpu", "memory", "disk", "network_device"))
+    cpu, memory, disk, nic = (first_block(match, block) for block in ("cpu", "memory", "disk", "network_device"))
     mappings = sorted({device["mapping"] for vm in vms for device in vm.get("hostpci") or () if device.get("mapping")})
     platform = {
         "kind": "proxmox",
@@ -45,11 +45,11 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> Virtual | None
         "tpm": True if match.get("tpm_state") else None,
         "pci": [_pci_device(device) for device in match.get("hostpci") or ()] or None,
     }
-    return Virtual(said(platform), said(node))
+    return VirtualMachine(without_none(platform), without_none(node))
 
 
 def _pci_device(block: Attributes) -> dict[str, Any]:
-    return said({key: block.get(key) for key in ("mapping", "device", "pcie", "rombar", "xvga")})
+    return without_none({key: block.get(key) for key in ("mapping", "device", "pcie", "rombar", "xvga")})
 
 
 def _addresses(vm: Attributes) -> list[object]:

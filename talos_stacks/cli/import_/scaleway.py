@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from talos_stacks.cli.import_.attributes import Attributes, each_of, first, said, volumes
-from talos_stacks.migration.talos import Machine, Virtual
+from talos_stacks.cli.import_.attributes import Attributes, first_block, instances_of, volumes_blank, without_none
+from talos_stacks.migration.talos import Machine, VirtualMachine
 from talos_stacks.migration.yaml_writer import Blank
 
 KIND = "scaleway_instance_server"
@@ -14,18 +14,18 @@ _NIC = Blank("the id of its private NIC, as `scw instance private-nic list` show
 _ADDRESS = Blank("the id of its address in the private network, as `scw ipam ip list` shows it", _UNKNOWN)
 
 
-def virtual(machine: Machine, resources: Sequence[Attributes]) -> Virtual | None:
+def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine | None:
     """Return the settings for the Instance with a machine's name or address, or None if there is none."""
     address = str(machine.address)
-    nics = {item["server_id"]: item for item in each_of("scaleway_instance_private_nic", resources)}
-    servers = each_of(KIND, resources)
+    nics = {item["server_id"]: item for item in instances_of("scaleway_instance_private_nic", resources)}
+    servers = instances_of(KIND, resources)
     server = next((item for item in servers if item["name"] == machine.name or address in _addresses(item)), None)
     if server is None:
         return None
-    inline_nic, nic = first(server, "private_network"), nics.get(server["id"], {})
-    reserved = {item["address"]: item["id"] for item in each_of("scaleway_ipam_ip", resources)}
-    gateways = each_of("scaleway_vpc_public_gateway_ip", resources)
-    root = first(server, "root_volume")
+    inline_nic, nic = first_block(server, "private_network"), nics.get(server["id"], {})
+    reserved = {item["address"]: item["id"] for item in instances_of("scaleway_ipam_ip", resources)}
+    gateways = instances_of("scaleway_vpc_public_gateway_ip", resources)
+    root = first_block(server, "root_volume")
     platform = {
         "kind": "scaleway",
         "project": server["project_id"],
@@ -36,14 +36,14 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> Virtual | None
     node = {
         "type": server["type"],
         "rootVolume": {"size": root["size_in_gb"], "type": root["volume_type"]},
-        "volumes": volumes(map(_bare_id, server.get("additional_volume_ids") or ())),
+        "volumes": volumes_blank(map(_bare_id, server.get("additional_volume_ids") or ())),
         "adopt": {
             "id": _bare_id(server["id"]),
             "privateNic": _bare_id(nic.get("id") or inline_nic.get("pnic_id")) or _NIC,
             "address": _bare_id(reserved.get(address) or _addresses(server).get(address)) or _ADDRESS,
         },
     }
-    return Virtual(said(platform), said(node))
+    return VirtualMachine(without_none(platform), without_none(node))
 
 
 def _addresses(server: Attributes) -> dict[str, str]:

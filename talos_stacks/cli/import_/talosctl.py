@@ -4,9 +4,9 @@ import argparse
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.import_.common import EXIT_CODES, options_of, take_over
-from talos_stacks.cli.options import Parsers, command
-from talos_stacks.cli.texts import text_in
+from talos_stacks.cli.import_.common import EXIT_CODES, add_import_options, import_machines
+from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.texts import read_text_file
 from talos_stacks.migration.talos import machines_in
 
 _NOT_MACHINE_CONFIGS = {"secrets.yaml", "talosconfig.yaml", "kubeconfig.yaml"}
@@ -24,17 +24,19 @@ _EPILOG = f"""examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(parsers, "talosctl", run, summary="import from machine config files", about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(
+        parsers, "talosctl", run, summary="import from machine config files", about=_ABOUT, epilog=_EPILOG
+    )
     parser.add_argument("folder", type=Path, metavar="DIR", help="the directory with the machine configs")
-    options_of(parser)
+    add_import_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Read the machine configs and create the stack."""
-    return take_over(options, machines_in(texts_in(options.folder), options.declared))
+    return import_machines(options, machines_in(read_config_files(options.folder), options.declared))
 
 
-def texts_in(folder: Path) -> dict[str, str]:
+def read_config_files(folder: Path) -> dict[str, str]:
     """Return the content of a directory's YAML files, by path. Raises CliError if there are none."""
     if not folder.is_dir():
         raise CliError(f"{folder} is not a directory")
@@ -48,4 +50,4 @@ def texts_in(folder: Path) -> dict[str, str]:
     ]
     if not files:
         raise CliError(f"{folder} has no machine configs: it contains no .yaml or .yml file")
-    return {str(path): text_in(path) for path in sorted(files)}
+    return {str(path): read_text_file(path) for path in sorted(files)}

@@ -9,10 +9,10 @@ from typing import Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.import_ import openstack, proxmox, scaleway
-from talos_stacks.cli.import_.attributes import each_of
-from talos_stacks.cli.import_.common import EXIT_CODES, address, options_of, take_over
-from talos_stacks.cli.options import Parsers, command
-from talos_stacks.cli.texts import text_in
+from talos_stacks.cli.import_.attributes import instances_of
+from talos_stacks.cli.import_.common import EXIT_CODES, add_import_options, first_ipv4, import_machines
+from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.texts import read_text_file
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.migration.talos import Machine
 
@@ -33,31 +33,31 @@ _EPILOG = f"""examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "tofu", run, summary="import from an OpenTofu or Terraform state", about=_ABOUT, epilog=_EPILOG
     )
     parser.add_argument("file", metavar="FILE", help="the state file, or - for standard input")
     parser.add_argument("--adopt", action="store_true", help="also manage the existing VMs in the new stack")
-    options_of(parser, with_machines=False)
+    add_import_options(parser, with_machines=False)
 
 
 def run(options: argparse.Namespace) -> int:
     """Read the state and create the stack."""
     path = Path("/dev/stdin" if options.file == "-" else options.file)
     try:
-        state = json.loads(text_in(path))
+        state = json.loads(read_text_file(path))
         machines = list(_read_machines(state["resources"]))
     except (ValueError, LookupError, TypeError):
-        cure = "pass the unencrypted output of `tofu state pull`"
-        raise CliError(f"{options.file} is not a state with resources; {cure}") from None
+        hint = "pass the unencrypted output of `tofu state pull`"
+        raise CliError(f"{options.file} is not a state with resources; {hint}") from None
     if not machines:
         raise CliError(f"{options.file} has no {_APPLY}")
-    return take_over(options, _add_vms(options.file, machines, state["resources"]) if options.adopt else machines)
+    return import_machines(options, _add_vms(options.file, machines, state["resources"]) if options.adopt else machines)
 
 
 def _add_vms(file: str, machines: Sequence[Machine], resources: Sequence[dict[str, Any]]) -> list[Machine]:
     """Add each machine's VM settings. Raises CliError if a VM is not in the state."""
-    platform = next((module for module in _PLATFORMS if each_of(module.KIND, resources)), None)
+    platform = next((module for module in _PLATFORMS if instances_of(module.KIND, resources)), None)
     if platform is None:
         raise CliError(f"{file} has none of {', '.join(module.KIND for module in _PLATFORMS)}; omit --adopt")
     with_vms = [replace(machine, virtual=platform.virtual(machine, resources)) for machine in machines]
@@ -75,4 +75,4 @@ def _read_machines(resources: list[dict[str, Any]]) -> Iterator[Machine]:
                 configuration = parse_configuration(attributes["machine_configuration"])
             except ConfigError as error:
                 raise CliError(f"{source}: {error}") from None
-            yield Machine(source, configuration, said_address=address(attributes["node"]))
+            yield Machine(source, configuration, said_address=first_ipv4(attributes["node"]))

@@ -1,7 +1,7 @@
 """`talos-stacks kubeadm`: migrate a running kubeadm cluster to Talos."""
 
 from talos_stacks.cli.kubeadm import finish, importing, preflight, transcribe
-from talos_stacks.cli.options import Parsers, group
+from talos_stacks.cli.options import Parsers, add_command_group
 
 _COMMANDS = (transcribe, preflight, importing, finish)
 _ABOUT = "Migrate a running kubeadm cluster to Talos, one node at a time."
@@ -15,4 +15,6 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command and its subcommands."""
-    group(parsers, "kubeadm", _COMMANDS, summary="migrate a kubeadm cluster to Talos", about=_ABOUT, epilog=_EPILOG)
+    add_command_group(
+        parsers, "kubeadm", _COMMANDS, summary="migrate a kubeadm cluster to Talos", about=_ABOUT, epilog=_EPILOG
+    )

@@ -6,25 +6,25 @@ from datetime import UTC, datetime
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.cli.cluster_context import Living
+from talos_stacks.cli.cluster_context import ClusterContext
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.kubeadm.encrypting import NAMESPACE, fingerprint, write_anew, written_with
+from talos_stacks.cli.kubeadm.secrets_encryption import NAMESPACE, fingerprint, recorded_fingerprint, rewrite_secrets
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos import etcd
-from talos_stacks.clients.talos.members import Etcd
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.members import EtcdCluster
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.findings import plural
-from talos_stacks.lifecycle.manifests.errors import why
+from talos_stacks.lifecycle.manifests.errors import describe_rejection
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.migration.kubeadm.leftovers import KINDS, PROXY, TOKENS, Leftovers
 from talos_stacks.migration.kubeadm.preflight.token import TYPE
 
-_QUICK_PROBE = Patience(timeout=15)
+_QUICK_PROBE = WaitOptions(timeout=15)
 
 
 @dataclass(frozen=True)
-class Seen:
+class MigrationProgress:
     """The observed state of a cluster at the end of a migration."""
 
     blockers: tuple[str, ...]
@@ -36,14 +36,14 @@ class Seen:
     """Whether some Secrets may have been written before that key was in use."""
 
 
-async def look(context: Living) -> Seen:
+async def inspect_migration(context: ClusterContext) -> MigrationProgress:
     """Query etcd for its members, and Kubernetes for kubeadm's leftovers. Raises CliError and NotReady."""
     control_planes = context.topology.controlplanes
-    async with _QUICK_PROBE.fleet(context.credentials) as fleet:
-        members = Etcd.of(await etcd.views(fleet, control_planes))
+    async with _QUICK_PROBE.client_pool(context.credentials) as client_pool:
+        members = EtcdCluster.of(await etcd.views(client_pool, control_planes))
         machines = [Machine(node.name, str(node.address)) for node in control_planes]
         try:
-            api = await ready_api(fleet, machines, machines[-1], _QUICK_PROBE)
+            api = await ready_api(client_pool, machines, machines[-1], _QUICK_PROBE)
             lists = {path: await _list_objects(api, path) for path in (*KINDS, PROXY)}
             namespace = await api.get(NAMESPACE)
         except KubernetesError as error:
@@ -60,49 +60,52 @@ async def _list_objects(api: Client, path: str) -> list[dict[str, Any]]:
 
 
 def _evaluate(
-    context: Living, members: Etcd, lists: dict[str, list[dict[str, Any]]], namespace: dict[str, Any]
-) -> Seen:
-    stack_state, topology = context.known, context.topology
+    context: ClusterContext, members: EtcdCluster, lists: dict[str, list[dict[str, Any]]], namespace: dict[str, Any]
+) -> MigrationProgress:
+    stack_state, topology = context.state, context.topology
     assert stack_state  # noqa: S101 - `finish` always reads the state
     rotated = topology.secrets.rotations.kubernetes and "kubernetes" not in stack_state.rotating
     token = stack_state.bundle.bootstrap_token.partition(".")[0]
-    leftovers = Leftovers(lists, datetime.now(UTC), token, admits_old=not rotated)
+    leftovers = Leftovers(lists, datetime.now(UTC), token, has_kubeadm_ca=not rotated)
     names = {node.name for node in topology.controlplanes}
     key = fingerprint(text for name, text in stack_state.configurations.items() if name in names)
-    return Seen(
-        tuple(_find_blockers(context, members, leftovers)), leftovers, key, bool(key) and written_with(namespace) != key
+    return MigrationProgress(
+        tuple(_find_blockers(context, members, leftovers)),
+        leftovers,
+        key,
+        bool(key) and recorded_fingerprint(namespace) != key,
     )
 
 
-def _find_blockers(context: Living, members: Etcd, leftovers: Leftovers) -> Iterator[str]:
+def _find_blockers(context: ClusterContext, members: EtcdCluster, leftovers: Leftovers) -> Iterator[str]:
     migration = context.topology.move
     for node in migration.later if migration else ():
         yield f"{node.name} has not joined yet, because it comes after `kubeadm.upTo`"
     for name in leftovers.machines:
         yield f"Node {name} does not run Talos"
-    for membership in members.strangers:
+    for membership in members.unknown_members:
         yield f"{membership.name} is an etcd member, but not a control plane of the stack"
-    if not members.seats:
+    if not members.members:
         yield "no control plane returned the etcd member list"
-    if context.known and "token" in context.known.rotating:
+    if context.state and "token" in context.state.rotating:
         yield "the bootstrap token is being rotated, so nodes may still join with the old one; run `up` first"
 
 
-async def end(context: Living, progress: Seen) -> list[str]:
+async def clean_up(context: ClusterContext, progress: MigrationProgress) -> list[str]:
     """Delete the unused leftovers, encrypt existing Secrets, and return one line per action."""
     control_planes = [Machine(node.name, str(node.address)) for node in context.topology.controlplanes]
-    patience = context.patience
+    wait_options = context.wait_options
     actions = []
-    async with patience.fleet(context.credentials) as fleet:
-        api = await ready_api(fleet, control_planes, control_planes[-1], patience)
+    async with wait_options.client_pool(context.credentials) as client_pool:
+        api = await ready_api(client_pool, control_planes, control_planes[-1], wait_options)
         try:
             for leftover in progress.leftovers.removable:
                 await _delete(api, leftover.path, leftover.uid)
                 actions.append(f"{leftover} was deleted")
             if progress.key and progress.has_unencrypted_secrets:
-                actions.append(f"encrypted {plural(await write_anew(api, progress.key), 'Secret')}")
+                actions.append(f"encrypted {plural(await rewrite_secrets(api, progress.key), 'Secret')}")
         except KubernetesError as error:
-            reason = str(error) if error.status is None else why(error)
+            reason = str(error) if error.status is None else describe_rejection(error)
             raise CliError("\n".join([f"stopped: {reason}; run the same command again to resume", *actions])) from None
     return actions
 

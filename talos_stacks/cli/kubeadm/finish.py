@@ -7,18 +7,25 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli import state
-from talos_stacks.cli.cluster_context import Living, answered, taken, topology_of
+from talos_stacks.cli.cluster_context import ClusterContext, accepted_credentials, load_topology, run_async
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.kubeadm.cleanup import Seen, end, look
-from talos_stacks.cli.kubeadm.key_copies import copies
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, one, output_option, stack_option
-from talos_stacks.cli.preview.engine import ask
+from talos_stacks.cli.kubeadm.cleanup import MigrationProgress, clean_up, inspect_migration
+from talos_stacks.cli.kubeadm.key_copies import find_key_copies
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    add_command,
+    add_output_option,
+    add_stack_option,
+    selected_stack,
+)
+from talos_stacks.cli.preview.pulumi_preview import run_preview
 from talos_stacks.cli.rotate_ca import rotate
 from talos_stacks.cli.stackfile import StackFile
-from talos_stacks.cli.terminal import output_aside, paint, say, say_json, tell
+from talos_stacks.cli.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
 from talos_stacks.lifecycle.rotation import spec as rotation_spec
 from talos_stacks.migration.kubeadm.leftovers import ADMINISTRATORS
-from talos_stacks.migration.secrets_source import STORED, TOKEN
+from talos_stacks.migration.secrets_source import BOOTSTRAP_TOKEN_KEY, MACHINE_SECRETS_KEY
 
 _EXIT_FINDINGS = 2
 _ABOUT = """List the remaining steps after all nodes of a kubeadm cluster run Talos, in order and each with its fix.
@@ -49,23 +56,23 @@ class RemainingStep:
     """Something left over from kubeadm, and its fix. ``may_stay`` means that the fix is optional."""
 
     problem: str
-    cure: str
+    hint: str
     may_stay: bool = False
 
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "finish", run, summary="list and remove what is left of kubeadm", about=_ABOUT, epilog=_EPILOG
     )
     parser.add_argument(
         "folders", metavar="DIR", type=Path, nargs="*", help="another directory to search for copies of kubeadm's keys"
     )
-    stack_option(parser, SINGLE_STACK)
+    add_stack_option(parser, SINGLE_STACK)
     parser.add_argument(
         "--yes", action="store_true", help="replace the token, delete unused objects and encrypt Secrets"
     )
-    output_option(parser)
+    add_output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -77,34 +84,34 @@ def run(options: argparse.Namespace) -> int:
         if progress.leftovers.needs_token and not context.topology.kubeadm:
             _replace_token(options, context.stack)
             context, progress = _inspect(options)
-        for line in answered(lambda: end(context, progress)):
-            tell(line)
-        progress = answered(lambda: look(context))
+        for line in run_async(lambda: clean_up(context, progress)):
+            print_progress(line)
+        progress = run_async(lambda: inspect_migration(context))
     steps = [*_cluster_steps(context, progress), *_credential_steps(context, progress, options.folders)]
     _print_steps(options, context.stack.name, steps)
     return _EXIT_FINDINGS if any(not step.may_stay for step in steps) else 0
 
 
-def _inspect(options: argparse.Namespace) -> tuple[Living, Seen]:
-    stack = one(options)
-    topology, stack_state = topology_of(stack), state.read(stack)
-    context = Living(stack, topology, taken(topology.nodes, stack_state), stack_state)
-    return context, answered(lambda: look(context))
+def _inspect(options: argparse.Namespace) -> tuple[ClusterContext, MigrationProgress]:
+    stack = selected_stack(options)
+    topology, stack_state = load_topology(stack), state.read(stack)
+    context = ClusterContext(stack, topology, accepted_credentials(topology.nodes, stack_state), stack_state)
+    return context, run_async(lambda: inspect_migration(context))
 
 
 def _replace_token(options: argparse.Namespace, stack: StackFile) -> None:
     """Rotate the token in an update that does nothing else, because nobody has reviewed any other change."""
-    digest = ask(stack)
+    digest = run_preview(stack)
     if digest.steps or digest.errors:
         raise CliError(
             f"nothing was done: {stack.path.name} has pending changes, and the bootstrap token must be replaced in an"
             f" update of its own; run `make up STACK={stack.name}`, then this command again"
         )
-    with output_aside():
+    with stdout_to_stderr():
         rotate(options, rotation_spec.TOKEN)
 
 
-def _cluster_steps(context: Living, progress: Seen) -> Iterator[RemainingStep]:
+def _cluster_steps(context: ClusterContext, progress: MigrationProgress) -> Iterator[RemainingStep]:
     """Yield the remaining steps in the stack file and in the cluster."""
     stack, topology = context.stack, context.topology
     yield from (RemainingStep(blocker, "continue the migration: docs/kubeadm.md") for blocker in progress.blockers)
@@ -125,42 +132,46 @@ def _cluster_steps(context: Living, progress: Seen) -> Iterator[RemainingStep]:
         problem = "some control planes encrypt Secrets, and others do not"
         yield RemainingStep(problem, f"`make up STACK={stack.name}` resumes the rollout; do not remove the key again")
     elif not progress.key:
-        cure = "see docs/kubeadm.md, Encryption at rest, to enable it"
-        yield RemainingStep("Secrets are not encrypted at rest", cure, may_stay=True)
+        hint = "see docs/kubeadm.md, Encryption at rest, to enable it"
+        yield RemainingStep("Secrets are not encrypted at rest", hint, may_stay=True)
 
 
-def _credential_steps(context: Living, progress: Seen, folders: Sequence[Path]) -> Iterator[RemainingStep]:
+def _credential_steps(
+    context: ClusterContext, progress: MigrationProgress, folders: Sequence[Path]
+) -> Iterator[RemainingStep]:
     """Yield the credentials outside the cluster that still give access to it."""
-    assert context.known  # noqa: S101 - `finish` always reads the state
+    assert context.state  # noqa: S101 - `finish` always reads the state
     stack, imported = context.stack, context.stack.folder / (context.topology.secrets.import_from or "")
     if imported.is_file():
         yield RemainingStep(f"{imported} has the machine secrets in plaintext", "delete it; they are in the state")
-    for name in sorted({STORED, TOKEN} & context.known.config.keys()):
+    for name in sorted({MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY} & context.state.config.keys()):
         yield RemainingStep(
             f"{name} is still in the stack's config",
             f"run `pulumi config rm {name} --stack {stack.name}`; it is in the state",
         )
-    for path, problem in copies([stack.folder, imported, *folders], context.known.bundle):
+    for path, problem in find_key_copies([stack.folder, imported, *folders], context.state.bundle):
         yield RemainingStep(f"{path} is {problem}", "delete it, or move it to a secret store")
-    if progress.leftovers.admits_old:
-        cure = f"`talos-stacks rotate-ca kubernetes --stack {stack.name}` revokes them all"
-        if progress.leftovers.opens_admin_conf:
-            cure += f"; `kubectl delete clusterrolebinding {ADMINISTRATORS}` revokes only admin.conf"
+    if progress.leftovers.has_kubeadm_ca:
+        hint = f"`talos-stacks rotate-ca kubernetes --stack {stack.name}` revokes them all"
+        if progress.leftovers.is_admin_conf_valid:
+            hint += f"; `kubectl delete clusterrolebinding {ADMINISTRATORS}` revokes only admin.conf"
         problem = (
             "copies of admin.conf and other certificates from kubeadm give access to the cluster until they expire"
         )
-        yield RemainingStep(problem, cure, may_stay=True)
+        yield RemainingStep(problem, hint, may_stay=True)
 
 
 def _print_steps(options: argparse.Namespace, stack: str, steps: Sequence[RemainingStep]) -> None:
     if options.output == "json":
-        say_json([_to_json(step) for step in steps])
+        print_json([_to_json(step) for step in steps])
         return
     for number, step in enumerate(steps, 1):
-        say(f"{number}. {step.problem}{paint(' (optional)', 'dim') if step.may_stay else ''}; {step.cure}")
+        print_result(f"{number}. {step.problem}{colorize(' (optional)', 'dim') if step.may_stay else ''}; {step.hint}")
     if all(step.may_stay for step in steps):
-        say(f"{paint('nothing else is left of kubeadm', 'green')}; `make preview STACK={stack}` should show no changes")
+        print_result(
+            f"{colorize('nothing else is left of kubeadm', 'green')}; `make preview STACK={stack}` should show no changes"
+        )
 
 
 def _to_json(step: RemainingStep) -> dict[str, Any]:
-    return {"what": step.problem, "cure": step.cure, "mayStay": step.may_stay}
+    return {"what": step.problem, "cure": step.hint, "mayStay": step.may_stay}

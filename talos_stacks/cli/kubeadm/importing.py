@@ -8,18 +8,18 @@ from pathlib import Path, PurePosixPath
 
 from talos_stacks.cli import backend
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, one, stack_option
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.stackfile import StackFile
-from talos_stacks.cli.terminal import say, tell, warn
+from talos_stacks.cli.terminal import print_progress, print_result, warn
 from talos_stacks.machinery import Bundle, ConfigError, read_secrets_yaml
-from talos_stacks.machinery.authority import described
-from talos_stacks.machinery.importing import RefusedSecrets
-from talos_stacks.machinery.secrets import KEY_ALONE, write_secrets_yaml
+from talos_stacks.machinery.authority import describe_ca
+from talos_stacks.machinery.importing import SecretsImportError
+from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_pki
-from talos_stacks.migration.secrets_source import STORED, pki_files
+from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY, pki_files
 
 _ABOUT = f"""Validate the CAs and keys of a kubeadm cluster, and create a stack's machine secrets from them. They
-are stored encrypted in the stack file as the secret {STORED}. The first `pulumi up` copies them
+are stored encrypted in the stack file as the secret {MACHINE_SECRETS_KEY}. The first `pulumi up` copies them
 into the state; after that, you can remove the secret. Repeating an import changes nothing, and
 different machine secrets are never overwritten. No key is printed.
 
@@ -37,31 +37,33 @@ _EPILOG = f"""examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(parsers, "import", run, summary="import the cluster's CAs and keys", about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(
+        parsers, "import", run, summary="import the cluster's CAs and keys", about=_ABOUT, epilog=_EPILOG
+    )
     parser.add_argument("folder", metavar="DIR", help="the PKI directory, or - for a tar archive on standard input")
     parser.add_argument(
         "--token", metavar="FILE", required=True, help="a file with a bootstrap token, or - for standard input"
     )
-    stack_option(parser, SINGLE_STACK)
+    add_stack_option(parser, SINGLE_STACK)
 
 
 def run(options: argparse.Namespace) -> int:
     """Validate the PKI and store it, unless the stack already has it."""
-    stack = one(options)
+    stack = selected_stack(options)
     if options.folder == options.token == "-":
         raise CliError("standard input can provide the files or the token, not both; put the token in a file")
     files = _read_archive() if options.folder == "-" else _read_folder(Path(options.folder))
     try:
         imported = import_pki(files, _read_token(options.token))
-    except RefusedSecrets as error:
-        problems = (f"{finding.message}; {finding.cure}" for finding in error.findings)
+    except SecretsImportError as error:
+        problems = (f"{finding.message}; {finding.hint}" for finding in error.findings)
         raise CliError("\n".join(["this PKI cannot be imported; nothing was changed", *problems])) from None
     for finding in imported.warnings:
-        warn(f"{finding.message}; {finding.cure}")
+        warn(f"{finding.message}; {finding.hint}")
     _store(stack, imported.bundle)
     for attribute, name in CAS.items():
-        say(f"{name}.crt: {described(getattr(imported.bundle, attribute).crt)}")
-    tell(f"the cluster in {stack.path.name} must have:\n  secrets: {{ importFrom: {STORED} }}")
+        print_result(f"{name}.crt: {describe_ca(getattr(imported.bundle, attribute).crt)}")
+    print_progress(f"the cluster in {stack.path.name} must have:\n  secrets: {{ importFrom: {MACHINE_SECRETS_KEY} }}")
     return 0
 
 
@@ -103,14 +105,14 @@ def _read_token(source: str) -> str:
 
 def _store(stack: StackFile, bundle: Bundle) -> None:
     """Store the machine secrets. Existing ones are kept, because nodes may already use their generated parts."""
-    stored = backend.config(stack).get(STORED)
+    stored = backend.secret_config(stack).get(MACHINE_SECRETS_KEY)
     if stored is None:
-        backend.set_secret(stack, STORED, write_secrets_yaml(bundle))
-        tell(f"stored {STORED} as a secret of stack {stack.name}; commit {stack.path.name}")
+        backend.set_secret(stack, MACHINE_SECRETS_KEY, write_secrets_yaml(bundle))
+        print_progress(f"stored {MACHINE_SECRETS_KEY} as a secret of stack {stack.name}; commit {stack.path.name}")
     elif not _is_same_cluster(stored, bundle):
         raise CliError(
-            f"stack {stack.name} already has different {STORED}; nothing was changed. If no node uses them, run"
-            f" `pulumi config rm {STORED} --stack {stack.name}` and import again"
+            f"stack {stack.name} already has different {MACHINE_SECRETS_KEY}; nothing was changed. If no node uses them, run"
+            f" `pulumi config rm {MACHINE_SECRETS_KEY} --stack {stack.name}` and import again"
         )
 
 
@@ -121,5 +123,6 @@ def _is_same_cluster(stored: str, bundle: Bundle) -> bool:
     except ConfigError:
         return False
     return all(
-        getattr(existing, attribute) == getattr(bundle, attribute) for attribute in (*CAS, KEY_ALONE, "bootstrap_token")
+        getattr(existing, attribute) == getattr(bundle, attribute)
+        for attribute in (*CAS, KEY_WITHOUT_CERTIFICATE, "bootstrap_token")
     )

@@ -8,8 +8,8 @@ from pathlib import Path
 from talos_stacks.clients.talos import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.machinery import Bundle
-from talos_stacks.machinery.identity import end_of
-from talos_stacks.machinery.pem import converted_key, read_key
+from talos_stacks.machinery.identity import certificate_expiry
+from talos_stacks.machinery.pem import convert_key, read_key
 
 _KEYS: Mapping[str, str] = {
     "k8s": "the Kubernetes CA key",
@@ -21,7 +21,7 @@ _SUFFIXES = (".key", ".conf")
 """The suffixes of kubeadm's files that contain keys."""
 
 
-def copies(folders: Sequence[Path], bundle: Bundle) -> Iterator[tuple[Path, str]]:
+def find_key_copies(folders: Sequence[Path], bundle: Bundle) -> Iterator[tuple[Path, str]]:
     """Yield each file under the folders that has a key that the cluster still trusts, with a description.
 
     Hidden directories are skipped.
@@ -30,7 +30,7 @@ def copies(folders: Sequence[Path], bundle: Bundle) -> Iterator[tuple[Path, str]
     for path in dict.fromkeys(file for folder in folders for file in _candidate_files(folder)):
         text = path.read_text(errors="replace")
         try:
-            key = None if path.suffix == ".conf" else read_key(converted_key(text)).public_key()
+            key = None if path.suffix == ".conf" else read_key(convert_key(text)).public_key()
         except ValueError:  # some other kind of file
             continue
         if (
@@ -52,7 +52,7 @@ def _describe_kubeconfig(text: str, bundle: Bundle) -> str:
     """Describe a kubeconfig if it is for this cluster and has not expired. Otherwise return an empty string."""
     try:
         identity = Identity.of(text)
-        expiry = end_of(identity.crt.decode())
+        expiry = certificate_expiry(identity.crt.decode())
     except (CredentialsError, ValueError):
         return ""
     if identity.ca.strip() != bundle.k8s.crt.strip().encode() or expiry < datetime.now(UTC):

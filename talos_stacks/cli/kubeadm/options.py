@@ -8,7 +8,7 @@ from typing import Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.kubeadm.reading import STDIN, from_files
-from talos_stacks.findings import Finding, Place, written
+from talos_stacks.findings import Finding, Location, format_path
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.topology.types import LABEL
 from talos_stacks.versions import Version, read_version
@@ -55,16 +55,16 @@ def finding_json(finding: Finding) -> dict[str, Any]:
     """Return a finding as JSON data."""
     return {
         "check": finding.check or None,
-        **location_json(finding.place),
+        **location_json(finding.location),
         "value": finding.value or None,
         "message": finding.message,
-        "cure": finding.cure,
+        "cure": finding.hint,
     }
 
 
-def location_json(location: Place) -> dict[str, Any]:
+def location_json(location: Location) -> dict[str, Any]:
     """Return a finding's location as JSON data."""
-    return {"file": location.file or None, "line": location.line, "path": written(location.path) or None}
+    return {"file": location.file or None, "line": location.line, "path": format_path(location.path) or None}
 
 
 def parse_stack_name(text: str) -> str:

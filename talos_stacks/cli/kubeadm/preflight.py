@@ -8,18 +8,18 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.kubeadm.collect import living
+from talos_stacks.cli.kubeadm.collect import collect_from_cluster
 from talos_stacks.cli.kubeadm.options import add_shared_options, finding_json, read_objects
 from talos_stacks.cli.kubeadm.reading import STDIN
-from talos_stacks.cli.options import Parsers, command, output_option
-from talos_stacks.cli.terminal import paint, say, say_json, tell
-from talos_stacks.cli.texts import text_in
-from talos_stacks.cli.write_files import put
+from talos_stacks.cli.options import Parsers, add_command, add_output_option
+from talos_stacks.cli.terminal import colorize, print_json, print_progress, print_result
+from talos_stacks.cli.texts import read_text_file
+from talos_stacks.cli.write_files import write_all
 from talos_stacks.migration.kubeadm.preflight import (
     CHECKS,
     TOKEN_FILE,
     Cluster,
-    Plan,
+    MigrationTarget,
     Report,
     Severity,
     preflight,
@@ -86,14 +86,14 @@ _TITLES = {
 def add(parsers: Parsers) -> None:
     """Register the command."""
     summary = "check whether the cluster is ready to migrate"
-    parser = command(parsers, "preflight", run, summary=summary, about=_ABOUT, epilog=_EPILOG, with_project=False)
+    parser = add_command(parsers, "preflight", run, summary=summary, about=_ABOUT, epilog=_EPILOG, with_project=False)
     add_shared_options(parser, waiver="ID", waiver_help="accept the findings of this check")
     parser.add_argument(
         "--token", metavar="FILE", help=f"a file with the stack's bootstrap token, or {STDIN} for standard input"
     )
     parser.add_argument("--write", type=Path, metavar="DIR", help="write manifests that fix findings to this directory")
     parser.add_argument("--list", action="store_true", help="list the checks and their ids, for use with --waive")
-    output_option(parser)
+    add_output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -101,18 +101,18 @@ def run(options: argparse.Namespace) -> int:
     if options.list:
         return _list_checks(options.output)
     token = _read_token_option(options)
-    objects = read_objects(options, living)
-    plan = Plan(options.talos, datetime.now(UTC), token[0] if token else "")
+    objects = read_objects(options, collect_from_cluster)
+    plan = MigrationTarget(options.talos, datetime.now(UTC), token[0] if token else "")
     report = preflight(objects, plan, dict(options.waive))
     if options.write is not None:
         files = remediation_files(Cluster(objects, plan), token)
-        put(files, options.write, force=options.force, private={TOKEN_FILE})
-        tell(f"wrote {', '.join(files)} to {options.write}; review them, then apply them")
+        write_all(files, options.write, force=options.force, private={TOKEN_FILE})
+        print_progress(f"wrote {', '.join(files)} to {options.write}; review them, then apply them")
     if options.output == "json":
-        say_json(_to_json(report))
+        print_json(_to_json(report))
     else:
-        for line in lines(report):
-            say(line)
+        for line in format_report(report):
+            print_result(line)
     return 0 if report.is_clean else _EXIT_FINDINGS
 
 
@@ -121,29 +121,29 @@ def _read_token_option(options: argparse.Namespace) -> tuple[str, str] | None:
         return None
     if options.token == STDIN and STDIN in options.sources:
         raise CliError("standard input can provide the token or a file, not both")
-    text = sys.stdin.read() if options.token == STDIN else text_in(Path(options.token))
+    text = sys.stdin.read() if options.token == STDIN else read_text_file(Path(options.token))
     token = read_token(text)
     if token is None:
         raise CliError("--token does not contain a bootstrap token, which is six characters, a dot and sixteen more")
     return token
 
 
-def lines(report: Report) -> Iterator[str]:
+def format_report(report: Report) -> Iterator[str]:
     """Yield the report as text."""
     for severity, (title, color) in _TITLES.items():
-        if problems := report.of(severity):
-            yield f"{paint(title, color)}: {len(problems)}"
+        if problems := report.with_severity(severity):
+            yield f"{colorize(title, color)}: {len(problems)}"
             yield from (f"  {problem}" for problem in problems)
     if report.waived:
-        yield f"{paint('waived', 'yellow')}: {len(report.waived)}"
+        yield f"{colorize('waived', 'yellow')}: {len(report.waived)}"
         yield from (f"  {problem}" for problem in report.waived)
     if report.is_clean:
-        yield paint("the first node can be migrated", "green")
+        yield colorize("the first node can be migrated", "green")
 
 
 def _to_json(report: Report) -> dict[str, Any]:
     problems = [
-        {"severity": str(problem.severity), "about": problem.about or None, **finding_json(problem.finding)}
+        {"severity": str(problem.severity), "about": problem.subject or None, **finding_json(problem.finding)}
         for problem in report.problems
     ]
     waived = [{**finding_json(waiver.finding), "reason": waiver.reason} for waiver in report.waived]
@@ -152,9 +152,9 @@ def _to_json(report: Report) -> dict[str, Any]:
 
 def _list_checks(output: str) -> int:
     if output == "json":
-        say_json([{"check": name, "says": check.says} for name, check in CHECKS.items()])
+        print_json([{"check": name, "says": check.description} for name, check in CHECKS.items()])
         return 0
     width = max(map(len, CHECKS))
     for name, check in CHECKS.items():
-        say(f"{paint(name.ljust(width), 'bold')}  {check.says}")
+        print_result(f"{colorize(name.ljust(width), 'bold')}  {check.description}")
     return 0

@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.terminal import tell
-from talos_stacks.cli.texts import text_in
+from talos_stacks.cli.terminal import print_progress
+from talos_stacks.cli.texts import read_text_file
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.kubeadm import read
 from talos_stacks.clients.talos import CredentialsError
@@ -28,7 +28,7 @@ def from_files(sources: Sequence[str]) -> tuple[Object, ...]:
         if source == STDIN:
             texts["standard input"] = sys.stdin.read()
         for path in () if source == STDIN else _files(Path(source)):
-            texts[str(path)] = text_in(path)
+            texts[str(path)] = read_text_file(path)
     return read_texts(texts)
 
 
@@ -54,7 +54,7 @@ def from_cluster(kubeconfig: Path, lists: Mapping[str, Mapping[str, str]]) -> tu
 
 
 def _client(kubeconfig: Path) -> Client:
-    text = text_in(kubeconfig)
+    text = read_text_file(kubeconfig)
     try:
         return Client(_server_url(text), Identity.of(text).context())
     except (CredentialsError, ConfigError, LookupError, TypeError, ValueError):
@@ -71,4 +71,4 @@ def _server_url(kubeconfig: str) -> str:
 
 async def _query(client: Client, lists: Mapping[str, Mapping[str, str]]) -> tuple[Object, ...]:
     async with client:
-        return tuple(from_api(await read(client, lists, tell)))
+        return tuple(from_api(await read(client, lists, print_progress)))

@@ -13,13 +13,13 @@ from talos_stacks.cli.kubeadm.options import (
     read_objects,
 )
 from talos_stacks.cli.kubeadm.reading import from_cluster
-from talos_stacks.cli.options import Parsers, command, output_option
-from talos_stacks.cli.terminal import paint, say, say_json, tell
-from talos_stacks.cli.write_files import write
+from talos_stacks.cli.options import Parsers, add_command, add_output_option
+from talos_stacks.cli.terminal import colorize, print_json, print_progress, print_result
+from talos_stacks.cli.write_files import write_stack_files
 from talos_stacks.findings import plural
 from talos_stacks.migration.kubeadm.cni import LISTS
-from talos_stacks.migration.kubeadm.conversion_report import Line
-from talos_stacks.migration.kubeadm.convert import Transcription, transcribe
+from talos_stacks.migration.kubeadm.conversion_report import ReportLine
+from talos_stacks.migration.kubeadm.convert import Conversion, convert
 from talos_stacks.topology.platforms import PLATFORMS
 
 _EXIT_FINDINGS = 2
@@ -52,7 +52,7 @@ exit codes:
 def add(parsers: Parsers) -> None:
     """Register the command."""
     summary = "convert the configuration to a stack file and patches"
-    parser = command(parsers, "transcribe", run, summary=summary, about=_ABOUT, epilog=_EPILOG, with_project=False)
+    parser = add_command(parsers, "transcribe", run, summary=summary, about=_ABOUT, epilog=_EPILOG, with_project=False)
     parser.add_argument(
         "--name", type=parse_stack_name, required=True, metavar="NAME", help="the name of the new stack"
     )
@@ -63,52 +63,52 @@ def add(parsers: Parsers) -> None:
     )
     parser.add_argument("--out", type=Path, metavar="DIR", help="the project to write to (default: write nothing)")
     add_shared_options(parser, waiver="NAME", waiver_help="leave out this unsupported setting")
-    output_option(parser)
+    add_output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Convert the configuration, write the files, and print the report."""
     objects = read_objects(options, lambda kubeconfig: from_cluster(kubeconfig, LISTS))
-    conversion = transcribe(objects, options.name, options.talos, options.platform, dict(options.waive))
+    conversion = convert(objects, options.name, options.talos, options.platform, dict(options.waive))
     if options.out is not None:
-        write(options.name, conversion.files, options.out, force=options.force)
+        write_stack_files(options.name, conversion.files, options.out, force=options.force)
     if options.output == "json":
-        say_json(_to_json(options.name, conversion))
+        print_json(_to_json(options.name, conversion))
     else:
-        for line in lines(conversion):
-            say(line)
+        for line in format_report(conversion):
+            print_result(line)
     if options.out is not None and conversion.files:
-        tell(
+        print_progress(
             f"wrote {plural(len(conversion.files), 'file')} to {options.out};"
             f" next: `talos-stacks check --stack {options.name}`"
         )
-    return _EXIT_FINDINGS if conversion.refused else 0
+    return _EXIT_FINDINGS if conversion.unsupported else 0
 
 
-def lines(conversion: Transcription) -> Iterator[str]:
+def format_report(conversion: Conversion) -> Iterator[str]:
     """Yield the report as text."""
     sections: tuple[tuple[str, str, Sequence[object]], ...] = (
         ("carried over", "green", conversion.carried),
         ("changed", "yellow", conversion.changed),
         ("waived", "yellow", conversion.waived),
-        ("not supported", "red", conversion.refused),
+        ("not supported", "red", conversion.unsupported),
     )
     for title, color, entries in sections:
         if entries:
-            yield f"{paint(title, color)}: {len(entries)}"
+            yield f"{colorize(title, color)}: {len(entries)}"
             yield from (f"  {entry}" for entry in entries)
 
 
-def _to_json(name: str, conversion: Transcription) -> dict[str, Any]:
+def _to_json(name: str, conversion: Conversion) -> dict[str, Any]:
     return {
         "stack": name,
-        "carried": [{**_line_json(line), "to": line.says} for line in conversion.carried],
-        "changed": [{**_line_json(line), "why": line.says} for line in conversion.changed],
+        "carried": [{**_line_json(line), "to": line.description} for line in conversion.carried],
+        "changed": [{**_line_json(line), "why": line.description} for line in conversion.changed],
         "waived": [{**finding_json(waived.finding), "reason": waived.reason} for waived in conversion.waived],
-        "refused": [finding_json(finding) for finding in conversion.refused],
+        "refused": [finding_json(finding) for finding in conversion.unsupported],
         "files": dict(conversion.files),
     }
 
 
-def _line_json(line: Line) -> dict[str, Any]:
-    return {**location_json(line.place), "value": line.value or None}
+def _line_json(line: ReportLine) -> dict[str, Any]:
+    return {**location_json(line.location), "value": line.value or None}

@@ -1,7 +1,7 @@
 """`talos-stacks manifests`: render a stack's Helm charts to files that previews and nodes use."""
 
 from talos_stacks.cli.manifests import update
-from talos_stacks.cli.options import Parsers, group
+from talos_stacks.cli.options import Parsers, add_command_group
 
 _COMMANDS = (update,)
 _ABOUT = "Manage the manifests that the control planes apply to Kubernetes."
@@ -12,4 +12,6 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command and its subcommands."""
-    group(parsers, "manifests", _COMMANDS, summary="render a stack's Helm charts", about=_ABOUT, epilog=_EPILOG)
+    add_command_group(
+        parsers, "manifests", _COMMANDS, summary="render a stack's Helm charts", about=_ABOUT, epilog=_EPILOG
+    )

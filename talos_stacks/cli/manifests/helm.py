@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.machineconfig.charts import with_placeholders
-from talos_stacks.machineconfig.placeholder import shown
+from talos_stacks.machineconfig.placeholder import with_markers
 from talos_stacks.topology import Topology
 from talos_stacks.topology.manifests import Chart
 
-ZONES = ("Etc/GMT+12", "Pacific/Kiritimati")
+TIME_ZONES = ("Etc/GMT+12", "Pacific/Kiritimati")
 """Two time zones that never share a date, so that a date in a chart differs between two renderings."""
 
 
@@ -55,7 +55,7 @@ class Helm:
             [self.program, *arguments], env=environment, capture_output=True, text=True, encoding="utf-8", check=False
         )
         if result.returncode:
-            raise HelmError(shown(" ".join(result.stderr.split())).removeprefix("Error: "))
+            raise HelmError(with_markers(" ".join(result.stderr.split())).removeprefix("Error: "))
         return result.stdout
 
 

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from talos_stacks.cli.manifests.objects import Document
-from talos_stacks.findings import mark
-from talos_stacks.machineconfig.placeholder import holds_placeholder, put_in
+from talos_stacks.findings import secret_placeholder
+from talos_stacks.machineconfig.placeholder import has_placeholder, substitute_secrets
 from talos_stacks.machinery.yaml.load import MappingNode, compose
-from talos_stacks.topology.manifests import KUBERNETES, Chart
+from talos_stacks.topology.manifests import BUILT_IN_NAMESPACES, Chart
 
 _CLUSTER_SCOPED = """
     APIService CSIDriver CSINode CertificateSigningRequest ClusterRole ClusterRoleBinding ClusterTrustBundle
@@ -22,7 +22,7 @@ _CLUSTER_SCOPED = """
 """The built-in kinds that are not namespaced."""
 
 
-def kept(chart: Chart, rendering: Sequence[Document]) -> str:
+def normalize_chart(chart: Chart, rendering: Sequence[Document]) -> str:
     """Return the text to store: valid YAML, with a quoted `<secret name>` for each secret."""
     definitions = (
         document.value["spec"] for document in rendering if document.value["kind"] == "CustomResourceDefinition"
@@ -30,10 +30,12 @@ def kept(chart: Chart, rendering: Sequence[Document]) -> str:
     cluster_scoped = {spec["names"]["kind"] for spec in definitions if spec.get("scope") == "Cluster"}.union(
         _CLUSTER_SCOPED.split()
     )
-    placeholders = {name: mark(name) for name in chart.secrets}
+    placeholders = {name: secret_placeholder(name) for name in chart.secrets}
     texts = [*_missing_namespace(chart, rendering)]
     texts += (
-        put_in(_add_namespace(_decode_placeholders(document), chart.namespace, cluster_scoped), placeholders)
+        substitute_secrets(
+            _add_namespace(_decode_placeholders(document), chart.namespace, cluster_scoped), placeholders
+        )
         for document in rendering
     )
     return "---\n".join(f"{text.strip(chr(10))}\n" for text in texts)
@@ -41,7 +43,9 @@ def kept(chart: Chart, rendering: Sequence[Document]) -> str:
 
 def _missing_namespace(chart: Chart, rendering: Sequence[Document]) -> Iterator[str]:
     """Yield the release's Namespace if it is missing. Helm would create it, but Talos only applies the manifest."""
-    if chart.namespace in KUBERNETES or f"Namespace {chart.namespace}" in {document.name for document in rendering}:
+    if chart.namespace in BUILT_IN_NAMESPACES or f"Namespace {chart.namespace}" in {
+        document.name for document in rendering
+    }:
         return
     labels = {"pod-security.kubernetes.io/enforce": chart.pod_security} if chart.pod_security else {}
     metadata = {"name": chart.namespace, **({"labels": labels} if labels else {})}
@@ -67,7 +71,7 @@ def _decode_placeholders(document: Document) -> str:
     data = document.value.get("data")
     if document.value.get("kind") != "Secret" or not isinstance(data, dict):
         return document.text
-    decoded = {key: text for key, value in data.items() if holds_placeholder(text := _decode_base64(value))}
+    decoded = {key: text for key, value in data.items() if has_placeholder(text := _decode_base64(value))}
     if not decoded:
         return document.text
     rest = {key: value for key, value in data.items() if key not in decoded}

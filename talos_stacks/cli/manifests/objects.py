@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-from talos_stacks.machineconfig.paths import MAIN, leaves, written
+from talos_stacks.machineconfig.paths import MAIN, format_config_path, leaves
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
 
@@ -43,17 +43,17 @@ class Document:
     @cached_property
     def leaves(self) -> dict[str, Any]:
         """All leaf values, by path."""
-        return {written(MAIN, path): value for path, value in leaves(self.value)}
+        return {format_config_path(MAIN, path): value for path, value in leaves(self.value)}
 
     @property
-    def floating(self) -> Iterator[str]:
+    def floating_images(self) -> Iterator[str]:
         """The container images that are not pinned by a tag or digest."""
         for path, value in self.leaves.items():
             if _CONTAINERS.search(path) and not _PINNED.search(str(value).rpartition("/")[2]):
                 yield str(value)
 
 
-def documents(rendering: str) -> list[Document]:
+def parse_documents(rendering: str) -> list[Document]:
     """Return the objects in a rendering. Raises machinery.ConfigError for invalid YAML."""
     parsed = [(text, value) for text in _SEPARATOR.split(rendering) for value in load(text) if value]
     return [document for text, value in parsed for document in _flatten(text, value)]

@@ -5,13 +5,13 @@ import os
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from talos_stacks.cli.cluster_context import topology_of
+from talos_stacks.cli.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.manifests.charts import Charts
 from talos_stacks.cli.manifests.helm import Helm
-from talos_stacks.cli.options import Parsers, command, project, selected, stack_option
-from talos_stacks.cli.terminal import say, tell
-from talos_stacks.pulumi_cli.tools import HELM, ToolError, binary
+from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project, selected_stacks
+from talos_stacks.cli.terminal import print_progress, print_result
+from talos_stacks.pulumi_cli.tools import HELM, ToolError, ensure_tool
 
 _ABOUT = """Render the charts in `manifests.charts` to patches/manifests/<cluster>/. Commit those files; a preview
 then needs neither Helm nor network access. Only outdated charts are rendered again. Helm 4 is taken
@@ -30,36 +30,38 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(parsers, "update", run, summary="render outdated charts to files", about=_ABOUT, epilog=_EPILOG)
-    stack_option(parser)
+    parser = add_command(
+        parsers, "update", run, summary="render outdated charts to files", about=_ABOUT, epilog=_EPILOG
+    )
+    add_stack_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Render missing and outdated charts, and delete the files of charts that were removed."""
-    folder = project(options)
-    stacks = [Charts(file, topology_of(file)) for file in selected(options)]
+    folder = resolve_project(options)
+    stacks = [Charts(file, load_topology(file)) for file in selected_stacks(options)]
     outdated = {stack: names for stack in stacks if (names := stack.outdated())}
     texts: dict[Path, str] = {}
     if outdated:
         try:
-            program = binary(HELM, tell)
+            program = ensure_tool(HELM, print_progress)
         except ToolError as error:
             raise CliError(str(error)) from None
         with TemporaryDirectory(prefix="talos-stacks-") as temporary:
             for number, (stack, names) in enumerate(outdated.items()):
                 scratch = Path(temporary) / str(number)
                 scratch.mkdir()
-                texts |= stack.rendered(Helm(program, scratch), names)
-    if errors := [line for stack in stacks for line in stack.findings()]:
+                texts |= stack.render(Helm(program, scratch), names)
+    if errors := [line for stack in stacks for line in stack.error_lines()]:
         raise CliError("\n".join(["nothing was written", *errors]))
     for path, text in texts.items():
         _write(path, text)
-        say(f"rendered {path.relative_to(folder)}")
-    for path in (path for stack in stacks for path in stack.leftovers()):
+        print_result(f"rendered {path.relative_to(folder)}")
+    for path in (path for stack in stacks for path in stack.obsolete_files()):
         path.unlink()
-        say(f"removed {path.relative_to(folder)}: its chart is no longer in the stack file")
+        print_result(f"removed {path.relative_to(folder)}: its chart is no longer in the stack file")
     if not texts:
-        say("all charts are up to date")
+        print_result("all charts are up to date")
     return 0
 
 

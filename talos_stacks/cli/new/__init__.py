@@ -8,12 +8,12 @@ from pathlib import Path
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.new.files import link_environment, stack_file, write_project
 from talos_stacks.cli.new.questions import Answers, answer_errors, build_cluster, prompt, questions
-from talos_stacks.cli.options import Parsers, command
-from talos_stacks.cli.terminal import say, tell, warn
-from talos_stacks.cli.write_files import write
+from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.terminal import print_progress, print_result, warn
+from talos_stacks.cli.write_files import write_stack_files
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.project import is_project
-from talos_stacks.pulumi_cli.stack_errors import called
+from talos_stacks.pulumi_cli.stack_errors import pulumi_command_name
 from talos_stacks.topology.platforms import PLATFORMS
 
 _MAX_ERRORS = 12
@@ -31,7 +31,7 @@ _EPILOG = """examples:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(parsers, "new", run, summary=_SUMMARY, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "new", run, summary=_SUMMARY, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("folder", type=Path, metavar="DIR", help="the project folder")
     parser.add_argument(
         "--set",
@@ -56,17 +56,19 @@ def run(options: argparse.Namespace) -> int:
         if exists:
             raise CliError(f"{folder} is already a project; nothing was written. To update it, run talos-stacks update")
         write_project(folder)
-        say(f"created a project without a stack in {folder}; to copy it: pulumi new {folder.resolve()} --generate-only")
+        print_result(
+            f"created a project without a stack in {folder}; to copy it: pulumi new {folder.resolve()} --generate-only"
+        )
         return 0
     answers, plan = _collect_answers(options, folder / "patches")
     name = answers["name"]
     if not exists:
         write_project(folder)
-    write(name, {f"Pulumi.{name}.yaml": stack_file(build_cluster(answers))}, folder, force=options.force)
+    write_stack_files(name, {f"Pulumi.{name}.yaml": stack_file(build_cluster(answers))}, folder, force=options.force)
     link_environment(folder)
     for warning in plan.warnings:
         warn(warning)
-    say("\n".join(_next_steps(folder, name, PLATFORMS[answers["platform.kind"]].secrets)))
+    print_result("\n".join(_next_steps(folder, name, PLATFORMS[answers["platform.kind"]].secrets)))
     return 0
 
 
@@ -87,7 +89,7 @@ def _collect_answers(options: argparse.Namespace, patches: Path) -> tuple[Answer
             lines = [*error.lines[:_MAX_ERRORS], *([f"and {omitted} more"] if omitted > 0 else [])]
             if not is_interactive:
                 raise CliError("\n".join(["the stack is invalid; nothing was written:", *lines])) from None
-            tell("\n".join(["", "The stack is invalid:", *(f"  {line}" for line in lines), ""]))
+            print_progress("\n".join(["", "The stack is invalid:", *(f"  {line}" for line in lines), ""]))
             skipped = frozenset()
 
 
@@ -107,7 +109,7 @@ def _command_line_answers(options: argparse.Namespace) -> dict[str, str]:
 
 
 def _next_steps(folder: Path, name: str, secrets: tuple[str, ...]) -> Iterator[str]:
-    pulumi = called()
+    pulumi = pulumi_command_name()
     yield f"wrote {folder / f'Pulumi.{name}.yaml'}; next, in that folder:"
     yield f"  {f'make rehearse STACK={name}':50} try the cluster on simulated machines"
     yield f"  {f'{pulumi} login':50} choose a state backend, such as s3://BUCKET"

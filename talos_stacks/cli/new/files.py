@@ -10,7 +10,7 @@ from talos_stacks.cli import schema
 from talos_stacks.cli.new import requirements
 from talos_stacks.machineconfig.built_in import built_in_digests, fingerprints
 from talos_stacks.migration import yaml_writer
-from talos_stacks.migration.yaml_writer import Noted
+from talos_stacks.migration.yaml_writer import Commented
 from talos_stacks.project import DATA, LOCK_FILE, PROJECT
 from talos_stacks.project_lock import ProjectLock, digest
 
@@ -32,7 +32,7 @@ def project_files() -> dict[str, bytes]:
     return {
         **{path.name.replace("gitignore", ".gitignore"): path.read_bytes() for path in templates},
         requirements.FILE: "\n".join([*requirements.release_lines(), *requirements.release_pins(), ""]).encode(),
-        schema.FILE.as_posix(): schema.text().encode(),
+        schema.FILE.as_posix(): schema.schema_text().encode(),
         **{name: (DATA / name).read_bytes() for name in copied},
     }
 
@@ -66,7 +66,7 @@ def write_project(folder: Path) -> None:
 def stack_file(cluster: Mapping[str, Any]) -> str:
     """Return the text of a stack file."""
     versions = {
-        key: Noted(value, (_VERSION_COMMENTS[key],)) if key in _VERSION_COMMENTS else value
+        key: Commented(value, (_VERSION_COMMENTS[key],)) if key in _VERSION_COMMENTS else value
         for key, value in cluster["versions"].items()
     }
     header = f"`make rehearse STACK={cluster['name']}` creates this cluster on simulated machines."

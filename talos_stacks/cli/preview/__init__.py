@@ -4,10 +4,17 @@ import argparse
 
 from talos_stacks.cli import state
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, command, one, output_option, stack_option
-from talos_stacks.cli.preview import engine, markdown, plain, text
-from talos_stacks.cli.preview.changes import Preview, preview
-from talos_stacks.cli.terminal import say, say_json
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    add_command,
+    add_output_option,
+    add_stack_option,
+    selected_stack,
+)
+from talos_stacks.cli.preview import json_format, markdown, pulumi_preview, text
+from talos_stacks.cli.preview.changes import Preview, build_preview
+from talos_stacks.cli.terminal import print_json, print_result
 
 _FORMATTERS = {"text": text.lines, "markdown": markdown.lines}
 _ABOUT = """Run `pulumi preview` and summarize it in rollout order: which nodes get a new Talos or Kubernetes version,
@@ -31,29 +38,29 @@ exit codes:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "preview", run, summary="summarize what the next `up` will do", about=_ABOUT, epilog=_EPILOG
     )
-    stack_option(parser, SINGLE_STACK)
+    add_stack_option(parser, SINGLE_STACK)
     parser.add_argument("--refresh", action="store_true", help="query the nodes and the platform for drift")
-    output_option(parser, "markdown")
+    add_output_option(parser, "markdown")
 
 
 def run(options: argparse.Namespace) -> int:
     """Combine Pulumi's preview with the machine configs in the state, and print the result."""
-    stack = one(options)
-    digest = engine.ask(stack, *(["--refresh"] if options.refresh else []))
+    stack = selected_stack(options)
+    digest = pulumi_preview.run_preview(stack, *(["--refresh"] if options.refresh else []))
     try:
         stack_state = state.read(stack)
     except CliError:  # a new stack has no state, and a failed preview has the reason in its diagnostics
         summary = Preview.of(stack.name, digest)
     else:
-        summary = preview(stack, digest, stack_state, query_nodes=options.refresh)
+        summary = build_preview(stack, digest, stack_state, query_nodes=options.refresh)
     if options.output == "json":
-        say_json(plain.preview(summary))
+        print_json(json_format.to_json(summary))
     else:
         for line in _FORMATTERS[options.output](summary):
-            say(line)
+            print_result(line)
     if summary.errors:
         return 1
     return 2 if summary.has_changes else 0

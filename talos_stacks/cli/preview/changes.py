@@ -5,12 +5,12 @@ from dataclasses import dataclass, field, replace
 from typing import Self
 
 from talos_stacks.cli import running_configs
-from talos_stacks.cli.cluster_context import taken
-from talos_stacks.cli.compare import against
-from talos_stacks.cli.difference import cause_of, said
-from talos_stacks.cli.preview.engine import Digest, Step
+from talos_stacks.cli.cluster_context import accepted_credentials
+from talos_stacks.cli.compare import running_and_rendered
+from talos_stacks.cli.difference import cause_finder, format_change
+from talos_stacks.cli.preview.pulumi_preview import PulumiPreview, Step
 from talos_stacks.cli.render import origins_table
-from talos_stacks.cli.rendered_configs import Prepared, prepare
+from talos_stacks.cli.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.cli.state import State
 from talos_stacks.clients.talos import address_map
@@ -70,7 +70,7 @@ class Preview:
     workers_at_once: int = field(default=1)
 
     @classmethod
-    def of(cls, stack: str, digest: Digest) -> Self:
+    def of(cls, stack: str, digest: PulumiPreview) -> Self:
         """Create a preview from Pulumi's steps alone, without machine config changes."""
         applies = [step for step in digest.steps if step.kind == _APPLY]
         return cls(
@@ -108,7 +108,7 @@ class Preview:
         return any((*node_changes, self.unreachable, self.manifests, self.resources))
 
 
-def preview(stack: StackFile, digest: Digest, state: State, *, query_nodes: bool = False) -> Preview:
+def build_preview(stack: StackFile, digest: PulumiPreview, state: State, *, query_nodes: bool = False) -> Preview:
     """Create a preview with the machine config changes of deployed nodes. ``query_nodes`` adds manual edits.
 
     Raises CliError if the stack is invalid.
@@ -126,8 +126,8 @@ def preview(stack: StackFile, digest: Digest, state: State, *, query_nodes: bool
     summary = replace(summary, changed=_merge_config_changes(planned), workers_at_once=topology.rollout.workers_at_once)
     if not query_nodes:
         return summary
-    address_map.use(port_forwards.ways(topology))
-    answers = running_configs.ask(nodes, taken(nodes, state))
+    address_map.use(port_forwards.forwarded_addresses(topology))
+    answers = running_configs.fetch_configs(nodes, accepted_credentials(nodes, state))
     edited = {
         answer.node.name: [
             change
@@ -138,26 +138,28 @@ def preview(stack: StackFile, digest: Digest, state: State, *, query_nodes: bool
         for answer in answers
         if not answer.error
     }
-    unreachable = (f"{answer.node.name}: {answer.error}" for answer in answers if answer.error and not answer.waits)
+    unreachable = (
+        f"{answer.node.name}: {answer.error}" for answer in answers if answer.error and not answer.in_maintenance
+    )
     return replace(summary, edited=_merge_config_changes(edited), unreachable=tuple(unreachable))
 
 
-def _config_changes(prepared: Prepared, node: Node, text: str, *, upgrades: bool = False) -> list[ConfigChange]:
+def _config_changes(prepared: PreparedStack, node: Node, text: str, *, upgrades: bool = False) -> list[ConfigChange]:
     """Compare ``text`` with the machine config that the files produce for a node."""
-    old, new = against(prepared, node, text)
-    cause = cause_of(lambda: origins_table(prepared.origins(node)), None)
+    old, new = running_and_rendered(prepared, node, text)
+    cause = cause_finder(lambda: origins_table(prepared.origins(node)), None)
     minor = prepared.plan.topology.talos_of(node).minor
     impacts = {
         effect.place: effect.impact for effect in effects(old.documents, new.documents, minor, upgrades=upgrades)
     }
     return [
         ConfigChange(
-            change.place,
-            said(change),
-            next((impacts[place] for place in impacts if change.place.startswith(place)), Impact.NOTHING),
+            change.display_path,
+            format_change(change),
+            next((impacts[place] for place in impacts if change.display_path.startswith(place)), Impact.NOTHING),
             cause(change),
         )
-        for change in compare(old.shown, new.shown)
+        for change in compare(old.redacted, new.redacted)
     ]
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from talos_stacks.cli.preview.changes import ConfigChange, Preview, VersionChange
-from talos_stacks.cli.terminal import paint
+from talos_stacks.cli.terminal import colorize
 from talos_stacks.findings import join_names
 
 _DRIFT_HINT = "add the edit to a patch, or revert it with `talosctl edit machineconfig`"
@@ -12,11 +12,11 @@ _DRIFT_HINT = "add the edit to a patch, or revert it with `talosctl edit machine
 def lines(preview: Preview) -> Iterator[str]:
     """Yield the errors, the warnings, and the changes in rollout order."""
     for error in preview.errors:
-        yield f"{paint('error:', 'red')} {error}"
+        yield f"{colorize('error:', 'red')} {error}"
     for warning in preview.warnings:
-        yield f"{paint('warning:', 'yellow')} {warning}"
+        yield f"{colorize('warning:', 'yellow')} {warning}"
     for number, (title, rows) in enumerate(sections(preview), 1):
-        yield paint(f"{number}. {title}", "bold")
+        yield colorize(f"{number}. {title}", "bold")
         yield from (f"   {_format_config_change(row) if isinstance(row, ConfigChange) else row}" for row in rows)
     if not (preview.errors or preview.has_changes):
         yield f"no changes in {preview.stack}"

@@ -7,12 +7,12 @@ from talos_stacks.cli import backend
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
-    command,
-    named,
-    one,
-    output_option,
-    stack_option,
-    talosconfig_option,
+    add_command,
+    add_output_option,
+    add_stack_option,
+    add_talosconfig_option,
+    selected_stack,
+    selected_stack_ref,
 )
 
 _ABOUT = """Query all nodes, etcd and the Kubernetes API concurrently, and show their current state. Only the last
@@ -48,11 +48,11 @@ exit codes:
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(
+    parser = add_command(
         parsers, "status", run, summary="show node, etcd and Kubernetes health", about=_ABOUT, epilog=_EPILOG
     )
-    stack_option(parser, SINGLE_STACK)
-    talosconfig_option(parser)
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
     parser.add_argument("--watch", action="store_true", help="refresh until interrupted")
     parser.add_argument(
         "--interval",
@@ -61,16 +61,16 @@ def add(parsers: Parsers) -> None:
         metavar="SECONDS",
         help="the pause between refreshes with --watch (default: 5)",
     )
-    output_option(parser, "html")
+    add_output_option(parser, "html")
 
 
 def run(options: argparse.Namespace) -> int:
     """Show the status once, or repeatedly with --watch."""
-    stack = named(options)
+    stack = selected_stack_ref(options)
     if not stack.path.is_file():  # report a missing stack file before looking for Pulumi
-        stack = one(options)
+        stack = selected_stack(options)
     with ThreadPoolExecutor() as executor:
-        resources = None if options.talosconfig else executor.submit(backend.revealed, stack)
+        resources = None if options.talosconfig else executor.submit(backend.decrypted_resources, stack)
         from talos_stacks.cli.status.display import show  # imports and renders while Pulumi decrypts the state
 
-        return show(options, one(options), resources)
+        return show(options, selected_stack(options), resources)

@@ -17,22 +17,22 @@ from talos_stacks.clients.talos import (
     etcd_maintenance,
     node_status,
 )
-from talos_stacks.clients.talos.etcd_maintenance import Upkeep
-from talos_stacks.clients.talos.node_status import Report
-from talos_stacks.clients.talos.polling import Patience
-from talos_stacks.clients.talos.pool import Fleet
+from talos_stacks.clients.talos.etcd_maintenance import EtcdReport
+from talos_stacks.clients.talos.node_status import NodeReport
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.topology import Node, Topology
 
-_QUICK_PROBE = Patience(timeout=12, call_timeout=3, attempts=1)
+_QUICK_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)
 _CONCURRENCY = 100
 
 
 @dataclass(frozen=True)
-class Seen:
+class ClusterObservation:
     """The observed state of a cluster."""
 
-    machines: Mapping[str, Report]
-    etcd: Upkeep
+    machines: Mapping[str, NodeReport]
+    etcd: EtcdReport
     kubernetes: Mapping[str, KubernetesNode] | None
     """The Kubernetes Nodes, by node name. None if they could not be listed."""
     kubernetes_error: str = ""
@@ -52,37 +52,43 @@ class NoKubeconfig:
     denied: bool = False
 
 
-async def look(topology: Topology, credentials: Credentials, secrets: Mapping[str, str]) -> Seen:
+async def observe_cluster(
+    topology: Topology, credentials: Credentials, secrets: Mapping[str, str]
+) -> ClusterObservation:
     """Query the cluster once. ``secrets`` has the cloud's credentials. Raises CredentialsError."""
     slots = asyncio.Semaphore(_CONCURRENCY)
-    async with _QUICK_PROBE.fleet(credentials) as fleet:
+    async with _QUICK_PROBE.client_pool(credentials) as client_pool:
 
-        async def query_node(node: Node) -> Report:
+        async def query_node(node: Node) -> NodeReport:
             async with slots:
-                return await node_status.of(fleet, node)
+                return await node_status.query_node(client_pool, node)
 
         etcd, kubernetes, machines, open_ports = await asyncio.gather(
-            etcd_maintenance.look(fleet, topology.members),
-            _list_kubernetes_nodes(fleet, topology),
+            etcd_maintenance.collect_report(client_pool, topology.members),
+            _list_kubernetes_nodes(client_pool, topology),
             asyncio.gather(*map(query_node, topology.nodes)),
-            gateway.look(topology, secrets),
+            gateway.query_open_ports(topology, secrets),
         )
     names = (node.name for node in topology.nodes)
     reports = dict(zip(names, machines, strict=True))
     if isinstance(kubernetes, NoKubeconfig):
-        return Seen(reports, etcd, None, kubernetes.reason, open_ports=open_ports, unchecked=kubernetes)
+        return ClusterObservation(reports, etcd, None, kubernetes.reason, open_ports=open_ports, unchecked=kubernetes)
     if isinstance(kubernetes, str):
-        return Seen(reports, etcd, None, kubernetes, open_ports=open_ports)
+        return ClusterObservation(reports, etcd, None, kubernetes, open_ports=open_ports)
     foreign = frozenset(node.name for node in kubernetes if "Talos" not in node.system)
-    return Seen(reports, etcd, _match_nodes(topology.nodes, kubernetes), foreign=foreign, open_ports=open_ports)
+    return ClusterObservation(
+        reports, etcd, _match_nodes(topology.nodes, kubernetes), foreign=foreign, open_ports=open_ports
+    )
 
 
-async def _list_kubernetes_nodes(fleet: Fleet, topology: Topology) -> list[KubernetesNode] | str | NoKubeconfig:
+async def _list_kubernetes_nodes(
+    client_pool: ClientPool, topology: Topology
+) -> list[KubernetesNode] | str | NoKubeconfig:
     """Return the Nodes from the endpoint, or the reason why that failed."""
     last_error = ""
     for control_plane in topology.controlplanes:  # any of them can issue a kubeconfig
         try:
-            context = await fleet.kubernetes_context(control_plane)
+            context = await client_pool.kubernetes_context(control_plane)
         except (TalosError, CredentialsError) as error:
             if isinstance(error, TalosError) and error.code is Code.PERMISSION_DENIED:
                 return NoKubeconfig("only the role os:admin may get a kubeconfig", denied=True)

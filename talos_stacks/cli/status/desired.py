@@ -5,28 +5,28 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from talos_stacks.cli.cluster_context import Living
+from talos_stacks.cli.cluster_context import ClusterContext
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.rendered_configs import Prepared, prepare_by
+from talos_stacks.cli.rendered_configs import PreparedStack, prepare_with
 from talos_stacks.cli.state import State
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.clients.talos.kubernetes_images import images
-from talos_stacks.clients.talos.node_status import Report
+from talos_stacks.clients.talos.node_status import NodeReport
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.diff import alike
+from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machineconfig.plan import checked_plan
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery.identity import end_of
+from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.topology import Node, Topology
 
 IN_STEP, STAGED, DIFFERS = "in step", "staged", "differs"
 
 
 @dataclass(frozen=True)
-class Wanted:
+class DesiredState:
     """The desired and last applied state of a cluster."""
 
     topology: Topology
@@ -38,15 +38,15 @@ class Wanted:
     error_summary: str = ""
 
     @classmethod
-    def of(cls, context: Living, unchecked: Plan, errors: tuple[Finding, ...]) -> "Wanted":
+    def of(cls, context: ClusterContext, unchecked: Plan, errors: tuple[Finding, ...]) -> "DesiredState":
         """Render the machine configs. ``unchecked`` is the unvalidated plan, and ``errors`` its rendering errors."""
-        topology = _with_retiring(context.topology, context.known.configurations if context.known else ())
+        topology = _with_retiring(context.topology, context.state.configurations if context.state else ())
         try:
-            return cls(topology, context.known, _render_configs(context, unchecked, errors))
+            return cls(topology, context.state, _render_configs(context, unchecked, errors))
         except CliError as error:
-            return cls(topology, context.known, {}, str(error).splitlines()[0])
+            return cls(topology, context.state, {}, str(error).splitlines()[0])
 
-    def configuration(self, node: Node, report: Report) -> str | None:
+    def config_state(self, node: Node, report: NodeReport) -> str | None:
         """Return how a node's config compares with the last applied one, or None if that is unknown."""
         applied = self.state.configurations.get(node.name) if self.state else None
         if not applied or report.active is None or report.persistent is None:
@@ -58,18 +58,18 @@ class Wanted:
         return IN_STEP if self._is_same(node, report.active, applied) else STAGED
 
     @property
-    def leaving(self) -> list[str]:
+    def retiring_nodes(self) -> list[str]:
         """The nodes in the state that are retiring."""
         retiring = {node.name for node in self.topology.retiring}
         return [name for name in self._deployed if name in retiring]
 
     @property
-    def missing(self) -> list[str]:
+    def unlisted_nodes(self) -> list[str]:
         """The nodes in the state that are not in the stack file."""
         named = {node.name for node in self.topology.nodes}
         return [name for name in self._deployed if name not in named]
 
-    def todo(self, node: Node, report: Report) -> Iterator[str]:
+    def pending_changes(self, node: Node, report: NodeReport) -> Iterator[str]:
         """Yield what `up` would do to a node that stays, as far as that is known without running Pulumi."""
         topology = self.topology
         desired = (str(topology.talos_of(node)), Schematic.of(topology.image_of(node)).id)
@@ -88,14 +88,14 @@ class Wanted:
         elif not self._is_same(node, final, self.state.configurations[node.name]):
             yield "update its machine config"
 
-    def certificates(self) -> dict[str, datetime]:
+    def certificate_expiries(self) -> dict[str, datetime]:
         """Return the expiry of the certificates that do not renew themselves: the CAs and the stored credentials."""
         if self.state is None:
             return {}
         bundle = self.state.bundle
         pairs = {"talosCA": bundle.os, "kubernetesCA": bundle.k8s, "aggregatorCA": bundle.k8s_aggregator}
         expiries = {name: _expiry(pair.crt) for name, pair in {**pairs, "etcdCA": bundle.etcd}.items()}
-        expiries["talosClient"] = _expiry(self.state.client.decode())
+        expiries["talosClient"] = _expiry(self.state.client_certificate.decode())
         if self.state.kubeconfig:
             with suppress(CredentialsError):  # a kubeconfig from another source may have no client certificate
                 expiries["kubeconfig"] = _expiry(Identity.of(self.state.kubeconfig).crt.decode())
@@ -108,22 +108,22 @@ class Wanted:
     def _is_same(self, node: Node, one: str, other: str) -> bool:
         if one == other:
             return True
-        left, right = alike([one, other], str(self.topology.talos_of(node)))
+        left, right = normalize_configs([one, other], str(self.topology.talos_of(node)))
         return left == right
 
 
-def _render_configs(context: Living, unchecked: Plan, errors: tuple[Finding, ...]) -> dict[str, str]:
+def _render_configs(context: ClusterContext, unchecked: Plan, errors: tuple[Finding, ...]) -> dict[str, str]:
     """Return each node's machine config. Raises CliError if the files have errors.
 
     Validation takes longer than everything else, so it is skipped if every config equals the one last applied.
     """
-    stack, known = context.stack, context.known
+    stack, known = context.stack, context.state
     if known and not errors:
         with suppress(CliError, ConfigError):
-            finals = Prepared(stack, unchecked, known.bundle).with_secrets(known).finals()
+            finals = PreparedStack(stack, unchecked, known.bundle).with_secrets(known).finals()
             if finals == known.configurations:
                 return finals
-    return prepare_by(lambda: checked_plan(unchecked, errors, stack.patches), stack, known).finals()
+    return prepare_with(lambda: checked_plan(unchecked, errors, stack.patches), stack, known).finals()
 
 
 def _with_retiring(topology: Topology, deployed: Container[str]) -> Topology:
@@ -133,6 +133,6 @@ def _with_retiring(topology: Topology, deployed: Container[str]) -> Topology:
 
 def _expiry(crt: str) -> datetime:
     try:
-        return end_of(crt)
+        return certificate_expiry(crt)
     except ValueError:
         raise CliError("a certificate in the state cannot be read") from None

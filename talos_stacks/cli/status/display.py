@@ -9,15 +9,15 @@ from dataclasses import asdict
 from typing import Any
 
 from talos_stacks.cli import backend, running_configs, state
-from talos_stacks.cli.cluster_context import Living, answered, topology_of
+from talos_stacks.cli.cluster_context import ClusterContext, load_topology, run_async
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import StackFile
-from talos_stacks.cli.status.collect import look
-from talos_stacks.cli.status.desired import Wanted
+from talos_stacks.cli.status.collect import observe_cluster
+from talos_stacks.cli.status.desired import DesiredState
 from talos_stacks.cli.status.evaluate import Status
-from talos_stacks.cli.status.page import page_of
-from talos_stacks.cli.table import table, told
-from talos_stacks.cli.terminal import coloured, paint, say, say_json
+from talos_stacks.cli.status.page import render_status_page
+from talos_stacks.cli.table import format_cell, format_table
+from talos_stacks.cli.terminal import colorize, print_json, print_result, supports_color
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.plan import unchecked_plan
@@ -32,30 +32,32 @@ _ENDPOINT_STATES = {True: "is reachable", False: "is unreachable", None: "was no
 
 def show(options: argparse.Namespace, stack: StackFile, resources: Future[backend.Resources] | None) -> int:
     """Print the status and return the exit code. ``resources`` is the state being read, or None with a talosconfig."""
-    plan, errors = unchecked_plan(topology_of(stack), stack.patches)
+    plan, errors = unchecked_plan(load_topology(stack), stack.patches)
     if resources is None:
-        context = Living.of(stack, plan.topology, running_configs.talosconfig(options.talosconfig))
+        context = ClusterContext.of(stack, plan.topology, running_configs.read_talosconfig(options.talosconfig))
     else:
         needs_secrets = plan.secrets or PLATFORMS[plan.topology.platform.kind].secrets
-        secrets = backend.config(stack) if needs_secrets and stack.may_have_secrets else {}
-        context = Living.of(stack, plan.topology, state.of(stack, resources.result(), secrets))
-    desired = Wanted.of(context, plan, errors)
-    return answered(lambda: _poll_and_print(options, desired, stack.name, context.credentials))
+        secrets = backend.secret_config(stack) if needs_secrets and stack.may_have_secrets else {}
+        context = ClusterContext.of(stack, plan.topology, state.from_resources(stack, resources.result(), secrets))
+    desired = DesiredState.of(context, plan, errors)
+    return run_async(lambda: _poll_and_print(options, desired, stack.name, context.credentials))
 
 
-async def _poll_and_print(options: argparse.Namespace, desired: Wanted, stack: str, credentials: Credentials) -> int:
+async def _poll_and_print(
+    options: argparse.Namespace, desired: DesiredState, stack: str, credentials: Credentials
+) -> int:
     while True:
-        observed = await look(desired.topology, credentials, desired.state.config if desired.state else {})
+        observed = await observe_cluster(desired.topology, credentials, desired.state.config if desired.state else {})
         status = Status.of(stack, desired, observed)
-        if options.watch and options.output == "text" and coloured(sys.stdout):
+        if options.watch and options.output == "text" and supports_color(sys.stdout):
             sys.stdout.write("\x1b[H\x1b[2J")
         if options.output == "json":
-            say_json(asdict(status))
+            print_json(asdict(status))
         elif options.output == "html":
-            say(page_of(status, desired.topology).rstrip())
+            print_result(render_status_page(status, desired.topology).rstrip())
         else:
             for line in _format_status(status):
-                say(line)
+                print_result(line)
         sys.stdout.flush()
         if not options.watch:
             break
@@ -66,7 +68,7 @@ async def _poll_and_print(options: argparse.Namespace, desired: Wanted, stack: s
 
 
 def _format_status(status: Status) -> Iterator[str]:
-    yield from table([{name: _format_cell(name, row[name]) for name in _COLUMNS} for row in status.nodes])
+    yield from format_table([{name: _format_cell(name, row[name]) for name in _COLUMNS} for row in status.nodes])
     cluster = status.cluster
     yield ""
     yield (
@@ -77,7 +79,7 @@ def _format_status(status: Status) -> Iterator[str]:
         yield f"certificates expire: {', '.join(f'{name} {date}' for name, date in expiries.items())}"
     yield from status.notes
     for finding in status.findings:
-        yield paint(finding, "yellow")
+        yield colorize(finding, "yellow")
     if status.todo:
         yield "`up` would still:"
     for line in status.todo:
@@ -93,4 +95,4 @@ def _etcd_summary(cluster: Mapping[str, Any]) -> str:
 
 
 def _format_cell(name: str, value: Any) -> str:
-    return told(value[:8] or "none" if name == "schematic" and value is not None else value)
+    return format_cell(value[:8] or "none" if name == "schematic" and value is not None else value)

@@ -6,11 +6,11 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from talos_stacks.cli.status import gateway
-from talos_stacks.cli.status.collect import Seen
-from talos_stacks.cli.status.desired import DIFFERS, IN_STEP, STAGED, Wanted
-from talos_stacks.clients.talos.members import stranger
+from talos_stacks.cli.status.collect import ClusterObservation
+from talos_stacks.cli.status.desired import DIFFERS, IN_STEP, STAGED, DesiredState
+from talos_stacks.clients.talos.members import describe_unknown_member
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.clients.talos.node_status import Report
+from talos_stacks.clients.talos.node_status import NodeReport
 from talos_stacks.lifecycle.node.annotations import marker_in
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.topology import Node, Topology
@@ -22,7 +22,7 @@ _EXPIRY_WARNING = timedelta(days=30)
 class Status:
     """A stack's status, as `--output json` prints it.
 
-    ``findings`` describe what is unhealthy or unknown, and ``todo`` what `up` would do. ``notes`` name what the
+    ``findings`` describe what is unhealthy or unknown, and ``pending_changes`` what `up` would do. ``notes`` name what the
     credentials' role cannot check, which is not a problem of the cluster.
     """
 
@@ -34,16 +34,16 @@ class Status:
     notes: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, stack: str, desired: Wanted, observed: Seen) -> "Status":
+    def of(cls, stack: str, desired: DesiredState, observed: ClusterObservation) -> "Status":
         """Evaluate the observed state against the desired state."""
         topology = desired.topology
         nodes = tuple(_node_row(node, observed, desired) for node in topology.nodes)
-        expiries = desired.certificates()
+        expiries = desired.certificate_expiries()
         cluster = {
             "name": topology.name,
             "talos": _distinct_versions(row["version"] for row in nodes),
             "kubernetes": _distinct_versions(row["kubelet"] for row in nodes),
-            "members": len(observed.etcd.etcd.seats),
+            "members": len(observed.etcd.etcd.members),
             "voters": len(observed.etcd.etcd.voters),
             "quorum": observed.etcd.etcd.has_quorum,
             "endpoint": topology.endpoint.url,
@@ -66,12 +66,12 @@ def _distinct_versions(versions: Iterable[str | None]) -> str:
     return " and ".join(sorted({version for version in versions if version})) or "unknown"
 
 
-def _pending_changes(desired: Wanted, observed: Seen) -> Iterator[str]:
-    leaving = desired.leaving
+def _pending_changes(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
+    leaving = desired.retiring_nodes
     if desired.state:
         yield from (f"complete the rotation of the {KINDS[kind]}" for kind in desired.state.rotating)
     for node in desired.topology.nodes:
-        actions = [] if node.name in leaving else list(desired.todo(node, observed.machines[node.name]))
+        actions = [] if node.name in leaving else list(desired.pending_changes(node, observed.machines[node.name]))
         if (kubernetes_node := (observed.kubernetes or {}).get(node.name)) and marker_in(kubernetes_node.annotations):
             actions.append("complete its upgrade")
         if actions:
@@ -80,18 +80,18 @@ def _pending_changes(desired: Wanted, observed: Seen) -> Iterator[str]:
     yield from _pending_migrations(desired.topology, observed)
 
 
-def _pending_migrations(topology: Topology, observed: Seen) -> Iterator[str]:
+def _pending_migrations(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
     """Yield the nodes that still run kubeadm, and their replacements."""
     migration = topology.move
     successors = {node.replaces: node.name for node in migration.order} if migration else {}
-    members = {membership.member.hostname for membership in observed.etcd.etcd.seats}
+    members = {membership.info.hostname for membership in observed.etcd.etcd.members}
     for old in migration.kubeadm.nodes if migration else ():
         if old.name in observed.foreign or (old.is_controlplane and old.name in members):
             plan = f"{successors[old.name]} replaces it" if old.name in successors else "no node replaces it"
             yield f"{old.name}: still runs kubeadm; {plan}"
 
 
-def _node_row(node: Node, observed: Seen, desired: Wanted) -> dict[str, Any]:
+def _node_row(node: Node, observed: ClusterObservation, desired: DesiredState) -> dict[str, Any]:
     report = observed.machines[node.name]
     kubernetes = (observed.kubernetes or {}).get(node.name)
     status = report.status
@@ -108,30 +108,30 @@ def _node_row(node: Node, observed: Seen, desired: Wanted) -> dict[str, Any]:
         "kubelet": kubernetes.kubelet if kubernetes else None,
         "kubernetesReady": kubernetes.ready if kubernetes else None,
         "cordoned": kubernetes.unschedulable if kubernetes else None,
-        "configuration": desired.configuration(node, report),
+        "configuration": desired.config_state(node, report),
         "certificateUntil": _format_date(report.certificate_until),
     }
 
 
-def _etcd_role(node: Node, observed: Seen) -> str | None:
+def _etcd_role(node: Node, observed: ClusterObservation) -> str | None:
     """Return a control plane's etcd role: leader, voter, learner or none. Return None if it is unknown."""
-    if not observed.etcd.etcd.seats:
+    if not observed.etcd.etcd.members:
         return observed.etcd.role_on(node.name)
     membership = next(
-        (candidate for candidate in observed.etcd.etcd.seats if candidate.view and candidate.view.name == node.name),
+        (candidate for candidate in observed.etcd.etcd.members if candidate.view and candidate.view.name == node.name),
         None,
     )
     return observed.etcd.role_of(membership) if membership else "none"
 
 
-def _file_findings(desired: Wanted) -> Iterator[str]:
+def _file_findings(desired: DesiredState) -> Iterator[str]:
     if desired.error_summary:
         yield f"the files have errors, so changes are unknown: {desired.error_summary}; see `talos-stacks check`"
-    for name in desired.missing:
+    for name in desired.unlisted_nodes:
         yield f"{name} is in the state but not in the stack file; run a preview for the fix"
 
 
-def _node_findings(topology: Topology, observed: Seen) -> Iterator[str]:
+def _node_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
     """Yield the problems that nodes report, and the nodes that do not respond."""
     for node in topology.nodes:
         report = observed.machines[node.name]
@@ -143,7 +143,7 @@ def _node_findings(topology: Topology, observed: Seen) -> Iterator[str]:
             yield f"{node.name}: its clock is not synchronized"
 
 
-def _readiness_problem(report: Report) -> str:
+def _readiness_problem(report: NodeReport) -> str:
     status = report.status
     if status is None:
         return "unknown: it did not report its stage"
@@ -169,30 +169,32 @@ _CONFIG_PROBLEMS = {
 }
 
 
-def _cluster_findings(topology: Topology, observed: Seen) -> Iterator[str]:
+def _cluster_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
     etcd = observed.etcd.etcd
     already_reported = {name for name, report in observed.machines.items() if report.unknown}
     # kubeadm's members can only be queried with the keys in the state. Without those, they appear as unknown members.
     kubeadm_names = {node.name for node in topology.move.control_planes} if topology.move else set()
     expected = [
-        stranger(membership, etcd) for membership in etcd.strangers if membership.member.hostname in kubeadm_names
+        describe_unknown_member(membership, etcd)
+        for membership in etcd.unknown_members
+        if membership.info.hostname in kubeadm_names
     ]
     for reason in etcd.doubts():
         if reason.unknown not in already_reported and reason not in expected:
-            yield f"etcd: {reason.words}; {reason.cure}"
+            yield f"etcd: {reason.message}; {reason.hint}"
     for view in etcd.not_voting:
-        if view.up is not None and etcd.seats:
-            yield f"etcd: {view.name} is not a voting member: {view.said or 'it is not in the member list'}"
+        if view.up is not None and etcd.members:
+            yield f"etcd: {view.name} is not a voting member: {view.problem or 'it is not in the member list'}"
     for alarm in observed.etcd.alarms or ():
         yield f"etcd: a {alarm.kind} alarm is active; see `talos-stacks etcd status`"
     yield from _kubernetes_findings(topology, observed)
 
 
-def _unchecked_note(topology: Topology, observed: Seen) -> str:
+def _unchecked_note(topology: Topology, observed: ClusterObservation) -> str:
     return f"{topology.endpoint.url} was not checked, so Nodes are unknown: {observed.kubernetes_error}"
 
 
-def _kubernetes_findings(topology: Topology, observed: Seen) -> Iterator[str]:
+def _kubernetes_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
     if observed.unchecked:
         if not observed.unchecked.denied:
             yield _unchecked_note(topology, observed)

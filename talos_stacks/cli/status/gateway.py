@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
-from talos_stacks.clients.talos.node_status import Report
+from talos_stacks.clients.talos.node_status import NodeReport
 from talos_stacks.pulumi_cli import port_forwards
 from talos_stacks.topology import Topology
 
@@ -16,7 +16,7 @@ class OpenPorts:
     error: str = ""
 
 
-async def look(topology: Topology, secrets: Mapping[str, str]) -> OpenPorts:
+async def query_open_ports(topology: Topology, secrets: Mapping[str, str]) -> OpenPorts:
     """Query the gateway with the cloud credentials in ``secrets``."""
     try:
         return OpenPorts(await port_forwards.open_since(topology, secrets))
@@ -24,16 +24,16 @@ async def look(topology: Topology, secrets: Mapping[str, str]) -> OpenPorts:
         return OpenPorts(error=str(error))
 
 
-def findings(stack: str, topology: Topology, open_ports: OpenPorts, reports: Mapping[str, Report]) -> Iterator[str]:
+def findings(stack: str, topology: Topology, open_ports: OpenPorts, reports: Mapping[str, NodeReport]) -> Iterator[str]:
     """Yield findings for exposed nodes, and for those that would accept a machine config from anyone."""
     if open_ports.error:
         yield f"cannot check whether nodes are open to the Internet: {open_ports.error}"
     exposed = [node.name for node in topology.nodes if str(node.address) in open_ports.since]
     if exposed:
-        cure = f"unless an update is running, close the ports with `make recover STACK={stack}`"
+        hint = f"unless an update is running, close the ports with `make recover STACK={stack}`"
         if topology.platform.door is True:
-            cure = "set platform.talosApi.open to false or during-up when this is no longer needed"
-        yield f"open to the whole Internet since {min(open_ports.since.values())}: {', '.join(exposed)}; {cure}"
+            hint = "set platform.talosApi.open to false or during-up when this is no longer needed"
+        yield f"open to the whole Internet since {min(open_ports.since.values())}: {', '.join(exposed)}; {hint}"
     for name in exposed:
         if reports[name].maintenance:
             yield f"{name}: is in maintenance mode, and accepts a machine config from anyone who finds its port"

@@ -8,11 +8,11 @@ import argparse
 import re
 from pathlib import Path
 
-from talos_stacks.cli.confirm import confirm, yes_option
+from talos_stacks.cli.confirm import add_yes_option, confirm
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.new import requirements
-from talos_stacks.cli.options import Parsers, command, project
-from talos_stacks.cli.terminal import say, tell
+from talos_stacks.cli.options import Parsers, add_command, resolve_project
+from talos_stacks.cli.terminal import print_progress, print_result
 from talos_stacks.cli.update.changes import check_unchanged, commit, read_file, staged
 from talos_stacks.cli.update.environment import EnvironmentAction, prepared_environment, switch_environment
 from talos_stacks.cli.update.plan import UpdatePlan, plan_update
@@ -40,24 +40,24 @@ _CONFLICT = 2
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
-    parser = command(parsers, "update", run, summary=_SUMMARY, about=_ABOUT, epilog=_EPILOG)
+    parser = add_command(parsers, "update", run, summary=_SUMMARY, about=_ABOUT, epilog=_EPILOG)
     parser.add_argument("--dry-run", action="store_true", help="print the changes and write nothing")
-    yes_option(parser)
+    add_yes_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Plan, report, confirm and apply the update."""
-    folder = project(options)
+    folder = resolve_project(options)
     _reject_checkout(folder)
     plan = plan_update(folder)
     if plan.is_empty and not plan.conflicts:
-        say(f"{folder} is up to date with talos-stacks {plan.version}")
+        print_result(f"{folder} is up to date with talos-stacks {plan.version}")
         return 0
-    say("\n".join(report_lines(plan)))
+    print_result("\n".join(report_lines(plan)))
     if not (options.dry_run or plan.is_empty):
         confirm(options, f"\nThis updates {folder} to talos-stacks {plan.version}.", "update")
         _apply(folder, plan)
-        say(f"updated to talos-stacks {plan.version}; review and commit the changes, then run `make preview`")
+        print_result(f"updated to talos-stacks {plan.version}; review and commit the changes, then run `make preview`")
     return _CONFLICT if plan.conflicts else 0
 
 
@@ -76,7 +76,7 @@ def _apply(folder: Path, plan: UpdatePlan) -> None:
         pins = folder / requirements.FILE
         new_pins = next((temporary for temporary, target in pairs if temporary and target == pins), pins)
         if plan.environment is EnvironmentAction.REBUILD:
-            tell("building the new .venv")
+            print_progress("building the new .venv")
         with prepared_environment(folder, plan.environment, new_pins) as environment:
             check_unchanged(folder, plan.files)
             if environment is not None:

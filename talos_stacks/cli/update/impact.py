@@ -4,15 +4,15 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.cli.compare import Compared, difference, ours
+from talos_stacks.cli.compare import ComparableConfig, diff_node, rendered_side
 from talos_stacks.cli.difference import NodeDifference
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.rendered_configs import Prepared
+from talos_stacks.cli.rendered_configs import PreparedStack
 from talos_stacks.cli.stackfile import StackFile, read
 from talos_stacks.findings import Finding, FindingsError, join_names
 from talos_stacks.machineconfig import Plan, PlanError
-from talos_stacks.machineconfig.layers import MANIFESTS, levels
-from talos_stacks.machineconfig.model import in_patches
+from talos_stacks.machineconfig.layers import MANIFESTS, layer_folders
+from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machineconfig.plan import plan_from_sources
 from talos_stacks.machineconfig.sources import Sources
@@ -61,7 +61,7 @@ def _assess_stack(stack: StackFile, before: Sources, after: Sources, changed: Se
             f"{stack.name}: {error}"
         )
     for node in new_configs.keys() & old_configs.keys() if old_configs != new_configs else ():
-        result = difference(stack.name, node, old_configs[node], new_configs[node], lambda _: "")
+        result = diff_node(stack.name, node, old_configs[node], new_configs[node], lambda _: "")
         impact.differences += [result] if result.differs else []
     impact.differences.sort(key=lambda result: (result.stack, result.node))
     if unknown := [node for node in new_configs if node not in old_configs]:
@@ -72,7 +72,7 @@ def _assess_stack(stack: StackFile, before: Sources, after: Sources, changed: Se
 
 def _identity(error: Finding) -> tuple[str, tuple[str, ...]]:
     """Return what stays the same about an error when a missing patch becomes a disabled one."""
-    return error.check or str(error), error.place.nodes
+    return error.check or str(error), error.location.nodes
 
 
 def _plan(stack: StackFile, sources: Sources) -> tuple[Plan | None, tuple[Finding, ...]]:
@@ -82,14 +82,14 @@ def _plan(stack: StackFile, sources: Sources) -> tuple[Plan | None, tuple[Findin
         return error.plan, error.findings
 
 
-def _configs(stack: StackFile, plan: Plan | None) -> dict[str, Compared]:
+def _configs(stack: StackFile, plan: Plan | None) -> dict[str, ComparableConfig]:
     """Return the machine configs that can be generated, by node name, with placeholders for secrets."""
     if plan is None:
         return {}
-    prepared, configs = Prepared(stack, plan, placeholder_bundle()), {}
+    prepared, configs = PreparedStack(stack, plan, placeholder_bundle()), {}
     for node in (node for node in plan.topology.nodes if node.name in plan.patches):
         try:
-            configs[node.name] = ours(prepared, node, prepared.final(node))
+            configs[node.name] = rendered_side(prepared, node, prepared.final(node))
         except CliError:  # the plan's errors have the reason
             continue
     return configs
@@ -105,7 +105,7 @@ def _built_in_changes(plan: Plan, sources: Sources, changed: Sequence[str]) -> I
         nodes = [
             node.name
             for node in topology.nodes
-            if folder in levels(topology, node) or (node.is_controlplane and folder in manifests)
+            if folder in layer_folders(topology, node) or (node.is_controlplane and folder in manifests)
         ]
         if nodes:
-            yield f"the built-in {in_patches(source)} has changed; it applies to {join_names(nodes, limit=5)}"
+            yield f"the built-in {project_path(source)} has changed; it applies to {join_names(nodes, limit=5)}"

@@ -23,7 +23,7 @@ from talos_stacks.machineconfig.built_in import (
     unmodified_copies,
     uses_built_in_patches,
 )
-from talos_stacks.machineconfig.model import in_patches
+from talos_stacks.machineconfig.model import project_path
 from talos_stacks.project_lock import ProjectLock, digest, file_history
 
 _DISABLED_TEXT = b"This project had deleted or renamed its copy of the built-in patch. Delete this file to use it.\n"
@@ -38,7 +38,7 @@ You can delete this file once every user and CI runner has done so.
 def plan_patch_copies(project: Path, lock: ProjectLock | None) -> Changes:
     """Return the changes in patches/."""
     root = project / "patches"
-    copies = {in_patches(source): content for source, content in unmodified_copies(root, lock)}
+    copies = {project_path(source): content for source, content in unmodified_copies(root, lock)}
     removed = {name: content for name, content in copies.items() if not is_linked(project, name)}
     changes = Changes([FileChange(name, content, None) for name, content in removed.items()])
     if uses_built_in_patches(root, lock):
@@ -46,15 +46,17 @@ def plan_patch_copies(project: Path, lock: ProjectLock | None) -> Changes:
     files = {path.relative_to(project).as_posix(): path for path in sorted(root.rglob("*")) if path.is_file()}
     present = {patch_id(name): name for name in files}
     for source in _deleted_patches(files):
-        if patch_id(in_patches(source)) not in present:
-            changes.files.append(FileChange(in_patches(source) + DISABLED, None, _DISABLED_TEXT))
-            changes.notes.append(f"the project has no copy of {in_patches(source)}, so that built-in patch is disabled")
+        if patch_id(project_path(source)) not in present:
+            changes.files.append(FileChange(project_path(source) + DISABLED, None, _DISABLED_TEXT))
+            changes.notes.append(
+                f"the project has no copy of {project_path(source)}, so that built-in patch is disabled"
+            )
     for source, path in built_in_patches().items():
-        name = present.get(patch_id(in_patches(source)))
+        name = present.get(patch_id(project_path(source)))
         if name and name not in removed and not name.endswith(DISABLED):
             changes.notes.append(f"{name} is kept and overrides the built-in patch; compare it with {path}")
-    if in_patches(VERSION_GUARD) not in files:
-        changes.files.append(FileChange(in_patches(VERSION_GUARD), None, _GUARD_TEXT))
+    if project_path(VERSION_GUARD) not in files:
+        changes.files.append(FileChange(project_path(VERSION_GUARD), None, _GUARD_TEXT))
     return changes
 
 
@@ -64,7 +66,7 @@ def _deleted_patches(files: dict[str, Path]) -> Iterator[str]:
     The unmodified files date the project. In doubt a patch counts as known to the project, because disabling it keeps
     the machine configs as they are.
     """
-    history = {name: versions for name, versions in file_history().files.items() if name.startswith(in_patches(""))}
+    history = {name: versions for name, versions in file_history().files.items() if name.startswith(project_path(""))}
     digests = {digest(path.read_bytes()) for path in files.values()}
     spans = [span for versions in history.values() for version, span in versions.items() if version in digests]
     known = {version for versions in history.values() for version in versions}
@@ -75,7 +77,7 @@ def _deleted_patches(files: dict[str, Path]) -> Iterator[str]:
     existing = {
         patch_id(name)
         for name, versions in history.items()
-        if is_built_in_path(name.removeprefix(in_patches("")))
+        if is_built_in_path(name.removeprefix(project_path("")))
         and any(first <= latest for first, _ in versions.values())
     }
-    yield from (source for source in built_in_patches() if patch_id(in_patches(source)) in existing)
+    yield from (source for source in built_in_patches() if patch_id(project_path(source)) in existing)

@@ -12,7 +12,7 @@ from talos_stacks.cli.update.impact import Impact, assess
 from talos_stacks.cli.update.managed_files import plan_managed_files
 from talos_stacks.cli.update.patch_copies import plan_patch_copies
 from talos_stacks.machineconfig.built_in import DISABLED, changed_since
-from talos_stacks.machineconfig.model import in_patches
+from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project_lock import ProjectLock, digest, read_lock
@@ -60,7 +60,7 @@ def plan_update(project: Path) -> UpdatePlan:
 
 
 def _source(change: FileChange) -> str:
-    return change.name.removeprefix(in_patches(""))
+    return change.name.removeprefix(project_path(""))
 
 
 def _in_safe_order(
@@ -71,7 +71,7 @@ def _in_safe_order(
     def must_follow_lock(change: FileChange) -> bool:
         if change.name == "stacks.mk":  # without a lock file, its presence marks a project with copies
             return change.old is None
-        return change.new is None and change.name.startswith(in_patches(""))
+        return change.new is None and change.name.startswith(project_path(""))
 
     texts = [read_file(project, LOCK_FILE), converting.text().encode(), lock.text().encode()]
     first, second = (

@@ -4,12 +4,12 @@ import difflib
 import re
 from collections.abc import Iterable, Iterator
 
-from talos_stacks.cli.terminal import paint
+from talos_stacks.cli.terminal import colorize
 from talos_stacks.cli.update.changes import FileChange
 from talos_stacks.cli.update.impact import Impact
 from talos_stacks.cli.update.managed_files import MERGE_FOLDER
 from talos_stacks.cli.update.plan import UpdatePlan
-from talos_stacks.findings import LOGIN, plural
+from talos_stacks.findings import URL_CREDENTIALS, plural
 from talos_stacks.project import LOCK_FILE
 
 _HAVE_USER_LINES = ("requirements.txt", "Pulumi.yaml")
@@ -24,7 +24,7 @@ def report_lines(plan: UpdatePlan) -> Iterator[str]:
     for name in sorted(files.keys() - docs):
         yield from _file_lines(files[name])
     if docs:
-        yield f"{paint('update', 'bold')} {plural(len(docs), 'file')} in docs/"
+        yield f"{colorize('update', 'bold')} {plural(len(docs), 'file')} in docs/"
     if plan.environment.value:
         yield plan.environment.value
     yield from _impact_lines(plan.impact)
@@ -37,14 +37,14 @@ def report_lines(plan: UpdatePlan) -> Iterator[str]:
 
 def _file_lines(change: FileChange) -> Iterator[str]:
     action = "create" if change.old is None else "delete" if change.new is None else "update"
-    yield f"{paint(action, 'bold')} {change.name}"
+    yield f"{colorize(action, 'bold')} {change.name}"
     if change.old is None or change.new is None or change.name in (LOCK_FILE, "patches/README.md"):
         return
     old, new = (content.decode(errors="replace").splitlines() for content in (change.old, change.new))
     diff = difflib.unified_diff(old, new, lineterm="", n=0 if change.name in _HAVE_USER_LINES else 2)
     for line in list(diff)[2:]:
-        text = re.sub(LOGIN, lambda login: f"{login[0].partition('://')[0]}://***@", line)
-        yield f"  {paint(text, _COLORS[line[0]]) if line[0] in _COLORS else text}"
+        text = re.sub(URL_CREDENTIALS, lambda login: f"{login[0].partition('://')[0]}://***@", line)
+        yield f"  {colorize(text, _COLORS[line[0]]) if line[0] in _COLORS else text}"
 
 
 def _impact_lines(impact: Impact) -> Iterator[str]:
@@ -53,10 +53,10 @@ def _impact_lines(impact: Impact) -> Iterator[str]:
     heading = "machine configs may change; compare them with the running nodes using `talos-stacks diff`:"
     yield from _section(heading, impact.possible)
     if not (impact.differences or impact.possible or impact.conflicts):
-        yield f"\n{paint('no machine config changes', 'green')}"
+        yield f"\n{colorize('no machine config changes', 'green')}"
     yield from _section("`talos-stacks check` reports these errors:", (*impact.errors, *impact.conflicts))
 
 
 def _section(heading: str, lines: Iterable[str]) -> Iterator[str]:
     if body := [f"  {line}" for line in lines]:
-        yield from ("", paint(heading, "yellow"), *body)
+        yield from ("", colorize(heading, "yellow"), *body)

@@ -26,7 +26,7 @@ class Budget:
         return f"{self.namespace}/{self.name}: {counts} (pods on {', '.join(self.nodes)})"
 
 
-async def used_up(client: Client, addresses: Collection[str]) -> list[Budget]:
+async def blocking_budgets(client: Client, addresses: Collection[str]) -> list[Budget]:
     """Return the budgets that block evictions from the Nodes at these addresses. Raises KubernetesError."""
     to_drain = {node.name for node in await nodes(client) if node.addresses & set(addresses)}
     blocking = []

@@ -10,34 +10,36 @@ from typing import Any
 import httpx
 
 from talos_stacks.clients.json_api import JsonClient
+from talos_stacks.deprecated import renamed
 
 _MAX_MESSAGE = 400  # characters
 
 
 @dataclass(frozen=True)
 class Cause:
-    """One rejected field, from the details of a Status. ``said`` can quote the field's value."""
+    """One rejected field, from the details of a Status. ``message`` can quote the field's value."""
 
     reason: str
     field: str
-    said: str
+    message: str
 
 
+@renamed(said="message")
 class KubernetesError(Exception):
     """A failed Kubernetes API request.
 
     ``status`` is the HTTP status, or None if no response arrived. ``reason`` is the reason of the Status, such as
-    NotFound. ``said`` is the server's message, which can quote the object that was sent.
+    NotFound. ``message`` is the server's message, which can quote the object that was sent.
     """
 
     def __init__(
-        self, where: str, status: int | None, said: str, reason: str = "", causes: tuple[Cause, ...] = ()
+        self, where: str, status: int | None, message: str, reason: str = "", causes: tuple[Cause, ...] = ()
     ) -> None:
         self.status = status
         self.reason = reason
         self.causes = causes
-        self.said = " ".join(said.split())[:_MAX_MESSAGE]
-        super().__init__(f"the Kubernetes API at {where}: {self.said}")
+        self.message = " ".join(message.split())[:_MAX_MESSAGE]
+        super().__init__(f"the Kubernetes API at {where}: {self.message}")
 
 
 @contextmanager

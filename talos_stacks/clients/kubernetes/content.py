@@ -11,7 +11,7 @@ _TRANSIENT_KINDS = frozenset(("Endpoints", "Event", "Lease", "PodMetrics"))
 """Kinds that are derived from other objects, or rewritten constantly."""
 
 
-async def held(client: Client, parent: Object) -> str:
+async def find_contained_object(client: Client, parent: Object) -> str:
     """Name one object that would be deleted together with ``parent``, or return an empty string.
 
     Objects that have an owner, or that are already being deleted, are ignored.

@@ -9,12 +9,12 @@ _METRIC = re.compile(r"^apiserver_requested_deprecated_apis\{(?P<labels>[^}]*)\}
 _LABEL = re.compile(r'(\w+)="([^"]*)"')
 
 
-async def still_asked_for(client: Client, release: str) -> list[str]:
+async def requested_removed_apis(client: Client, release: str) -> list[str]:
     """Return the APIs that ``release`` (such as 1.35) removes and that clients requested since the server started."""
     return sorted(set(_removed_apis(await client.text("/metrics"), release)))
 
 
-async def still_stored(client: Client, resources: Iterable[str]) -> list[str]:
+async def stored_removed_resources(client: Client, resources: Iterable[str]) -> list[str]:
     """Return the resources, given as GROUP/VERSION/PLURAL, that still have objects."""
     in_use = []
     for resource in resources:

@@ -34,8 +34,8 @@ class DrainError(Exception):
         """``waited`` is in seconds."""
         self.held = held
         pods = "; ".join(f"{pod}: {reason}" for pod, reason in sorted(held.items()))
-        cure = "free up capacity on other nodes, or relax the PodDisruptionBudget (`kubectl get pdb -A`)"
-        super().__init__(f"{node}: drain timed out after {waited:.0f} s: {pods}; {cure}")
+        hint = "free up capacity on other nodes, or relax the PodDisruptionBudget (`kubectl get pdb -A`)"
+        super().__init__(f"{node}: drain timed out after {waited:.0f} s: {pods}; {hint}")
 
 
 class _Targets:
@@ -99,7 +99,7 @@ async def _evict_all(client: Client, node: str, targets: _Targets) -> dict[str, 
     try:
         pods = targets.select(await _list_pods(client, node))
     except KubernetesError as error:
-        return {"cannot list pods": error.said}
+        return {"cannot list pods": error.message}
     results = await asyncio.gather(*(_evict(client, pod) for pod in pods))
     return {str(pod): reason for pod, reason in zip(pods, results, strict=True) if reason}
 
@@ -146,5 +146,5 @@ async def _evict(client: Client, pod: Pod) -> str:
     try:
         await client.post(f"/api/v1/namespaces/{pod.namespace}/pods/{pod.name}/eviction", eviction)
     except KubernetesError as error:
-        return "" if error.status in {HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT} else error.said
+        return "" if error.status in {HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT} else error.message
     return "terminating"

@@ -8,7 +8,7 @@ _LABELS = {"kustomize.toolkit.fluxcd.io/name": "Flux", "helm.toolkit.fluxcd.io/n
 """Each tool sets these on every object that it applies, even if it changes nothing else."""
 
 
-def keeper(live: Object) -> str:
+def external_owner(live: Object) -> str:
     """Return the name of the tool or inventory that claims an object, or an empty string."""
     if (other := inventory.owner(live)) not in ("", inventory.NAME):
         return f"the inventory {other}"

@@ -30,7 +30,7 @@ async def _list(client: Client, path: str, query: Mapping[str, str], report: Cal
         return await client.get(path, **query)
     except KubernetesError as error:
         if error.status == HTTPStatus.FORBIDDEN:
-            report(f"cannot read {path}: {error.said}")
+            report(f"cannot read {path}: {error.message}")
         elif error.status != HTTPStatus.NOT_FOUND:
             raise
         return {}

@@ -25,7 +25,7 @@ def is_talos(manager: str) -> bool:
     return manager in (TALOS, _BEFORE_FIRST_APPLY) or manager.startswith(_TALOS_TOOLS)
 
 
-def others(live: Object) -> list[str]:
+def other_managers(live: Object) -> list[str]:
     """Return the managers other than Talos that own fields of an object."""
     names = dict.fromkeys(str(entry.get("manager", "")) for entry in _entries(live) if not entry.get("subresource"))
     return [name for name in names if not is_talos(name) and name not in _NON_OWNERS]
@@ -36,12 +36,12 @@ def conflicts(error: KubernetesError) -> dict[str, list[str]]:
     by_manager: dict[str, list[str]] = {}
     for cause in error.causes:
         if cause.reason == _CONFLICT:
-            manager = cause.said.partition('"')[2].partition('"')[0]
+            manager = cause.message.partition('"')[2].partition('"')[0]
             by_manager.setdefault(manager, []).append(cause.field)
     return by_manager
 
 
-def united(live: Object) -> list[Mapping[str, Any]] | None:
+def upgrade_managed_fields(live: Object) -> list[Mapping[str, Any]] | None:
     """Return managedFields with Talos's Update entries merged into its Apply entry; None if there are none.
 
     Without this, a field that is removed from a manifest would stay in the object forever.

@@ -6,16 +6,18 @@ from datetime import datetime
 from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client, unless_not_found
+from talos_stacks.deprecated import renamed
 
 _NODES = "/api/v1/nodes"
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 
 
+@renamed(heard="is_reporting")
 @dataclass(frozen=True)
 class Node:
     """The fields of a Kubernetes Node that this project uses.
 
-    ``unschedulable`` is set by any cordon, not only ours. ``heard`` means that the kubelet is posting its status,
+    ``unschedulable`` is set by any cordon, not only ours. ``is_reporting`` means that the kubelet is posting its status,
     so the Ready condition is not Unknown. ``kubelet`` is the kubelet's version.
     """
 
@@ -24,7 +26,7 @@ class Node:
     annotations: Mapping[str, str]
     unschedulable: bool
     ready: bool
-    heard: bool
+    is_reporting: bool
     kubelet: str
     system: str
     """The OS image that the kubelet reports."""

@@ -55,7 +55,7 @@ class Objects:
                 return resource
         return None
 
-    async def place(self, manifest: Object) -> tuple[Reference, Resource | None]:
+    async def locate(self, manifest: Object) -> tuple[Reference, Resource | None]:
         """Return a manifest's reference and its resource, which is None if the API server does not know the kind."""
         group, _, version = str(manifest.get("apiVersion", "")).rpartition("/")
         kind, metadata = str(manifest.get("kind", "")), manifest.get("metadata") or {}

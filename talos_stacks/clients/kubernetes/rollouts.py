@@ -12,23 +12,23 @@ _COUNTS = {
 }
 
 
-async def down(client: Client) -> int | None:
+async def count_unavailable_nodes(client: Client) -> int | None:
     """Return how many Nodes cannot run pods; None if no Node can, as in a cluster without a CNI."""
     all_nodes = list(await nodes(client))
     usable = sum(node.ready and not node.unschedulable for node in all_nodes)
     return len(all_nodes) - usable if usable else None
 
 
-def rolls_out(workload: Object) -> bool:
+def has_rolling_update(workload: Object) -> bool:
     """Return whether changing this object starts a rolling update of pods."""
     strategy = (workload.get("spec") or {}).get("updateStrategy") or {}
     return workload.get("kind") in _COUNTS and not workload["spec"].get("paused") and strategy.get("type") != "OnDelete"
 
 
-def behind(workload: Object, *, down: int, serves: bool) -> str:
-    """Return why a rollout is incomplete, or an empty string. With ``serves``, the pods must also be available.
+def pending_reason(workload: Object, *, down: int, require_available: bool) -> str:
+    """Return why a rollout is incomplete, or an empty string. With ``require_available``, the pods must also be available.
 
-    ``down`` is the number of unavailable Nodes. That many pods may be missing.
+    ``count_unavailable_nodes`` is the number of unavailable Nodes. That many pods may be missing.
     """
     status, fields = workload.get("status") or {}, _COUNTS[workload["kind"]]
     desired, updated, available = (int(status.get(key) or 0) for key in fields)
@@ -38,4 +38,4 @@ def behind(workload: Object, *, down: int, serves: bool) -> str:
         return "its controller has not observed the change yet"
     if updated < desired - down:
         return f"{updated} of {desired} pods are updated"
-    return f"{available} of {desired} pods are available" if serves and available < desired - down else ""
+    return f"{available} of {desired} pods are available" if require_available and available < desired - down else ""

@@ -10,7 +10,7 @@ _REJECTED = {HTTPStatus.BAD_REQUEST, HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, 
 
 
 @dataclass(frozen=True)
-class Port:
+class PortForward:
     """A TCP port forward from a public port of the gateway to a private address and port."""
 
     public: int
@@ -19,7 +19,7 @@ class Port:
 
 
 @dataclass(frozen=True)
-class Open:
+class PatRule:
     """An existing PAT rule: its ID and its creation time."""
 
     rule: str
@@ -34,12 +34,12 @@ class Gateway:
         self._address = address
         self._path = f"/vpc-gw/v2/zones/{zone}"
 
-    async def ports(self) -> dict[Port, Open]:
+    async def ports(self) -> dict[PortForward, PatRule]:
         """Return the existing port forwards; none if the gateway does not exist."""
         gateway = await self._id()
         return await self._ports(gateway) if gateway else {}
 
-    async def open(self, wanted: Collection[Port]) -> str:
+    async def open(self, wanted: Collection[PortForward]) -> str:
         """Create the missing port forwards, if the gateway exists. Return why one was rejected, or an empty string.
 
         Scaleway rejects a rule whose target machine does not exist yet. A public port that forwards to another target
@@ -61,7 +61,7 @@ class Gateway:
                 rejection = f"{port.address}: {error}"
         return rejection
 
-    async def shut(self, wanted: Collection[Port]) -> int:
+    async def close(self, wanted: Collection[PortForward]) -> int:
         """Delete these port forwards, and return how many existed."""
         rules = [existing.rule for port, existing in (await self.ports()).items() if port in wanted]
         for rule in rules:
@@ -74,10 +74,12 @@ class Gateway:
                 return str(ip["gateway_id"] or "") or None
         return None
 
-    async def _ports(self, gateway: str) -> dict[Port, Open]:
+    async def _ports(self, gateway: str) -> dict[PortForward, PatRule]:
         rules = self._client.listed(f"{self._path}/pat-rules", "pat_rules", gateway_ids=gateway)
         return {
-            Port(rule["public_port"], rule["private_ip"], rule["private_port"]): Open(rule["id"], rule["created_at"])
+            PortForward(rule["public_port"], rule["private_ip"], rule["private_port"]): PatRule(
+                rule["id"], rule["created_at"]
+            )
             async for rule in rules
         }
 

@@ -19,22 +19,22 @@ def in_use() -> dict[str, str]:
     return dict(_ENDPOINTS)
 
 
-def known(address: str, port: int) -> str | None:
+def lookup(address: str, port: int) -> str | None:
     """Return the mapped ``host:port``, or None if the address is reached directly."""
     return _ENDPOINTS.get(f"{address}:{port}")
 
 
-def to(address: str, port: int) -> tuple[str, int]:
+def resolve(address: str, port: int) -> tuple[str, int]:
     """Return the host and the port to connect to."""
-    host, _, number = (known(address, port) or "").rpartition(":")
+    host, _, number = (lookup(address, port) or "").rpartition(":")
     return (host, int(number)) if host else (address, port)
 
 
-def written(host: str, port: int) -> str:
+def format_host_port(host: str, port: int) -> str:
     """Return ``host:port``, with an IPv6 address in brackets."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
 def url(address: str, port: int) -> str:
     """Return the HTTPS URL that reaches a port of a node."""
-    return f"https://{written(*to(address, port))}"
+    return f"https://{format_host_port(*resolve(address, port))}"

@@ -13,7 +13,7 @@ from grpclib.client import ServiceMethod
 from talos_stacks.clients.talos import decode, tls
 from talos_stacks.clients.talos.connection import Connection, Request, Response
 from talos_stacks.clients.talos.credentials import Credentials
-from talos_stacks.clients.talos.errors import SILENT, Code, TalosError
+from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, TalosError
 from talos_stacks.clients.talos.gen import common_pb2, cosi_pb2, image_pb2, lifecycle_pb2, machine_pb2
 from talos_stacks.clients.talos.gen.cosi_grpc import StateStub
 from talos_stacks.clients.talos.gen.image_grpc import ImageServiceStub
@@ -23,19 +23,19 @@ from talos_stacks.clients.talos.gen.storage_grpc import StorageServiceStub
 from talos_stacks.clients.talos.hedging import hedged
 from talos_stacks.clients.talos.kubernetes_images import KUBELET, Component
 from talos_stacks.clients.talos.models import (
-    Applied,
     ApplyMode,
+    ApplyResult,
     ClusterMember,
+    ComponentImage,
     Container,
     Disk,
     EtcdAlarm,
     EtcdMember,
     EtcdStatus,
-    Installed,
+    InstallResult,
     MachineStatus,
     RebootMode,
     Resource,
-    Running,
     Service,
     Version,
     WipeMode,
@@ -203,7 +203,7 @@ class Client:
 
     async def apply(
         self, configuration: str, *, mode: ApplyMode = ApplyMode.AUTO, dry_run: bool = False, timeout: float = 60.0
-    ) -> Applied:
+    ) -> ApplyResult:
         """Apply a machine config. Fails with INVALID_ARGUMENT if Talos rejects it."""
         request = machine_pb2.ApplyConfigurationRequest(data=configuration.encode(), mode=mode.value, dry_run=dry_run)
         response = await self._connection.call(self._machine.ApplyConfiguration, [request], timeout)
@@ -289,11 +289,11 @@ class Client:
         call = partial(self._connection.call, self._machine.ImagePull, [request], timeout)
         self._connection.single((await self._with_retries(call, _CONNECTION_LOST)).messages)
 
-    async def component(self, component: Component) -> Running:
+    async def component(self, component: Component) -> ComponentImage:
         """Return the image that Talos runs a Kubernetes component with. Fails with NOT_FOUND if it does not run it."""
         resource = await self._resource(component.namespace, component.resource, component.name)
         image = self._require(decode.component_image(component, resource.spec.proto_spec), component.name)
-        return Running(image, resource.metadata.version)
+        return ComponentImage(image, resource.metadata.version)
 
     async def manifests(self) -> dict[str, list[dict[str, Any]]]:
         """Return a control plane's bootstrap manifests: the Kubernetes objects, including secrets, by manifest ID."""
@@ -302,7 +302,7 @@ class Client:
         specs = {item.metadata.id: decode.manifest(item.spec.proto_spec) for item in listed}
         return {name: self._require(objects, "a manifest") for name, objects in specs.items()}
 
-    async def install(self, image: str, *, timeout: float = 600.0) -> Installed:
+    async def install(self, image: str, *, timeout: float = 600.0) -> InstallResult:
         """Install a pulled image into the other boot slot, without rebooting. ``timeout`` is for each line of output.
 
         Fails with UNIMPLEMENTED before Talos 1.13, and with FAILED_PRECONDITION if an installer is already running.
@@ -411,9 +411,9 @@ class Client:
             except TalosError:
                 return
             if etcd and etcd.state != "Running":
-                cure = f"see `talosctl -n {self._relay_to or self.address} service etcd` for why it is not running"
+                hint = f"see `talosctl -n {self._relay_to or self.address} service etcd` for why it is not running"
                 raise self._connection.error(
-                    Code.FAILED_PRECONDITION, f"etcd is {etcd.state}: {etcd.message}", cure=cure
+                    Code.FAILED_PRECONDITION, f"etcd is {etcd.state}: {etcd.message}", hint=hint
                 )
 
         return await hedged(call, check_service)
@@ -461,7 +461,7 @@ class Client:
 
         return await self._with_retries(collect)
 
-    async def _with_retries(self, call: Callable[[], Awaitable[T]], retry_on: frozenset[Code] = SILENT) -> T:
+    async def _with_retries(self, call: Callable[[], Awaitable[T]], retry_on: frozenset[Code] = NO_RESPONSE) -> T:
         for _ in range(self._attempts - 1):
             try:
                 return await call()

@@ -7,20 +7,20 @@ from cryptography import x509
 from talos_stacks.clients.talos import https
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import TalosError
-from talos_stacks.clients.talos.pool import Fleet, Machine
+from talos_stacks.clients.talos.pool import ClientPool, Machine
 
 _START_TIME = 19  # field 22 of /proc/PID/stat, counted from the field after the command
 _TICKS = 100  # per second
-CURE = "fix the node's time: the hardware clock must be roughly right and the NTP servers (machine.time) reachable"
+TIME_HINT = "fix the node's time: the hardware clock must be roughly right and the NTP servers (machine.time) reachable"
 
 
-def told(machine: datetime | None) -> str:
+def describe_times(machine: datetime | None) -> str:
     """Describe the local time, and the node's time if it is known."""
     local = f"local time is {_format(datetime.now(UTC))}"
     return f"node time is {_format(machine)}, {local}" if machine else local
 
 
-async def of_machine(client: Client) -> datetime | None:
+async def node_time(client: Client) -> datetime | None:
     """Return the node's time, computed from its boot time and uptime; None if these cannot be read."""
     try:
         booted, uptime = await _boot_time(client), await client.read("/proc/uptime")
@@ -29,7 +29,7 @@ async def of_machine(client: Client) -> datetime | None:
         return None
 
 
-async def of_process(client: Client, pid: int) -> float:
+async def process_start_time(client: Client, pid: int) -> float:
     """Return when a process started, as Unix time on the machine's clock, up to a second early; raises TalosError."""
     fields = (await client.read(f"/proc/{pid}/stat")).rpartition(b")")[2].split()
     return await _boot_time(client) + int(fields[_START_TIME]) / _TICKS
@@ -40,15 +40,15 @@ async def _boot_time(client: Client) -> int:
     return int(fields[fields.index(b"btime") + 1])
 
 
-async def of_certificate(fleet: Fleet, machine: Machine) -> str | None:
+async def certificate_validity_problem(client_pool: ClientPool, machine: Machine) -> str | None:
     """Describe the validity period of a node's certificate if it excludes now. The node issued it by its own clock."""
-    der = await https.certificate(str(machine.address), fleet.ports.talos, within=fleet.call_timeout)
+    der = await https.certificate(str(machine.address), client_pool.ports.talos, within=client_pool.call_timeout)
     certificate = x509.load_der_x509_certificate(der) if der else None
     now = datetime.now(UTC)
     if certificate and certificate.not_valid_before_utc > now:
-        return f"the certificate is valid from {_format(certificate.not_valid_before_utc)}, {told(None)}"
+        return f"the certificate is valid from {_format(certificate.not_valid_before_utc)}, {describe_times(None)}"
     if certificate and certificate.not_valid_after_utc < now:
-        return f"the certificate expired at {_format(certificate.not_valid_after_utc)}, {told(None)}"
+        return f"the certificate expired at {_format(certificate.not_valid_after_utc)}, {describe_times(None)}"
     return None
 
 

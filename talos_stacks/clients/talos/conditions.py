@@ -9,41 +9,43 @@ from http import HTTPStatus
 from talos_stacks.clients.talos import clocks, kubelet, kubernetes, static_pods, user_pods
 from talos_stacks.clients.talos.errors import Code, CredentialsError, TalosError
 from talos_stacks.clients.talos.models import EtcdMember, MachineStatus, Service, Stage
-from talos_stacks.clients.talos.pool import Fleet, Machine
+from talos_stacks.clients.talos.pool import ClientPool, Machine
 from talos_stacks.clients.talos.unmet import Unmet
 
 
 @dataclass(frozen=True)
 class Condition:
-    """A health check. ``name`` completes "waiting for" in messages. A failed call in ``look`` counts as unmet."""
+    """A health check. ``name`` completes "waiting for" in messages. A failed call in ``check`` counts as unmet."""
 
     name: str
-    look: Callable[[Fleet, Machine], Awaitable[Unmet | None]]
+    check: Callable[[ClientPool, Machine], Awaitable[Unmet | None]]
 
-    async def unmet(self, fleet: Fleet, machine: Machine) -> Unmet | None:
+    async def unmet(self, client_pool: ClientPool, machine: Machine) -> Unmet | None:
         """Check once. Raises CredentialsError."""
         try:
-            unmet = await self.look(fleet, machine)
+            unmet = await self.check(client_pool, machine)
         except TalosError as error:
-            unmet = Unmet(error.message, error.cure or f"see `talosctl -n {machine.address} services`")
-            if error.code is Code.UNAUTHENTICATED and (times := await clocks.of_certificate(fleet, machine)):
-                unmet = Unmet(f"{error.message}: {times}", clocks.CURE)
+            unmet = Unmet(error.message, error.hint or f"see `talosctl -n {machine.address} services`")
+            if error.code is Code.UNAUTHENTICATED and (
+                times := await clocks.certificate_validity_problem(client_pool, machine)
+            ):
+                unmet = Unmet(f"{error.message}: {times}", clocks.TIME_HINT)
         return unmet and replace(unmet, waiting_for=unmet.waiting_for or self.name)
 
 
-async def first_unmet(fleet: Fleet, machine: Machine, conditions: Sequence[Condition]) -> Unmet | None:
+async def first_unmet(client_pool: ClientPool, machine: Machine, conditions: Sequence[Condition]) -> Unmet | None:
     """Check each condition once, and return the first that is unmet."""
     # One call at a time, because a lost connection fails every call that is in flight on it.
     for condition in conditions:
-        if unmet := await condition.unmet(fleet, machine):
+        if unmet := await condition.unmet(client_pool, machine):
             return unmet
     return None
 
 
-async def in_maintenance(fleet: Fleet, machine: Machine) -> bool:
+async def in_maintenance(client_pool: ClientPool, machine: Machine) -> bool:
     """Return whether the node is in maintenance mode, in which it accepts calls without credentials."""
     try:
-        await (await fleet.anonymous(machine)).version()
+        await (await client_pool.anonymous(machine)).version()
     except TalosError:
         return False
     return True
@@ -52,9 +54,9 @@ async def in_maintenance(fleet: Fleet, machine: Machine) -> bool:
 def unless_in_maintenance(*conditions: Condition) -> Condition:
     """Return a condition that holds if all of these hold, or if the node is in maintenance mode."""
 
-    async def check(fleet: Fleet, machine: Machine) -> Unmet | None:
-        unmet = await first_unmet(fleet, machine, conditions)
-        return None if unmet and await in_maintenance(fleet, machine) else unmet
+    async def check(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+        unmet = await first_unmet(client_pool, machine, conditions)
+        return None if unmet and await in_maintenance(client_pool, machine) else unmet
 
     return Condition("the Talos API to respond", check)
 
@@ -62,28 +64,28 @@ def unless_in_maintenance(*conditions: Condition) -> Condition:
 def rebooted(boot_id: str) -> Condition:
     """Return the condition that the node's boot ID differs from ``boot_id``."""
 
-    async def check(fleet: Fleet, machine: Machine) -> Unmet | None:
-        cure = "check the node's console: it may still be shutting down, or fail to boot"
+    async def check(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+        hint = "check the node's console: it may still be shutting down, or fail to boot"
         try:
-            has_rebooted = await (await fleet.client(machine)).boot_id() != boot_id
+            has_rebooted = await (await client_pool.client(machine)).boot_id() != boot_id
         except TalosError as error:
             if error.code is Code.UNAUTHENTICATED:
                 raise
-            return Unmet(error.message, cure)
-        return None if has_rebooted else Unmet("the boot ID has not changed", cure)
+            return Unmet(error.message, hint)
+        return None if has_rebooted else Unmet("the boot ID has not changed", hint)
 
     return Condition("the node to come back from its reboot", check)
 
 
-async def _responds(fleet: Fleet, machine: Machine) -> Unmet | None:
-    await (await fleet.client(machine)).version()
+async def _responds(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+    await (await client_pool.client(machine)).version()
     return None
 
 
-async def _booted(fleet: Fleet, machine: Machine) -> Unmet | None:
+async def _booted(client_pool: ClientPool, machine: Machine) -> Unmet | None:
     """Check for the running stage, which a control plane only reaches once etcd is up."""
     try:
-        status = await (await fleet.client(machine)).machine_status()
+        status = await (await client_pool.client(machine)).machine_status()
     except TalosError as error:
         if error.code in {Code.UNIMPLEMENTED, Code.NOT_FOUND}:
             return None  # this Talos version lacks the resource, so rely on the other conditions
@@ -92,13 +94,13 @@ async def _booted(fleet: Fleet, machine: Machine) -> Unmet | None:
         return None
     stage = _describe_stage(status)
     with contextlib.suppress(TalosError):
-        if "etcd" in stage and (await (await fleet.client(machine)).etcd_status()).is_learner:
+        if "etcd" in stage and (await (await client_pool.client(machine)).etcd_status()).is_learner:
             return Unmet(f"{stage}, and the etcd member is still a learner", _etcd_hint(machine))
     return Unmet(stage, f"see `talosctl -n {machine.address} services` and `talosctl -n {machine.address} dmesg`")
 
 
-async def _ready(fleet: Fleet, machine: Machine) -> Unmet | None:
-    status = await (await fleet.client(machine)).machine_status()
+async def _ready(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+    status = await (await client_pool.client(machine)).machine_status()
     if status.stage is Stage.RUNNING and status.ready:
         return None
     return Unmet(_describe_stage(status), f"see `talosctl -n {machine.address} dmesg`")
@@ -109,8 +111,8 @@ def _describe_stage(status: MachineStatus) -> str:
     return f"the machine stage is {status.stage.name.lower().replace('_', ' ')}" + (f" ({reasons})" if reasons else "")
 
 
-async def _time_synchronized(fleet: Fleet, machine: Machine) -> Unmet | None:
-    client = await fleet.client(machine)
+async def _time_synchronized(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+    client = await client_pool.client(machine)
     try:
         if await client.time_synchronised():
             return None
@@ -118,7 +120,9 @@ async def _time_synchronized(fleet: Fleet, machine: Machine) -> Unmet | None:
         if error.code in {Code.UNIMPLEMENTED, Code.NOT_FOUND}:
             return None
         raise
-    return Unmet(f"the clock is not synchronized: {clocks.told(await clocks.of_machine(client))}", clocks.CURE)
+    return Unmet(
+        f"the clock is not synchronized: {clocks.describe_times(await clocks.node_time(client))}", clocks.TIME_HINT
+    )
 
 
 def _unhealthy(machine: Machine, name: str, service: Service | None) -> Unmet | None:
@@ -132,12 +136,12 @@ def _unhealthy(machine: Machine, name: str, service: Service | None) -> Unmet | 
     return Unmet(state, f"see `talosctl -n {machine.address} logs {name}`")
 
 
-async def _etcd_healthy(fleet: Fleet, machine: Machine) -> Unmet | None:
-    return _unhealthy(machine, "etcd", (await (await fleet.client(machine)).services()).get("etcd"))
+async def _etcd_healthy(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+    return _unhealthy(machine, "etcd", (await (await client_pool.client(machine)).services()).get("etcd"))
 
 
-async def _kubelet_healthy(fleet: Fleet, machine: Machine) -> Unmet | None:
-    client = await fleet.client(machine)
+async def _kubelet_healthy(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+    client = await client_pool.client(machine)
     service = (await client.services()).get("kubelet")
     unmet = _unhealthy(machine, "kubelet", service)
     if service is None:
@@ -147,17 +151,17 @@ async def _kubelet_healthy(fleet: Fleet, machine: Machine) -> Unmet | None:
     return unmet and await kubelet.with_last_error(client, service, unmet)
 
 
-def votes(peers: Sequence[Machine]) -> Condition:
+def etcd_voter(peers: Sequence[Machine]) -> Condition:
     """Return the condition that the node is an etcd voter, in its own member list and in that of every peer."""
 
-    async def check(fleet: Fleet, machine: Machine) -> Unmet | None:
-        status = await (await fleet.client(machine)).etcd_status()
+    async def check(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+        status = await (await client_pool.client(machine)).etcd_status()
         if not status.leader:
             return Unmet(f"etcd on {machine.name} has no leader", _etcd_hint(machine))
-        lists = await asyncio.gather(*(_member_list(fleet, peer) for peer in (machine, *peers)))
+        lists = await asyncio.gather(*(_member_list(client_pool, peer) for peer in (machine, *peers)))
         for peer, members in zip((machine, *peers), lists, strict=True):
             if isinstance(members, TalosError):
-                return Unmet(f"cannot list the etcd members on {peer.name}: {members.message}", members.cure)
+                return Unmet(f"cannot list the etcd members on {peer.name}: {members.message}", members.hint)
             member = next((member for member in members if member.id == status.member_id), None)
             if member is None:
                 return Unmet(f"{peer.name} does not list {machine.name} as a member", _etcd_hint(peer))
@@ -168,30 +172,30 @@ def votes(peers: Sequence[Machine]) -> Condition:
     return Condition("the node to be a voting etcd member", check)
 
 
-async def _kubernetes_ready(fleet: Fleet, machine: Machine) -> Unmet | None:
+async def _kubernetes_ready(client_pool: ClientPool, machine: Machine) -> Unmet | None:
     """Query /readyz at the node's own address, not at the cluster endpoint."""
-    cure = f"see `talosctl -n {machine.address} containers -k` and the kube-apiserver logs"
+    hint = f"see `talosctl -n {machine.address} containers -k` and the kube-apiserver logs"
     try:
-        context = await fleet.kubernetes_context(machine)
-        address, port = str(machine.address), fleet.ports.kubernetes
-        readiness = await kubernetes.readyz(address, context, port=port, timeout=fleet.call_timeout)
+        context = await client_pool.kubernetes_context(machine)
+        address, port = str(machine.address), client_pool.ports.kubernetes
+        readiness = await kubernetes.readyz(address, context, port=port, timeout=client_pool.call_timeout)
     except CredentialsError as error:
-        return Unmet(str(error), cure)
+        return Unmet(str(error), hint)
     except kubernetes.KubernetesError as error:
-        fleet.forget_kubernetes(machine)
-        return Unmet(str(error), cure)
+        client_pool.forget_kubernetes(machine)
+        return Unmet(str(error), hint)
     if readiness.ready:
         return None
     if readiness.status == HTTPStatus.UNAUTHORIZED:
-        fleet.forget_kubernetes(machine)
+        client_pool.forget_kubernetes(machine)
     failing = f", failing: {', '.join(readiness.failing)}" if readiness.failing else ""
-    return Unmet(f"/readyz returned status {readiness.status}{failing}", cure)
+    return Unmet(f"/readyz returned status {readiness.status}{failing}", hint)
 
 
-async def _member_list(fleet: Fleet, machine: Machine) -> tuple[EtcdMember, ...] | TalosError:
+async def _member_list(client_pool: ClientPool, machine: Machine) -> tuple[EtcdMember, ...] | TalosError:
     """Return the member list of this node's etcd, or the error from querying it."""
     try:
-        return await (await fleet.client(machine)).etcd_members(local=True)
+        return await (await client_pool.client(machine)).etcd_members(local=True)
     except TalosError as error:
         return error
 
@@ -200,7 +204,7 @@ def _etcd_hint(machine: Machine) -> str:
     return f"see `talosctl -n {machine.address} etcd members` and `talosctl -n {machine.address} logs etcd`"
 
 
-ANSWERS = Condition("the Talos API to respond with the cluster's certificate", _responds)
+API_RESPONDS = Condition("the Talos API to respond with the cluster's certificate", _responds)
 BOOTED = Condition("the node to finish booting", _booted)
 READY = Condition("the node to be running and ready", _ready)
 TIME = Condition("the clock to be synchronized", _time_synchronized)
@@ -210,17 +214,17 @@ KUBELET = Condition("kubelet to be healthy", _kubelet_healthy)
 STATIC_PODS = Condition("the static pods to be ready", static_pods.unmet)
 USER_PODS = Condition("the changed static pods to run", user_pods.unmet)
 
-SERVES = (KUBELET, USER_PODS, STATIC_PODS, KUBERNETES)
+RUNS_KUBERNETES = (KUBELET, USER_PODS, STATIC_PODS, KUBERNETES)
 """A control plane runs Kubernetes with its current configuration. The order matters: /readyz is queried last, when
 the old API server is known to be gone."""
 
-WORKER = (ANSWERS, TIME, BOOTED, KUBELET, USER_PODS)
+WORKER = (API_RESPONDS, TIME, BOOTED, KUBELET, USER_PODS)
 """The conditions of a healthy worker."""
 
 
 def control_plane(peers: Sequence[Machine] = ()) -> tuple[Condition, ...]:
     """Return the conditions of a healthy control plane. Each of ``peers`` must list it as an etcd voter."""
-    return (ANSWERS, TIME, BOOTED, ETCD, votes(peers), *SERVES)
+    return (API_RESPONDS, TIME, BOOTED, ETCD, etcd_voter(peers), *RUNS_KUBERNETES)
 
 
 def control_plane_checks(control_planes: Sequence[Machine]) -> list[tuple[Machine, tuple[Condition, ...]]]:

@@ -66,10 +66,10 @@ class Connection:
 
     def __init__(self, node: str, address: str, port: int, context: ssl.SSLContext, relay_to: str | None) -> None:
         """The channel connects on the first call, and reconnects after a connection is lost."""
-        host, number = address_map.to(address, port)
+        host, number = address_map.resolve(address, port)
         self._node = node
-        self._endpoint = address_map.written(host, number)
-        self._port_forward_hint = _PORT_CLOSED if address_map.known(address, port) else None
+        self._endpoint = address_map.format_host_port(host, number)
+        self._port_forward_hint = _PORT_CLOSED if address_map.lookup(address, port) else None
         self._metadata = {"node": relay_to} if relay_to else {}
         self._closed_hint = (
             "retry; if this keeps happening, the node does not accept these credentials"
@@ -154,9 +154,9 @@ class Connection:
             raise self.error(_code(metadata.status.code), metadata.error)
         return parts[0]
 
-    def error(self, code: Code, message: str, *, cure: str | None = None) -> TalosError:
+    def error(self, code: Code, message: str, *, hint: str | None = None) -> TalosError:
         """Return a TalosError for this node."""
-        return TalosError(self._node, code, message, cure=cure)
+        return TalosError(self._node, code, message, hint=hint)
 
     def _require(self, response: Response | None) -> Response:
         if response is None:
@@ -183,13 +183,13 @@ class Connection:
         connected, within = self.channel.is_connected, f"{self._endpoint} within {timeout:g} s"
         if not (connected or was_accepted):
             return self.error(
-                Code.DEADLINE_EXCEEDED, f"no connection to {within}", cure=self._port_forward_hint or _OFF
+                Code.DEADLINE_EXCEEDED, f"no connection to {within}", hint=self._port_forward_hint or _OFF
             )
         if connected and "/Etcd" in method:
-            cure = _ETCD_WAITS if was_accepted else f"{_ETCD_WAITS}, and that the machine is still powered on"
-            return self.error(Code.DEADLINE_EXCEEDED, f"no response from etcd through {within}", cure=cure)
-        cure = self._port_forward_hint or (_HANGS if was_accepted else _STOPPED)
-        return self.error(Code.DEADLINE_EXCEEDED, f"no response from {within}", cure=cure)
+            hint = _ETCD_WAITS if was_accepted else f"{_ETCD_WAITS}, and that the machine is still powered on"
+            return self.error(Code.DEADLINE_EXCEEDED, f"no response from etcd through {within}", hint=hint)
+        hint = self._port_forward_hint or (_HANGS if was_accepted else _STOPPED)
+        return self.error(Code.DEADLINE_EXCEEDED, f"no response from {within}", hint=hint)
 
     def _translate(self, error: Exception) -> TalosError:
         match error:
@@ -198,9 +198,9 @@ class Connection:
             case GRPCError():
                 return self.error(error.status, error.message or "no error message")
             case ssl.SSLCertVerificationError():
-                cure = _VERIFY_HINTS.get(error.verify_code, _ANOTHER_CLUSTER)
+                hint = _VERIFY_HINTS.get(error.verify_code, _ANOTHER_CLUSTER)
                 return self.error(
-                    Code.UNAUTHENTICATED, f"certificate verification failed: {error.verify_message}", cure=cure
+                    Code.UNAUTHENTICATED, f"certificate verification failed: {error.verify_message}", hint=hint
                 )
             case ssl.SSLError():
                 reason = (error.reason or "handshake failed").lower().replace("_", " ")
@@ -209,9 +209,9 @@ class Connection:
                 reason = (error.strerror or str(error) or type(error).__name__).lower()
                 refused = isinstance(error, ConnectionRefusedError)
                 message = f"no connection to {self._endpoint}: {reason}"
-                return TalosError(self._node, Code.UNAVAILABLE, message, cure=self._port_forward_hint, refused=refused)
+                return TalosError(self._node, Code.UNAVAILABLE, message, hint=self._port_forward_hint, refused=refused)
         message = f"{self._endpoint} closed the connection during the call"
-        return self.error(Code.UNAVAILABLE, message, cure=self._closed_hint)
+        return self.error(Code.UNAVAILABLE, message, hint=self._closed_hint)
 
 
 async def _run(exchange: Callable[[], Awaitable[T]]) -> T:

@@ -6,7 +6,7 @@ from functools import cached_property
 
 from talos_stacks.clients.talos import tls
 from talos_stacks.clients.talos.errors import CredentialsError
-from talos_stacks.clients.talos.kubeadm import Access
+from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
 
 
 @dataclass(frozen=True)
@@ -19,14 +19,14 @@ class Credentials:
     ca: bytes = field(repr=False)
     crt: bytes = field(repr=False)
     key: bytes = field(repr=False)
-    kubeadm: Access | None = field(default=None, kw_only=True, repr=False)
+    kubeadm: KubeadmCredentials | None = field(default=None, kw_only=True, repr=False)
 
     def context(self) -> ssl.SSLContext:
         """Return the client TLS context. Raises CredentialsError."""
         return self._context
 
     @property
-    def access(self) -> Access:
+    def access(self) -> KubeadmCredentials:
         """The credentials for kubeadm control planes. Raises CredentialsError if there are none."""
         if self.kubeadm is None:
             raise CredentialsError("the CAs of the kubeadm cluster are not available")

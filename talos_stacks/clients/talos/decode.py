@@ -63,11 +63,11 @@ def stored_kubeconfig(spec: bytes) -> str | None:
         return None
 
 
-def applied(message: machine_pb2.ApplyConfiguration) -> models.Applied:
+def applied(message: machine_pb2.ApplyConfiguration) -> models.ApplyResult:
     """Convert the result of ApplyConfiguration. An unknown mode becomes AUTO."""
     known = {mode.value for mode in models.ApplyMode}
     mode = models.ApplyMode(message.mode) if message.mode in known else models.ApplyMode.AUTO
-    return models.Applied(mode=mode, details=message.mode_details, warnings=tuple(message.warnings))
+    return models.ApplyResult(mode=mode, details=message.mode_details, warnings=tuple(message.warnings))
 
 
 def service(message: machine_pb2.ServiceInfo) -> models.Service:
@@ -258,7 +258,7 @@ def layers(specs: Iterable[bytes]) -> dict[str, str]:
     return versions
 
 
-def installed(progress: Iterable[lifecycle_pb2.LifecycleServiceInstallProgress]) -> models.Installed:
+def installed(progress: Iterable[lifecycle_pb2.LifecycleServiceInstallProgress]) -> models.InstallResult:
     """Return the installer's exit code and its last lines of output."""
     lines, code = [], None
     for part in progress:
@@ -266,7 +266,7 @@ def installed(progress: Iterable[lifecycle_pb2.LifecycleServiceInstallProgress])
             code = part.exit_code
         elif part.message.strip():
             lines.append(part.message.strip())
-    return models.Installed(code, tuple(lines[-_LAST_LINES:]))
+    return models.InstallResult(code, tuple(lines[-_LAST_LINES:]))
 
 
 def component_image(component: Component, spec: bytes) -> str | None:

@@ -6,11 +6,13 @@ from collections.abc import Iterator
 
 from grpclib.const import Status
 
+from talos_stacks.deprecated import renamed
+
 Code = Status  # gRPC status codes
 
-SILENT = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
+NO_RESPONSE = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
 """Codes that mean that the node did not respond."""
-CUT_OFF = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED, Code.CANCELLED})
+INTERRUPTED = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED, Code.CANCELLED})
 """Codes of an interrupted call. The node may or may not have acted on it."""
 
 _PEM = re.compile(r"-----BEGIN [^-]*-----.*?(?:-----END [^-]*-----|\Z)", re.DOTALL)
@@ -29,28 +31,29 @@ _DEFAULT_HINTS = {
 }
 
 
+@renamed(cure="hint")
 class TalosError(Exception):
     """A failed Talos API call: the node, the gRPC code, the message and a hint.
 
     A node's message can quote its machine config, so anything that looks like a key or a token is redacted.
     """
 
-    def __init__(self, node: str, code: Code, message: str, *, cure: str | None = None, refused: bool = False) -> None:
-        """``cure`` defaults to the usual hint for the code. ``refused`` means that the TCP connection was refused."""
+    def __init__(self, node: str, code: Code, message: str, *, hint: str | None = None, refused: bool = False) -> None:
+        """``hint`` defaults to the usual hint for the code. ``refused`` means that the TCP connection was refused."""
         self.refused = refused
         self.node = node
         self.code = code
         self.message = redact(message)
-        self.cure = _DEFAULT_HINTS.get(code, "") if cure is None else cure
+        self.hint = _DEFAULT_HINTS.get(code, "") if hint is None else hint
         super().__init__(self.node, self.code, self.message)
 
     def __str__(self) -> str:
         line = f"{self.node}: {self.message} ({self.code.name})"
-        return f"{line}; {self.cure}" if self.cure else line
+        return f"{line}; {self.hint}" if self.hint else line
 
 
 @contextlib.contextmanager
-def may_be_heard() -> Iterator[None]:
+def ignore_lost_connection() -> Iterator[None]:
     """Ignore a lost connection during a call that stops the node or a service, because the call may have succeeded.
 
     The caller must check the node's state afterwards.
@@ -58,7 +61,7 @@ def may_be_heard() -> Iterator[None]:
     try:
         yield
     except TalosError as error:
-        if error.code not in CUT_OFF:
+        if error.code not in INTERRUPTED:
             raise
 
 
@@ -66,24 +69,25 @@ class CredentialsError(ValueError):
     """An unusable certificate or key. The message says which one, and never shows its content."""
 
 
+@renamed(cure="hint")
 class NotReady(Exception):  # noqa: N818 - describes the state of a node, not a program error
     """A node that did not meet a condition in time. ``also`` has the other nodes that failed the same wait."""
 
     def __init__(
-        self, node: str, waiting_for: str, seen: str, cure: str, *, waited: float = 0, also: "tuple[NotReady, ...]" = ()
+        self, node: str, waiting_for: str, seen: str, hint: str, *, waited: float = 0, also: "tuple[NotReady, ...]" = ()
     ) -> None:
         """``seen`` is the last observation, and ``waited`` is in seconds."""
         self.node = node
         self.waiting_for = waiting_for
         self.seen = redact(seen)
-        self.cure = cure
+        self.hint = hint
         self.waited = waited
         self.also = also
-        super().__init__(node, waiting_for, self.seen, cure)
+        super().__init__(node, waiting_for, self.seen, hint)
 
     def __str__(self) -> str:
         """Return one line for each node."""
-        line = f"{self.node}: waited {self.waited:.0f} s for {self.waiting_for}; last seen: {self.seen}; {self.cure}"
+        line = f"{self.node}: waited {self.waited:.0f} s for {self.waiting_for}; last seen: {self.seen}; {self.hint}"
         return "\n".join([line, *map(str, self.also)])
 
 

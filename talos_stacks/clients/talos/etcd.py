@@ -9,12 +9,12 @@ from talos_stacks.clients.talos import quorum
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.conditions import Condition, Unmet, in_maintenance
 from talos_stacks.clients.talos.credentials import Credentials
-from talos_stacks.clients.talos.errors import SILENT, Code, NotReady, TalosError
-from talos_stacks.clients.talos.members import Etcd, View
+from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, NotReady, TalosError
+from talos_stacks.clients.talos.members import EtcdCluster, NodeView
 from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus, Service
-from talos_stacks.clients.talos.polling import Patience, label, until_met
-from talos_stacks.clients.talos.pool import Fleet, Machine, has_talos, leaves
-from talos_stacks.clients.talos.quorum import Decision, Step
+from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
+from talos_stacks.clients.talos.pool import ClientPool, Machine, has_talos, is_leaving
+from talos_stacks.clients.talos.quorum import Decision, MemberOperation
 
 DATA = "/var/lib/etcd/member/snap/db"
 WAITS_FOR_QUORUM = "etcd fails its health check and serves no clients, as it does after starting without quorum"
@@ -28,19 +28,21 @@ class Existence:
     unknown: tuple[NotReady, ...] = ()
 
     @property
-    def yes(self) -> bool | None:
+    def exists(self) -> bool | None:
         """True if etcd exists, False if it certainly does not, and None if that is unknown."""
         return True if self.where else None if self.unknown else False
 
 
-async def existence(control_planes: Sequence[Machine], credentials: Credentials, *, patience: Patience) -> Existence:
+async def existence(
+    control_planes: Sequence[Machine], credentials: Credentials, *, wait_options: WaitOptions
+) -> Existence:
     """Poll until one control plane has etcd, all are known to have none, or the timeout expires.
 
     A node has no etcd if it is in maintenance mode, or if it has no etcd data and is waiting, or has given up waiting,
     to be bootstrapped or to join. The state of a node that is unreachable, returns an error or is booting is unknown.
     """
-    async with patience.fleet(credentials) as fleet:
-        pending = {asyncio.create_task(_detect_etcd(fleet, node, patience)): node for node in control_planes}
+    async with wait_options.client_pool(credentials) as client_pool:
+        pending = {asyncio.create_task(_detect_etcd(client_pool, node, wait_options)): node for node in control_planes}
         try:
             unknown: list[NotReady] = []
             for done in asyncio.as_completed(pending):
@@ -56,15 +58,15 @@ async def existence(control_planes: Sequence[Machine], credentials: Credentials,
             await asyncio.gather(*pending, return_exceptions=True)
 
 
-async def _detect_etcd(fleet: Fleet, node: Machine, patience: Patience) -> Machine | NotReady | None:
+async def _detect_etcd(client_pool: ClientPool, node: Machine, wait_options: WaitOptions) -> Machine | NotReady | None:
     """Return the node if it has etcd, None if it has none, and the NotReady error if its state is unknown."""
     has_etcd = False
 
-    async def probe(fleet: Fleet, node: Machine) -> Unmet | None:
+    async def probe(client_pool: ClientPool, node: Machine) -> Unmet | None:
         nonlocal has_etcd
-        if await in_maintenance(fleet, node):
+        if await in_maintenance(client_pool, node):
             return None
-        client = await fleet.client(node)
+        client = await client_pool.client(node)
         etcd = (await client.services()).get("etcd")
         has_etcd = (etcd is not None and etcd.state == "Running") or await client.has(DATA)
         if has_etcd or (etcd and (etcd.state == "Preparing" or failed_before_start(etcd))):
@@ -74,61 +76,61 @@ async def _detect_etcd(fleet: Fleet, node: Machine, patience: Patience) -> Machi
 
     condition = Condition("the node to report its etcd state, since a second bootstrap could split the cluster", probe)
     try:
-        await until_met(node, lambda: condition.unmet(fleet, node), patience)
+        await poll_until(node, lambda: condition.unmet(client_pool, node), wait_options)
     except NotReady as error:
         return error
     return node if has_etcd else None
 
 
-def reachable(fleet: Fleet, control_planes: Sequence[Machine]) -> list[Machine]:
+def reachable(client_pool: ClientPool, control_planes: Sequence[Machine]) -> list[Machine]:
     """Return the control planes that the client pool has credentials for."""
-    return [node for node in control_planes if has_talos(node) or fleet.opens_kubeadm]
+    return [node for node in control_planes if has_talos(node) or client_pool.has_kubeadm_credentials]
 
 
-async def views(fleet: Fleet, control_planes: Sequence[Machine]) -> list[View]:
+async def views(client_pool: ClientPool, control_planes: Sequence[Machine]) -> list[NodeView]:
     """Query every control plane in the stack file, and every etcd member that is not one of them.
 
     A control plane that is being removed is included only while it is still a member. Without kubeadm credentials,
     all kubeadm control planes are assumed to be gone.
     """
-    nodes = reachable(fleet, control_planes)
-    known = list(await asyncio.gather(*(_view(fleet, node) for node in nodes)))
-    if member_views := [member.view for member in Etcd.of(known).seats]:
-        known = [view for view, node in zip(known, nodes, strict=True) if view in member_views or not leaves(node)]
-    unknown = [_UnknownMember.of(state.member) for state in Etcd.of(known).strangers]
-    unknown_views = await asyncio.gather(*(_view(fleet, member) for member in unknown))
+    nodes = reachable(client_pool, control_planes)
+    known = list(await asyncio.gather(*(_view(client_pool, node) for node in nodes)))
+    if member_views := [member.view for member in EtcdCluster.of(known).members]:
+        known = [view for view, node in zip(known, nodes, strict=True) if view in member_views or not is_leaving(node)]
+    unknown = [_UnknownMember.of(state.info) for state in EtcdCluster.of(known).unknown_members]
+    unknown_views = await asyncio.gather(*(_view(client_pool, member) for member in unknown))
     return known + [replace(view, in_file=False) for view in unknown_views]
 
 
-async def _view(fleet: Fleet, machine: Machine) -> View:
-    view = View(machine.name, str(machine.address), up=None, has_talos=has_talos(machine))
+async def _view(client_pool: ClientPool, machine: Machine) -> NodeView:
+    view = NodeView(machine.name, str(machine.address), up=None, has_talos=has_talos(machine))
     logs = f"see `talosctl -n {machine.address} logs etcd`"
     try:
-        client = await fleet.client(machine)
+        client = await client_pool.client(machine)
         service = (await client.services()).get("etcd")
         if service is None or service.state != "Running":
             problem = f"etcd is {service.state}: {service.message}" if service else "the node has no etcd service"
-            cure = f"see `talosctl -n {machine.address} service etcd`"
-            return replace(view, up=False, said=problem, cure=cure)
+            hint = f"see `talosctl -n {machine.address} service etcd`"
+            return replace(view, up=False, problem=problem, hint=hint)
         status = await running_status(client, service)
         if status is None:
-            return replace(view, leaderless=True, said=WAITS_FOR_QUORUM, cure=logs)
+            return replace(view, leaderless=True, problem=WAITS_FOR_QUORUM, hint=logs)
         view = replace(view, status=status, member_id=status.member_id)
-        view = replace(view, leads=status.leader == status.member_id, leaderless=not status.leader)
+        view = replace(view, is_leader=status.leader == status.member_id, leaderless=not status.leader)
         # Talos lists the members only on a voter that has a leader. kubeadm's etcd is queried directly.
         if not status.is_learner and (status.leader or not view.has_talos):
             view = replace(view, members=await client.etcd_members(local=True))
-        is_stopping = view.has_talos and (await client.machine_status()).stage.ends
+        is_stopping = view.has_talos and (await client.machine_status()).stage.is_going_down
     except TalosError as error:
         timed_out = view.has_talos and error.code is Code.DEADLINE_EXCEEDED  # a second call would time out too
-        if not timed_out and await in_maintenance(fleet, machine):
-            return replace(view, up=False, said="the node is in maintenance mode", answers=False)
-        return replace(view, said=error.message, cure=error.cure, answers=error.code not in SILENT)
+        if not timed_out and await in_maintenance(client_pool, machine):
+            return replace(view, up=False, problem="the node is in maintenance mode", responds=False)
+        return replace(view, problem=error.message, hint=error.hint, responds=error.code not in NO_RESPONSE)
     if is_stopping:  # etcd stays healthy while the pods stop, but the shutdown cannot be canceled
-        cure = "wait until the node is back; power-cycle it if it hangs"
-        return replace(view, said="the node is rebooting or shutting down", cure=cure)
+        hint = "wait until the node is back; power-cycle it if it hangs"
+        return replace(view, problem="the node is rebooting or shutting down", hint=hint)
     if problem := member_problem(status) or ("" if service.up else "etcd is not healthy"):
-        return replace(view, said=problem, cure=logs)
+        return replace(view, problem=problem, hint=logs)
     return replace(view, up=True)
 
 
@@ -175,13 +177,13 @@ class _UnknownMember:
         return cls(f"{member.hostname or 'an unnamed member'} at {address}", address)
 
 
-async def wait_until_it_may(
-    step: Step,
+async def wait_for_quorum_check(
+    step: MemberOperation,
     machine: Machine,
     control_planes: Sequence[Machine],
     credentials: Credentials,
     *,
-    patience: Patience,
+    wait_options: WaitOptions,
     accept_loss: bool,
 ) -> Decision:
     """Wait until the quorum check lets a control plane reboot or leave. Raises NotReady, at once if waiting is useless.
@@ -192,14 +194,16 @@ async def wait_until_it_may(
     start = asyncio.get_running_loop().time()
 
     async def probe() -> Decision | Unmet:
-        decision = quorum.may(step, machine.name, await views(fleet, control_planes), accept_loss=accept_loss)
-        early = asyncio.get_running_loop().time() - start < patience.timeout / 2
-        if decision.yes and not (decision.while_down and early):
+        decision = quorum.check_quorum(
+            step, machine.name, await views(client_pool, control_planes), accept_loss=accept_loss
+        )
+        early = asyncio.get_running_loop().time() - start < wait_options.timeout / 2
+        if decision.allowed and not (decision.while_down and early):
             return decision
         waiting_for = f"etcd quorum to allow the node to {step.value}"
-        if decision.lasting:
-            raise NotReady(label(machine), waiting_for, decision.words, decision.cure)
-        return Unmet(decision.words, decision.cure, waiting_for)
+        if decision.is_final:
+            raise NotReady(label(machine), waiting_for, decision.message, decision.hint)
+        return Unmet(decision.message, decision.hint, waiting_for)
 
-    async with patience.fleet(credentials) as fleet:
-        return await until_met(machine, probe, patience)
+    async with wait_options.client_pool(credentials) as client_pool:
+        return await poll_until(machine, probe, wait_options)

@@ -23,7 +23,7 @@ class Response:
     body: bytes
 
 
-async def ask(
+async def fetch(
     address: str,
     port: int,
     context: ssl.SSLContext,
@@ -59,7 +59,7 @@ async def stream(
     request = httpx.Request(
         method,
         address_map.url(address, port) + path,
-        headers={"Host": address_map.written(address, port), "Connection": "close"},
+        headers={"Host": address_map.format_host_port(address, port), "Connection": "close"},
         content=body,
         extensions={"timeout": httpx.Timeout(timeout).as_dict()},
     )
@@ -90,7 +90,7 @@ async def certificate(address: str, port: int, *, within: float = 3.0) -> bytes 
     """Return a server's certificate as DER, without verifying it; None if the server is unreachable."""
     try:
         async with asyncio.timeout(within):
-            _, writer = await asyncio.open_connection(*address_map.to(address, port), ssl=tls.insecure_context())
+            _, writer = await asyncio.open_connection(*address_map.resolve(address, port), ssl=tls.insecure_context())
     except (OSError, TimeoutError):
         return None
     der: bytes | None = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)

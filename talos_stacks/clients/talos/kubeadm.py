@@ -27,7 +27,7 @@ _LIFETIME = datetime.timedelta(hours=12)
 
 
 @dataclass(frozen=True)
-class Authority:
+class CertificateAuthority:
     """A CA certificate and its key, as PEM. ``repr`` shows neither."""
 
     crt: bytes = field(repr=False)
@@ -63,22 +63,24 @@ class Authority:
 
 
 @dataclass(frozen=True)
-class Access:
+class KubeadmCredentials:
     """The etcd and Kubernetes CAs of a kubeadm cluster.
 
     ``token`` is the ID of the bootstrap token that Talos nodes join with, if it is known.
     """
 
-    etcd: Authority
-    kubernetes: Authority
+    etcd: CertificateAuthority
+    kubernetes: CertificateAuthority
     token: str = ""
 
     @classmethod
     def of(
         cls, etcd_crt: bytes, etcd_key: bytes, kubernetes_crt: bytes, kubernetes_key: bytes, *, token: str = ""
-    ) -> "Access":
+    ) -> "KubeadmCredentials":
         """Build it from PEM certificates and keys."""
-        return cls(Authority(etcd_crt, etcd_key), Authority(kubernetes_crt, kubernetes_key), token)
+        return cls(
+            CertificateAuthority(etcd_crt, etcd_key), CertificateAuthority(kubernetes_crt, kubernetes_key), token
+        )
 
     @cached_property
     def etcd_client(self) -> ssl.SSLContext:

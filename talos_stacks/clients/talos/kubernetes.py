@@ -75,7 +75,7 @@ async def readyz(
 async def get(address: str, context: ssl.SSLContext, path: str, *, port: int, timeout: float) -> dict[str, Any]:
     """Return an object or a list from the API server at an address; raises KubernetesError."""
     response = await _request(address, port, context, path, timeout)
-    endpoint = address_map.written(address, port)
+    endpoint = address_map.format_host_port(address, port)
     if response.status != HTTPStatus.OK:
         raise KubernetesError(f"{endpoint} returned status {response.status}")
     try:
@@ -85,9 +85,9 @@ async def get(address: str, context: ssl.SSLContext, path: str, *, port: int, ti
 
 
 async def _request(address: str, port: int, context: ssl.SSLContext, path: str, timeout: float) -> https.Response:
-    endpoint = address_map.written(address, port)
+    endpoint = address_map.format_host_port(address, port)
     try:
-        return await https.ask(address, port, context, path, timeout=timeout)
+        return await https.fetch(address, port, context, path, timeout=timeout)
     except TimeoutError:
         raise KubernetesError(f"no response from {endpoint} within {timeout:g} s") from None
     except ssl.SSLCertVerificationError as error:
@@ -108,7 +108,7 @@ def _readiness(response: https.Response) -> Readiness:
     return Readiness(ready=response.status == HTTPStatus.OK, status=response.status, failing=failing)
 
 
-def served_at(kubeconfig: str, url: str) -> str:
+def with_server(kubeconfig: str, url: str) -> str:
     """Return the kubeconfig with ``url`` as the server of its current context. Raises CredentialsError."""
     Identity.of(kubeconfig)
     document = yaml.safe_load(kubeconfig)

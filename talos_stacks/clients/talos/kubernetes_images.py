@@ -63,12 +63,12 @@ def with_image(configuration: str, component: Component, image: str) -> str:
 
 @dataclass(frozen=True)
 class Argument:
-    """A flag, feature gate or admission plugin that a machine config sets. ``place`` is its path in the config."""
+    """A flag, feature gate or admission plugin that a machine config sets. ``path`` is its path in the config."""
 
     component: str
     kind: str
     name: str
-    place: str
+    path: str
 
 
 def arguments(configuration: str) -> Iterator[Argument]:

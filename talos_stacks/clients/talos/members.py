@@ -8,13 +8,13 @@ from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus
 
 
 @dataclass(frozen=True)
-class View:
+class NodeView:
     """What one node reports about etcd.
 
     Attributes:
         up: True if its member is healthy, False if the node reports that no member runs, None if unknown.
         members: The node's own member list, or None if it returned none.
-        said: Why the member is not up. ``cure`` is the hint for that.
+        said: Why the member is not up. ``hint`` is the hint for that.
         answers: The node responds and may still have its data. False in maintenance mode, where the data is lost.
         in_file: The node is a control plane in the stack file, as opposed to an unknown member.
         leads: The member reports that it is the leader.
@@ -28,32 +28,32 @@ class View:
     up: bool | None
     members: tuple[EtcdMember, ...] | None = None
     member_id: int = 0
-    said: str = ""
-    cure: str = ""
-    answers: bool = True
+    problem: str = ""
+    hint: str = ""
+    responds: bool = True
     in_file: bool = True
-    leads: bool = False
+    is_leader: bool = False
     has_talos: bool = True
     status: EtcdStatus | None = None
     leaderless: bool = False
 
 
 @dataclass(frozen=True)
-class Seat:
+class MemberState:
     """An etcd member, and the view of the node that it runs on, if one matches."""
 
-    member: EtcdMember
-    view: View | None
+    info: EtcdMember
+    view: NodeView | None
 
     @property
     def name(self) -> str:
         """The member's name in messages."""
-        return self.view.name if self.view else f"{self.member.hostname or 'an unnamed member'} ({self.id})"
+        return self.view.name if self.view else f"{self.info.hostname or 'an unnamed member'} ({self.id})"
 
     @property
     def id(self) -> str:
         """The member ID in hexadecimal, as talosctl prints it."""
-        return f"{self.member.id:016x}"
+        return f"{self.info.id:016x}"
 
     @property
     def up(self) -> bool | None:
@@ -65,44 +65,44 @@ class Seat:
 class Reason:
     """A reason to block an operation, with a hint. ``unknown`` names the node if its state is merely unknown."""
 
-    words: str
-    cure: str
+    message: str
+    hint: str
     unknown: str = ""
 
 
 @dataclass(frozen=True)
-class Etcd:
-    """The etcd cluster according to all views. If the member lists differ, ``seats`` is their union."""
+class EtcdCluster:
+    """The etcd cluster according to all views. If the member lists differ, ``members`` is their union."""
 
-    views: tuple[View, ...]
-    seats: tuple[Seat, ...]
+    views: tuple[NodeView, ...]
+    members: tuple[MemberState, ...]
 
     @classmethod
-    def of(cls, views: Sequence[View]) -> "Etcd":
+    def of(cls, views: Sequence[NodeView]) -> "EtcdCluster":
         """Match members to nodes by the member ID that each node reports, or else by address."""
         members = {member.id: member for view in reversed(views) for member in view.members or ()}
-        return cls(tuple(views), tuple(Seat(member, _view_of(member, views)) for member in members.values()))
+        return cls(tuple(views), tuple(MemberState(member, _view_of(member, views)) for member in members.values()))
 
     @property
-    def voters(self) -> list[Seat]:
+    def voters(self) -> list[MemberState]:
         """The voting members."""
-        return [state for state in self.seats if not state.member.is_learner]
+        return [state for state in self.members if not state.info.is_learner]
 
     @property
-    def planes(self) -> list[View]:
+    def control_planes(self) -> list[NodeView]:
         """The views of the control planes in the stack file."""
         return [view for view in self.views if view.in_file]
 
     @property
-    def strangers(self) -> list[Seat]:
+    def unknown_members(self) -> list[MemberState]:
         """The members that are not control planes in the stack file."""
-        return [state for state in self.seats if not state.view or not state.view.in_file]
+        return [state for state in self.members if not state.view or not state.view.in_file]
 
     @property
-    def not_voting(self) -> list[View]:
+    def not_voting(self) -> list[NodeView]:
         """The control planes in the stack file that are not voters."""
         voting = [state.view for state in self.voters]
-        return [view for view in self.planes if view not in voting]
+        return [view for view in self.control_planes if view not in voting]
 
     @property
     def has_quorum(self) -> bool | None:
@@ -113,27 +113,29 @@ class Etcd:
 
     def doubts(self, besides: str = "") -> Iterator[Reason]:
         """Yield the reasons why the membership is unknown or unsettled, except those about the node ``besides``."""
-        yield from self.of_the_lists()
-        for view in self.planes:
+        yield from self.member_list_problems()
+        for view in self.control_planes:
             if view.up is None and view.name != besides and not (view.leaderless and self.has_quorum is False):
-                words = f"the state of {view.name} is unknown: {view.said}"
-                yield Reason(words, view.cure or "check its console", unknown=view.name)
-        for state in self.strangers:
+                words = f"the state of {view.name} is unknown: {view.problem}"
+                yield Reason(words, view.hint or "check its console", unknown=view.name)
+        for state in self.unknown_members:
             if state.name != besides:
-                yield stranger(state, self)
-        for state in self.seats:
-            if state.member.is_learner and state.name != besides and state.view and state.view.in_file:
-                cure = f"wait until it is promoted; if it does not catch up, rejoin it with {joining_anew(state.view)}"
-                yield Reason(f"{state.name} is still a learner", cure)
+                yield describe_unknown_member(state, self)
+        for state in self.members:
+            if state.info.is_learner and state.name != besides and state.view and state.view.in_file:
+                hint = (
+                    f"wait until it is promoted; if it does not catch up, rejoin it with {rejoin_command(state.view)}"
+                )
+                yield Reason(f"{state.name} is still a learner", hint)
 
-    def of_the_lists(self) -> Iterator[Reason]:
+    def member_list_problems(self) -> Iterator[Reason]:
         """Yield the reasons why there is no reliable member list."""
         lists = {view.name: _content(view.members) for view in self.views if view.members is not None}
         if self.has_quorum is False:
             yield self._quorum_loss()
         elif not lists:
-            cure = "run `talosctl etcd members` against each control plane, and restore quorum before any change"
-            yield Reason("no control plane returned the etcd member list", cure)
+            hint = "run `talosctl etcd members` against each control plane, and restore quorum before any change"
+            yield Reason("no control plane returned the etcd member list", hint)
         elif len(set(lists.values())) > 1:
             details = "; ".join(f"{name} has {_format_members(content)}" for name, content in lists.items())
             yield Reason(f"the member lists differ: {details}", "wait until they agree; see `talosctl etcd members`")
@@ -141,37 +143,37 @@ class Etcd:
     def _quorum_loss(self) -> Reason:
         """Describe an etcd in which no running member has a leader, and how to recover from it."""
         leaderless = ", ".join(view.name for view in self.views if view.leaderless)
-        down = [view for view in self.planes if not view.leaderless]
+        down = [view for view in self.control_planes if not view.leaderless]
         fix = "check the network between the control planes (port 2380) and `talosctl logs etcd`"
         if down:
             fix = f"bring back etcd on {', '.join(view.name for view in down)}"
-        lost = "".join(f" --lost {view.name}" for view in down if not view.answers)
+        lost = "".join(f" --lost {view.name}" for view in down if not view.responds)
         restore = f"if a majority of the members is permanently lost, run `talos-stacks etcd restore SNAPSHOT{lost}`"
         return Reason(f"quorum is lost: etcd on {leaderless} has no leader", f"{fix}; {restore}")
 
 
-def joining_anew(view: View) -> str:
+def rejoin_command(view: NodeView) -> str:
     """Return the command that wipes a non-voting node's etcd data, so that it joins again."""
     command = f"talosctl -n {view.address} reset --graceful=false --reboot --system-labels-to-wipe EPHEMERAL"
     erases = "which erases all of /var, including local volumes"
     return f"`{command}` (add `--system-labels-to-wipe ETCD` if etcd has its own partition), {erases}"
 
 
-def stranger(state: Seat, etcd: Etcd) -> Reason:
+def describe_unknown_member(state: MemberState, etcd: EtcdCluster) -> Reason:
     """Describe a member that is not in the stack file. Suggest removing it only if it does not respond."""
     view = state.view
     words = f"unknown member {state.name}{f' ({state.id})' if view else ''} counts toward quorum"
     if not view:
         return Reason(words, "check its console: it may still be running")
-    if view.answers:
+    if view.responds:
         return Reason(f"{words} and responds", _keep_hint(state, view, etcd))
-    endpoint = next((node.address for node in etcd.planes if node.up), "ADDRESS")
-    cure = f"if it is permanently lost, run `talosctl -n {endpoint} etcd remove-member {state.id}`"
-    return Reason(f"{words} and does not respond ({view.said})", cure)
+    endpoint = next((node.address for node in etcd.control_planes if node.up), "ADDRESS")
+    hint = f"if it is permanently lost, run `talosctl -n {endpoint} etcd remove-member {state.id}`"
+    return Reason(f"{words} and does not respond ({view.problem})", hint)
 
 
-def _keep_hint(state: Seat, view: View, etcd: Etcd) -> str:
-    if any(node.name == state.member.hostname for node in etcd.planes):
+def _keep_hint(state: MemberState, view: NodeView, etcd: EtcdCluster) -> str:
+    if any(node.name == state.info.hostname for node in etcd.control_planes):
         return (
             f"a node is identified by its address: put {view.address} back into the stack file; to change the"
             " address, remove the node from the cluster and add it as a new one"
@@ -182,7 +184,7 @@ def _keep_hint(state: Seat, view: View, etcd: Etcd) -> str:
     )
 
 
-def _view_of(member: EtcdMember, views: Sequence[View]) -> View | None:
+def _view_of(member: EtcdMember, views: Sequence[NodeView]) -> NodeView | None:
     hosts = {str(urlsplit(url).hostname) for url in member.peer_urls}
     by_id = [view for view in views if view.member_id == member.id]
     by_address = [view for view in views if view.address in hosts and view.member_id in {0, member.id}]

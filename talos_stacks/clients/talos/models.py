@@ -46,7 +46,7 @@ class Stage(Enum):
     UPGRADING = 8
 
     @property
-    def ends(self) -> bool:
+    def is_going_down(self) -> bool:
         """Whether the stage ends the current boot: a reboot, shutdown, reset or upgrade is in progress."""
         return self in (Stage.REBOOTING, Stage.SHUTTING_DOWN, Stage.RESETTING, Stage.UPGRADING)
 
@@ -63,7 +63,7 @@ class Version:
 
 
 @dataclass(frozen=True)
-class Applied:
+class ApplyResult:
     """The result of applying a machine config, or of a dry run."""
 
     mode: ApplyMode
@@ -72,11 +72,11 @@ class Applied:
 
 
 @dataclass(frozen=True)
-class Installed:
+class InstallResult:
     """The installer's exit code (None if it reported none) and its last lines of output."""
 
     exit_code: int | None
-    said: tuple[str, ...]
+    last_lines: tuple[str, ...]
 
 
 @dataclass(frozen=True)
@@ -170,7 +170,7 @@ class MachineStatus:
 
 
 @dataclass(frozen=True)
-class Running:
+class ComponentImage:
     """The image of a Kubernetes component, and the version of the Talos resource that specifies it."""
 
     image: str

@@ -10,13 +10,13 @@ from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.conditions import in_maintenance
 from talos_stacks.clients.talos.errors import Code, TalosError
 from talos_stacks.clients.talos.models import MachineStatus, Stage
-from talos_stacks.clients.talos.pool import Fleet, Machine
+from talos_stacks.clients.talos.pool import ClientPool, Machine
 
 _ACTIVE, _PERSISTENT = "v1alpha1", "persistent"
 
 
 @dataclass(frozen=True)
-class Report:
+class NodeReport:
     """The status of a node. A field is None if the node did not report it.
 
     Attributes:
@@ -38,16 +38,16 @@ class Report:
     certificate_until: datetime | None = None
 
 
-async def of(fleet: Fleet, machine: Machine) -> Report:
+async def query_node(client_pool: ClientPool, machine: Machine) -> NodeReport:
     """Query one node. Raises CredentialsError."""
-    client = await fleet.client(machine)
+    client = await client_pool.client(machine)
     try:
         version = (await client.version()).tag
     except TalosError as error:
-        if error.code is Code.UNAUTHENTICATED and await in_maintenance(fleet, machine):
-            return Report("the node is in maintenance mode and has no machine config", maintenance=True)
-        return Report(error.message)
-    report = Report(version=version, certificate_until=_expiry(client.certificate))
+        if error.code is Code.UNAUTHENTICATED and await in_maintenance(client_pool, machine):
+            return NodeReport("the node is in maintenance mode and has no machine config", maintenance=True)
+        return NodeReport(error.message)
+    report = NodeReport(version=version, certificate_until=_expiry(client.certificate))
     with contextlib.suppress(TalosError):
         status = await client.machine_status()
         report = replace(report, status=status)
@@ -57,7 +57,7 @@ async def of(fleet: Fleet, machine: Machine) -> Report:
     return await _with_configs(report, client)
 
 
-async def _with_configs(report: Report, client: Client) -> Report:
+async def _with_configs(report: NodeReport, client: Client) -> NodeReport:
     """Add the machine configs, which only os:admin may read."""
     try:
         texts = await client.machine_configurations()

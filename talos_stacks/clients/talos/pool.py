@@ -34,7 +34,7 @@ def has_talos(machine: Machine) -> bool:
     return bool(getattr(machine, "has_talos", True))
 
 
-def leaves(machine: Machine) -> bool:
+def is_leaving(machine: Machine) -> bool:
     """Return whether a machine is being removed: it is a kubeadm control plane, or has ``retire`` set."""
     return not has_talos(machine) or bool(getattr(machine, "retire", False))
 
@@ -47,7 +47,7 @@ class Ports:
     kubernetes: int = KUBERNETES_API_PORT
 
 
-class Fleet:
+class ClientPool:
     """An async context manager that keeps one client for each node, and connects on first use.
 
     ``call_timeout`` is in seconds, for each call. ``attempts`` is how often an interrupted call is tried.
@@ -73,7 +73,7 @@ class Fleet:
         await self._stack.aclose()
 
     @property
-    def opens_kubeadm(self) -> bool:
+    def has_kubeadm_credentials(self) -> bool:
         """Whether the pool has credentials for kubeadm control planes."""
         return self._credentials.kubeadm is not None
 
@@ -83,7 +83,7 @@ class Fleet:
         if has_talos(machine):
             return await self._client(machine, self._credentials)
         factory = partial(StackedEtcd, address, self._credentials, port=self.ports.talos, name=machine.name)
-        return await self.kept((address, "kubeadm"), partial(factory, timeout=self.call_timeout))
+        return await self.cached_client((address, "kubeadm"), partial(factory, timeout=self.call_timeout))
 
     async def anonymous(self, machine: Machine) -> Client:
         """Return a client without credentials, which only works in maintenance mode."""
@@ -93,9 +93,9 @@ class Fleet:
         address = str(machine.address)
         factory = partial(Client, address, credentials, port=self.ports.talos, name=machine.name)
         key = (address, "known" if credentials else "anonymous")
-        return await self.kept(key, partial(factory, timeout=self.call_timeout, attempts=self._attempts))
+        return await self.cached_client(key, partial(factory, timeout=self.call_timeout, attempts=self._attempts))
 
-    async def kept(self, key: Hashable, factory: Callable[[], AbstractAsyncContextManager[T]]) -> T:
+    async def cached_client(self, key: Hashable, factory: Callable[[], AbstractAsyncContextManager[T]]) -> T:
         """Return the client cached under ``key``, creating it on first use. It is closed with the pool."""
         if key not in self._clients:
             self._clients[key] = await self._stack.enter_async_context(factory())

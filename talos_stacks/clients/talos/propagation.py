@@ -30,5 +30,5 @@ async def is_pending(client: Client, source: Resource, acted: float) -> bool:
     """
     if not changed_since(source, acted):
         return False
-    now = await clocks.of_machine(client)
+    now = await clocks.node_time(client)
     return now is None or -_CLOCK_RESOLUTION <= now.timestamp() - source.changed <= _MAX_CONTROLLER_DELAY

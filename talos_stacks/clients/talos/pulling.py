@@ -1,23 +1,23 @@
 """Explain a failed image pull, and tell an unreachable registry from an unreachable node."""
 
-from talos_stacks.clients.talos.errors import SILENT, Code, TalosError
+from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, TalosError
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.clients.talos.pool import Fleet, Machine
+from talos_stacks.clients.talos.pool import ClientPool, Machine
 
 
-async def explain_failed_pull(fleet: Fleet, machine: Machine, image: str, error: TalosError) -> str:
+async def explain_failed_pull(client_pool: ClientPool, machine: Machine, image: str, error: TalosError) -> str:
     """Return why a node cannot pull an image, or an empty string if the node itself is unreachable or rebooting.
 
     Up to 1.13, Talos retries every failure but "not found" for 20 minutes and reports nothing meanwhile. A DNS,
     firewall, TLS or login problem therefore shows as a call that times out, or that a proxy cuts for being idle.
     """
-    if error.code not in SILENT:
+    if error.code not in NO_RESPONSE:
         return f"cannot pull {image}: {error.message}"
     try:
-        stage = (await (await fleet.client(machine)).machine_status()).stage
+        stage = (await (await client_pool.client(machine)).machine_status()).stage
     except TalosError:
         return ""
-    if error.code is Code.DEADLINE_EXCEEDED and not stage.ends:
+    if error.code is Code.DEADLINE_EXCEEDED and not stage.is_going_down:
         problem = "the pull timed out, although the node answers"
     elif stage is Stage.RUNNING:
         problem = f"the pull was cut off, although the node answers ({error.message})"

@@ -10,15 +10,15 @@ from ipaddress import ip_address
 from talos_stacks.clients.talos import etcd
 from talos_stacks.clients.talos.conditions import in_maintenance
 from talos_stacks.clients.talos.errors import TalosError
-from talos_stacks.clients.talos.members import Etcd
+from talos_stacks.clients.talos.members import EtcdCluster
 from talos_stacks.clients.talos.models import ClusterMember
-from talos_stacks.clients.talos.pool import Fleet, Machine
+from talos_stacks.clients.talos.pool import ClientPool, Machine
 
 
-class Remains(Enum):
+class EtcdDataState(Enum):
     """The state of etcd's data on a control plane. The values appear in messages."""
 
-    LIVES = "its etcd member has a leader"
+    HAS_LEADER = "its etcd member has a leader"
     HAS_DATA = "has etcd data, but its member has no leader"
     EMPTY = "has no etcd data and is waiting to be bootstrapped"
     FAILED = "has no etcd data, and its etcd service has failed"
@@ -26,29 +26,33 @@ class Remains(Enum):
 
 
 @dataclass(frozen=True)
-class Seen:
-    """The etcd data state of one node. ``said`` is a more specific description, if there is one."""
+class EtcdDataObservation:
+    """The etcd data state of one node. ``detail`` is a more specific description, if there is one."""
 
     machine: Machine
-    remains: Remains
-    said: str = ""
+    state: EtcdDataState
+    detail: str = ""
 
     def __str__(self) -> str:
-        return f"{self.machine.name}: {self.said or self.remains.value}"
+        return f"{self.machine.name}: {self.detail or self.state.value}"
 
 
-async def look(fleet: Fleet, control_planes: Sequence[Machine], lost: Collection[str]) -> list[Seen]:
+async def observe_cluster(
+    client_pool: ClientPool, control_planes: Sequence[Machine], lost: Collection[str]
+) -> list[EtcdDataObservation]:
     """Query every control plane and every unknown member. Nodes in ``lost`` are included only if they respond."""
-    cluster = Etcd.of(await etcd.views(fleet, control_planes))
+    cluster = EtcdCluster.of(await etcd.views(client_pool, control_planes))
     others = [
-        _UnknownMember(state.member.hostname or state.id, state.view.address)
-        for state in cluster.strangers
+        _UnknownMember(state.info.hostname or state.id, state.view.address)
+        for state in cluster.unknown_members
         if state.view
     ]
-    if not cluster.seats:
-        others = await _discovered(fleet, control_planes, [view for view in cluster.views if view.answers])
-    results = await asyncio.gather(*(of(fleet, machine) for machine in (*control_planes, *others)))
-    return [result for result in results if result.remains is not Remains.UNKNOWN or result.machine.name not in lost]
+    if not cluster.members:
+        others = await _discovered(client_pool, control_planes, [view for view in cluster.views if view.responds])
+    results = await asyncio.gather(*(observe_node(client_pool, machine) for machine in (*control_planes, *others)))
+    return [
+        result for result in results if result.state is not EtcdDataState.UNKNOWN or result.machine.name not in lost
+    ]
 
 
 @dataclass(frozen=True)
@@ -60,7 +64,7 @@ class _UnknownMember:
 
 
 async def _discovered(
-    fleet: Fleet, control_planes: Sequence[Machine], responding: Sequence[Machine]
+    client_pool: ClientPool, control_planes: Sequence[Machine], responding: Sequence[Machine]
 ) -> list[_UnknownMember]:
     """Return the other control planes that cluster discovery knows: without a leader, etcd lists no members.
 
@@ -70,7 +74,7 @@ async def _discovered(
     discovered: dict[str, _UnknownMember] = {}
     for machine in responding:
         with contextlib.suppress(TalosError):
-            for member in await (await fleet.client(machine)).cluster_members():
+            for member in await (await client_pool.client(machine)).cluster_members():
                 known = member.hostname in names or addresses.intersection(member.addresses)
                 if member.is_control_plane and member.addresses and not known:
                     discovered.setdefault(member.hostname, _UnknownMember(member.hostname, _nearest(member, machine)))
@@ -83,30 +87,34 @@ def _nearest(member: ClusterMember, machine: Machine) -> str:
     return min(member.addresses, key=lambda address: int(ip_address(address)) ^ own)
 
 
-async def of(fleet: Fleet, machine: Machine) -> Seen:
+async def observe_node(client_pool: ClientPool, machine: Machine) -> EtcdDataObservation:
     """Query one node."""
     try:
-        return await _query(fleet, machine)
+        return await _query(client_pool, machine)
     except TalosError as error:
-        if await in_maintenance(fleet, machine):
-            return Seen(machine, Remains.UNKNOWN, "the node is in maintenance mode and has no machine config")
-        return Seen(machine, Remains.UNKNOWN, error.message)
+        if await in_maintenance(client_pool, machine):
+            return EtcdDataObservation(
+                machine, EtcdDataState.UNKNOWN, "the node is in maintenance mode and has no machine config"
+            )
+        return EtcdDataObservation(machine, EtcdDataState.UNKNOWN, error.message)
 
 
-async def _query(fleet: Fleet, machine: Machine) -> Seen:
-    client = await fleet.client(machine)
+async def _query(client_pool: ClientPool, machine: Machine) -> EtcdDataObservation:
+    client = await client_pool.client(machine)
     service = (await client.services()).get("etcd")
     if service is None:
-        return Seen(machine, Remains.UNKNOWN, "the node has no etcd service yet")
+        return EtcdDataObservation(machine, EtcdDataState.UNKNOWN, "the node has no etcd service yet")
     if service.state == "Running":
         status = await etcd.running_status(client, service)
         if status is None:
-            return Seen(machine, Remains.HAS_DATA, f"has etcd data; {etcd.WAITS_FOR_QUORUM}")
-        return Seen(machine, Remains.LIVES if status.leader else Remains.HAS_DATA)
+            return EtcdDataObservation(machine, EtcdDataState.HAS_DATA, f"has etcd data; {etcd.WAITS_FOR_QUORUM}")
+        return EtcdDataObservation(machine, EtcdDataState.HAS_LEADER if status.leader else EtcdDataState.HAS_DATA)
     if await client.has(etcd.DATA):
-        return Seen(machine, Remains.HAS_DATA, f"has etcd data, and etcd is {service.state}: {service.message}")
+        return EtcdDataObservation(
+            machine, EtcdDataState.HAS_DATA, f"has etcd data, and etcd is {service.state}: {service.message}"
+        )
     if service.state == "Preparing":
-        return Seen(machine, Remains.EMPTY)
+        return EtcdDataObservation(machine, EtcdDataState.EMPTY)
     if etcd.failed_before_start(service):
-        return Seen(machine, Remains.FAILED)
-    return Seen(machine, Remains.UNKNOWN, f"etcd is {service.state}: {service.message}")
+        return EtcdDataObservation(machine, EtcdDataState.FAILED)
+    return EtcdDataObservation(machine, EtcdDataState.UNKNOWN, f"etcd is {service.state}: {service.message}")

@@ -73,7 +73,7 @@ class StackedEtcd(Client):
     async def _call(self, path: str, body: Mapping[str, Any] | None = None) -> dict[str, Any]:
         content = json.dumps(body or {}).encode()
         with _as_talos_error(self._name):
-            response = await https.ask(
+            response = await https.fetch(
                 self.address, PORT, self._etcd, f"/v3/{path}", method="POST", body=content, timeout=self._timeout
             )
             result: dict[str, Any] = json.loads(response.body)
@@ -90,7 +90,7 @@ def _as_talos_error(name: str) -> Iterator[None]:
         raise TalosError(name, Code.DEADLINE_EXCEEDED, "etcd does not respond") from None
     except ssl.SSLError as error:
         message = f"etcd rejects the client certificate, or has another CA: {error.reason}"
-        raise TalosError(name, Code.UNAUTHENTICATED, message, cure=_WRONG_CA) from None
+        raise TalosError(name, Code.UNAUTHENTICATED, message, hint=_WRONG_CA) from None
     except OSError:
         raise TalosError(name, Code.UNAVAILABLE, f"no connection to etcd on port {PORT}") from None
     except (ValueError, LookupError):
@@ -100,7 +100,7 @@ def _as_talos_error(name: str) -> Iterator[None]:
 def _etcd_error(name: str, body: Mapping[str, Any]) -> TalosError:
     code = body.get("code", body.get("grpc_code", Code.UNKNOWN.value))
     message = body.get("message") or body.get("error") or "etcd rejected the request"
-    return TalosError(name, Code(code), str(message), cure="")
+    return TalosError(name, Code(code), str(message), hint="")
 
 
 def _member(raw: Mapping[str, Any]) -> EtcdMember:

@@ -19,7 +19,7 @@ from talos_stacks.clients.talos.desired_pods import DesiredPod, desired_pods, ve
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import NodenameSpec, StaticPodStatusSpec
 from talos_stacks.clients.talos.models import Container
-from talos_stacks.clients.talos.pool import Fleet, Machine
+from talos_stacks.clients.talos.pool import ClientPool, Machine
 from talos_stacks.clients.talos.unmet import Unmet
 
 _NAMESPACE = "kube-system"
@@ -27,9 +27,9 @@ _MIRROR_PODS = f"/api/v1/namespaces/{_NAMESPACE}/pods?labelSelector=tier%3Dcontr
 Json = Mapping[str, Any]
 
 
-async def unmet(fleet: Fleet, machine: Machine) -> Unmet | None:
+async def unmet(client_pool: ClientPool, machine: Machine) -> Unmet | None:
     """Return the first static pod that is not current and ready. Raises TalosError."""
-    client = await fleet.client(machine)
+    client = await client_pool.client(machine)
     pods = await desired_pods(client)
     if isinstance(pods, Unmet):
         return pods
@@ -43,7 +43,7 @@ async def unmet(fleet: Fleet, machine: Machine) -> Unmet | None:
             return await _not_running(client, pod, own)
     node = running[pods[0].name].pod.removeprefix(f"{_NAMESPACE}/{pods[0].name}-")
     try:
-        listed = await _get(fleet, machine, _MIRROR_PODS + node)
+        listed = await _get(client_pool, machine, _MIRROR_PODS + node)
     except (kubernetes.KubernetesError, CredentialsError) as error:
         return _pod_unmet(client, pods[0], f"does not serve: {error}")
     mirrors = {f"{_NAMESPACE}/{item['metadata']['name']}": item for item in listed.get("items") or ()}
@@ -57,13 +57,13 @@ async def unmet(fleet: Fleet, machine: Machine) -> Unmet | None:
     return None
 
 
-async def _get(fleet: Fleet, machine: Machine, path: str) -> Json:
-    context = await fleet.kubernetes_context(machine)
+async def _get(client_pool: ClientPool, machine: Machine, path: str) -> Json:
+    context = await client_pool.kubernetes_context(machine)
     try:
-        port = fleet.ports.kubernetes
-        return await kubernetes.get(str(machine.address), context, path, port=port, timeout=fleet.call_timeout)
+        port = client_pool.ports.kubernetes
+        return await kubernetes.get(str(machine.address), context, path, port=port, timeout=client_pool.call_timeout)
     except kubernetes.KubernetesError:
-        fleet.forget_kubernetes(machine)
+        client_pool.forget_kubernetes(machine)
         raise
 
 

@@ -8,7 +8,7 @@ class Unmet:
     """A condition that does not hold: the observation, a hint, and a description of the awaited condition."""
 
     seen: str
-    cure: str
+    hint: str
     waiting_for: str = ""
     final: bool = False
     """Waiting cannot help, because the configuration itself is at fault."""

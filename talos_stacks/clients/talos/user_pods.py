@@ -15,16 +15,16 @@ from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import StaticPodSpec
 from talos_stacks.clients.talos.kubernetes_images import STATIC_PODS
 from talos_stacks.clients.talos.models import Container, Resource
-from talos_stacks.clients.talos.pool import Fleet, Machine
+from talos_stacks.clients.talos.pool import ClientPool, Machine
 from talos_stacks.clients.talos.propagation import changed_since
 from talos_stacks.clients.talos.unmet import Unmet
 
 _BUILT_IN = frozenset(component.name for component in STATIC_PODS)
 
 
-async def unmet(fleet: Fleet, machine: Machine) -> Unmet | None:
+async def unmet(client_pool: ClientPool, machine: Machine) -> Unmet | None:
     """Return the first changed pod whose new instance does not run. Raises TalosError."""
-    client = await fleet.client(machine)
+    client = await client_pool.client(machine)
     changed = await _changed_by_last_apply(client)
     containers = await client.containers() if changed else ()
     for resource in changed:
@@ -54,7 +54,7 @@ def _long_running(pod: Mapping[str, Any]) -> list[str]:
 async def _problem(client: Client, pod: Resource, containers: list[Container]) -> str:
     if running := next((container for container in containers if container.running), None):
         # No time limit: the kubelet ignores an invalid pod list, and the old container runs on.
-        old = changed_since(pod, await clocks.of_process(client, running.pid) + 1)
+        old = changed_since(pod, await clocks.process_start_time(client, running.pid) + 1)
         return "has not restarted with the new configuration yet" if old else ""
     error = await crashes.last_error(client, containers[0].path, container=True) if containers else ""
     return f"has exited; its last error: {error}" if error else "is not running"

@@ -9,28 +9,30 @@ from dataclasses import replace
 from talos_stacks.clients.talos.conditions import Condition, Unmet
 from talos_stacks.clients.talos.errors import NotReady, TalosError
 from talos_stacks.clients.talos.kubernetes_images import KUBELET
-from talos_stacks.clients.talos.polling import Patience, label, until_met
-from talos_stacks.clients.talos.pool import Fleet, Machine
+from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
+from talos_stacks.clients.talos.pool import ClientPool, Machine
 
 _TIMEOUT = 30.0  # seconds
 
 
-async def hand_off(fleet: Fleet, machine: Machine, patience: Patience) -> None:
+async def hand_off(client_pool: ClientPool, machine: Machine, wait_options: WaitOptions) -> None:
     """Move the VIP to another control plane if this one holds it. A failure is only reported: the change may fix it."""
     holds = None
     try:
-        if holds := await _holds_vip(fleet, machine):
-            await (await fleet.client(machine)).restart_service(KUBELET.name)
-            short = replace(patience, timeout=min(patience.timeout, _TIMEOUT))
-            await until_met(machine, lambda: _RELEASED.unmet(fleet, machine), short)
-            patience.report(f"{label(machine)}: moved the VIP to another control plane")
+        if holds := await _holds_vip(client_pool, machine):
+            await (await client_pool.client(machine)).restart_service(KUBELET.name)
+            short = replace(wait_options, timeout=min(wait_options.timeout, _TIMEOUT))
+            await poll_until(machine, lambda: _RELEASED.unmet(client_pool, machine), short)
+            wait_options.report(f"{label(machine)}: moved the VIP to another control plane")
     except (NotReady, TalosError):
         if holds:
-            patience.report(f"{label(machine)}: could not move the VIP, which is down while this API server restarts")
+            wait_options.report(
+                f"{label(machine)}: could not move the VIP, which is down while this API server restarts"
+            )
 
 
-async def _holds_vip(fleet: Fleet, machine: Machine) -> Unmet | None:
-    addresses = await (await fleet.client(machine)).resources("network-config", "AddressSpecs.net.talos.dev")
+async def _holds_vip(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+    addresses = await (await client_pool.client(machine)).resources("network-config", "AddressSpecs.net.talos.dev")
     return Unmet("the node holds the VIP", "") if any(name.startswith("vip/") for name in addresses) else None
 
 

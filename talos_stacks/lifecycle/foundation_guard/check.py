@@ -5,26 +5,26 @@ from collections.abc import Mapping
 
 from talos_stacks.clients.scaleway import Client, ScalewayError
 from talos_stacks.findings import join_names, plural
-from talos_stacks.lifecycle.errors import Refused
-from talos_stacks.lifecycle.foundation_guard.spec import MARK, stack_in
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, stack_from_tags
 
 
-async def nobody_stands_on(network: str, keys: Mapping[str, str]) -> None:
+async def require_unused_network(network: str, keys: Mapping[str, str]) -> None:
     """Raise Refused, naming the stacks, if clusters have addresses in the network, which is given as ``region/id``."""
     region, _, network_id = network.partition("/")
     by_stack: Counter[str] = Counter()
     try:
         async with Client(keys["secretKey"]) as api:
             path = f"/ipam/v1/regions/{region}/ips"
-            async for address in api.listed(path, "ips", private_network_id=network_id, tags=MARK):
-                by_stack[stack_in(address["tags"])] += 1
+            async for address in api.listed(path, "ips", private_network_id=network_id, tags=CLUSTER_TAG):
+                by_stack[stack_from_tags(address["tags"])] += 1
     except ScalewayError as error:
-        raise Refused(f"cannot check whether a cluster uses the foundation: {error}") from None
+        raise OperationError(f"cannot check whether a cluster uses the foundation: {error}") from None
     if by_stack:
         stacks = join_names(
             f"stack {stack} ({plural(count, 'address', 'addresses')})" for stack, count in sorted(by_stack.items())
         )
-        raise Refused(
+        raise OperationError(
             f"private network {network} is still used by {stacks}; nothing was deleted."
             f" Destroy that stack first: `talos-stacks destroy --stack {min(by_stack)}`"
         )

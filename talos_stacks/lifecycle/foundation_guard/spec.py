@@ -5,25 +5,25 @@ from functools import partial
 from types import NoneType
 from typing import Any
 
-from talos_stacks.lifecycle.provider.inputs import Kinds, mistakes
+from talos_stacks.lifecycle.provider.inputs import PropertyTypes, check_inputs
 
-MARK = "talos-stacks"
+CLUSTER_TAG = "talos-stacks"
 """The tag that the guard searches for."""
 _STACK = "stack="
-_TYPES: Kinds = {"network": str, "gateway": (str, NoneType)}
+_TYPES: PropertyTypes = {"network": str, "gateway": (str, NoneType)}
 
 
-def marks_of(stack: str) -> tuple[str, str]:
+def tags_for_stack(stack: str) -> tuple[str, str]:
     """Return the tags for the resources that a stack's cluster reserves."""
-    return MARK, f"{_STACK}{stack}"
+    return CLUSTER_TAG, f"{_STACK}{stack}"
 
 
-def stack_in(tags: Sequence[str]) -> str:
+def stack_from_tags(tags: Sequence[str]) -> str:
     """Return the name of the stack in a resource's tags."""
     return next((tag.removeprefix(_STACK) for tag in tags if tag.startswith(_STACK)), "another stack")
 
 
-failures = partial(mistakes, kinds=_TYPES, resource="Guard")
+failures = partial(check_inputs, kinds=_TYPES, resource="Guard")
 """Yields the property and the reason for each invalid input."""
 
 

@@ -2,7 +2,7 @@
 
 import struct
 
-HEAD = 512
+HEADER_BYTES = 512
 """Bytes needed to identify an image. A qcow2 header has 104, and a raw disk's boot signature ends at 512."""
 _MAGIC = b"QFI\xfb"
 _OTHER_FORMATS = {
@@ -22,7 +22,7 @@ _V3_HEADER_SIZE = 104
 """The header size in bytes, from version 3 on."""
 
 
-def fault(head: bytes, largest: int) -> str:
+def import_problem(head: bytes, largest: int) -> str:
     """Return why an image with these first bytes cannot be imported to a disk of ``largest`` bytes, or an empty string.
 
     The header layout is documented in QEMU's docs/interop/qcow2.

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Self
 
-from talos_stacks.lifecycle.provider.inputs import Kinds, mistakes
+from talos_stacks.lifecycle.provider.inputs import PropertyTypes, check_inputs
 
-_TYPES: Kinds = {"url": str, "endpoint": str, "region": str, "bucket": str, "key": str, "largest": int}
-PLACE = ("endpoint", "bucket", "key")
+_TYPES: PropertyTypes = {"url": str, "endpoint": str, "region": str, "bucket": str, "key": str, "largest": int}
+LOCATION_KEYS = ("endpoint", "bucket", "key")
 """The properties that locate the file. The key identifies the image, so a new URL is only a new source for it."""
 
 
@@ -29,15 +29,15 @@ class ImageFile:
         return cls(**{name: values[name] for name in _TYPES})
 
     @property
-    def place(self) -> str:
+    def location(self) -> str:
         """The file's ``s3://`` URL, for messages."""
         return f"s3://{self.bucket}/{self.key}"
 
 
-failures = partial(mistakes, kinds=_TYPES, resource="ImageFile")
+failures = partial(check_inputs, kinds=_TYPES, resource="ImageFile")
 """Yields the property and the reason for each invalid input."""
 
 
-def moved(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
+def changed_location(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
     """Return the changed properties that give the file a new location."""
-    return [name for name in PLACE if state.get(name) != inputs.get(name)]
+    return [name for name in LOCATION_KEYS if state.get(name) != inputs.get(name)]

@@ -11,9 +11,9 @@ import obstore
 from obstore.exceptions import BaseError
 from obstore.store import S3Store
 
-from talos_stacks.clients.talos.polling import saying
-from talos_stacks.lifecycle.errors import Refused
-from talos_stacks.lifecycle.images.qcow2 import HEAD, fault
+from talos_stacks.clients.talos.polling import report_heartbeats
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.images.qcow2 import HEADER_BYTES, import_problem
 from talos_stacks.lifecycle.images.spec import ImageFile
 
 Report = Callable[[str], None]
@@ -29,13 +29,15 @@ async def upload(file: ImageFile, keys: Mapping[str, str], report: Report) -> st
     async with httpx.AsyncClient(timeout=_TIMEOUT, follow_redirects=True) as client:
         with _translate_errors(file):
             head, size = await _read_header(client, file.url)
-            if problem := fault(head, file.largest):
-                raise Refused(f"{file.url} {problem}; nothing was uploaded")
+            if problem := import_problem(head, file.largest):
+                raise OperationError(f"{file.url} {problem}; nothing was uploaded")
             if existing := await _existing_checksum(store, file.key, size):
-                report(f"{file.place} is already uploaded ({size} bytes)")
+                report(f"{file.location} is already uploaded ({size} bytes)")
                 return existing
             source = _Download(client, file.url)
-            async with saying(report, lambda waited: f"{source.done * 100 // size} % uploaded after {waited:.0f} s"):
+            async with report_heartbeats(
+                report, lambda waited: f"{source.done * 100 // size} % uploaded after {waited:.0f} s"
+            ):
                 await obstore.put_async(store, file.key, source.chunks())
             checksum = source.checksum.hexdigest()
             await obstore.put_async(store, f"{file.key}{_CHECKSUM}", f"{checksum}  {file.key}\n".encode())
@@ -72,19 +74,19 @@ class _Download:
 
 async def _read_header(client: httpx.AsyncClient, url: str) -> tuple[bytes, int]:
     """Return a file's first bytes and its size. If the server ignores the Range header, stop reading early."""
-    async with client.stream("GET", url, headers={"Range": f"bytes=0-{HEAD - 1}"}) as response:
+    async with client.stream("GET", url, headers={"Range": f"bytes=0-{HEADER_BYTES - 1}"}) as response:
         response.raise_for_status()
         head = b""
         async for chunk in response.aiter_bytes():
             head += chunk
-            if len(head) >= HEAD:
+            if len(head) >= HEADER_BYTES:
                 break
         total = response.headers.get("Content-Range", "").rpartition("/")[2] or response.headers.get(
             "Content-Length", ""
         )
         if not total.isdecimal():
-            raise Refused(f"{url}: the server does not report the file size")
-        return head[:HEAD], int(total)
+            raise OperationError(f"{url}: the server does not report the file size")
+        return head[:HEADER_BYTES], int(total)
 
 
 async def _existing_checksum(store: S3Store, key: str, size: int) -> str:
@@ -101,7 +103,7 @@ async def _existing_checksum(store: S3Store, key: str, size: int) -> str:
 def _store(file: ImageFile, keys: Mapping[str, str]) -> S3Store:
     """Open the bucket with the stack's keys, ignoring any credentials in the environment."""
     if missing := [name for name in ("accessKey", "secretKey") if name not in keys]:
-        raise Refused(f"the provider configuration is missing {', '.join(missing)}")
+        raise OperationError(f"the provider configuration is missing {', '.join(missing)}")
     credentials: Any = {
         "access_key_id": keys["accessKey"],
         "secret_access_key": keys["secretKey"],
@@ -123,9 +125,11 @@ def _translate_errors(file: ImageFile) -> Iterator[None]:
     try:
         yield
     except httpx.HTTPStatusError as error:
-        raise Refused(f"{file.url}: the server returned status {error.response.status_code}") from None
+        raise OperationError(f"{file.url}: the server returned status {error.response.status_code}") from None
     except httpx.HTTPError as error:
-        raise Refused(f"{file.url}: {error or type(error).__name__}; run the same command again to retry") from None
+        raise OperationError(
+            f"{file.url}: {error or type(error).__name__}; run the same command again to retry"
+        ) from None
     except BaseError as error:
         message = " ".join(str(error).partition("Debug source")[0].split())
-        raise Refused(f"{file.place}: {type(error).__name__}: {message}") from None
+        raise OperationError(f"{file.location}: {type(error).__name__}: {message}") from None

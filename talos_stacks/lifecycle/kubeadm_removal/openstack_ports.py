@@ -5,27 +5,27 @@ from dataclasses import replace
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.clients.openstack import CloudError, Session, expect
+from talos_stacks.clients.openstack import CloudError, Session, require_success
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import Patience, until_met
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.clients.talos.polling import WaitOptions, poll_until
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import Machine
 
 _ALREADY_DONE = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
 """Statuses of a deletion that has finished or is in progress. The next poll shows which."""
 
 
-class Place:
+class ServerNetwork:
     """The network resources of one machine. Methods raise NotReady and Refused.
 
     ``server`` is its OpenStack server ID. If that is empty, the operator has to free the port.
     """
 
-    def __init__(self, session: Session, machine: Machine, server: str, patience: Patience) -> None:
+    def __init__(self, session: Session, machine: Machine, server: str, wait_options: WaitOptions) -> None:
         self._session = session
         self._machine = machine
         self._server = server
-        self._patience = patience
+        self._wait_options = wait_options
 
     async def leave_pool(self) -> None:
         """Remove the machine from the stack's load balancer pool, if there is one."""
@@ -51,7 +51,7 @@ class Place:
             "network", f"/v2.0/ports?{f'id={reused_port}' if reused_port else by_address}", "ports"
         )
         if reused_port and not matches:
-            raise Refused(
+            raise OperationError(
                 f"port {reused_port} does not exist: OpenStack deletes a port that it created together with a server;"
                 f" remove `port` from the node with the address {address} to get a new one"
             )
@@ -72,13 +72,13 @@ class Place:
                 unmet = Unmet(str(error), "check that the stack's OpenStack credentials allow this")
             return unmet and replace(unmet, waiting_for=what)
 
-        await until_met(self._machine, probe, self._patience)
+        await poll_until(self._machine, probe, self._wait_options)
 
     async def _list(self, service: str, path: str, name: str) -> list[dict[str, Any]]:
         response = await self._session.call(service, "GET", path)
-        return list(expect(response, f"list {name}").json()[name])
+        return list(require_success(response, f"list {name}").json()[name])
 
     async def _delete(self, service: str, path: str, what: str) -> None:
         response = await self._session.call(service, "DELETE", path)
         if response.status_code not in _ALREADY_DONE:
-            expect(response, what)
+            require_success(response, what)

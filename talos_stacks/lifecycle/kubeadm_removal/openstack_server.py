@@ -3,8 +3,8 @@
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.clients.openstack import CloudError, Session, expect
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.clients.openstack import CloudError, Session, require_success
+from talos_stacks.lifecycle.errors import OperationError
 
 _OFF = frozenset({"SHUTOFF", "SHELVED", "SHELVED_OFFLOADED", "SOFT_DELETED", "DELETED"})
 
@@ -17,7 +17,7 @@ class Server:
         self._id = server_id
         self._address = address
 
-    async def life(self) -> str:
+    async def running_evidence(self) -> str:
         """Describe the server's status if it is on; empty if it is off or deleted. Raises CloudError and Refused."""
         server = await self._get()
         return "" if server is None or server["status"] in _OFF else f"the server is {server['status']}"
@@ -33,18 +33,18 @@ class Server:
         path = f"/servers/{self._id}/action"
         response = await self._session.call("compute", "POST", path, {"os-stop": None})
         if response.status_code != HTTPStatus.CONFLICT:  # already stopping, or busy with another task
-            expect(response, "stop the server")
+            require_success(response, "stop the server")
 
     async def _get(self) -> dict[str, Any] | None:
         """Return the server, or None if it does not exist."""
         response = await self._session.call("compute", "GET", f"/servers/{self._id}")
         if response.status_code == HTTPStatus.NOT_FOUND:
             return None
-        server: dict[str, Any] = expect(response, "show the server").json()["server"]
+        server: dict[str, Any] = require_success(response, "show the server").json()["server"]
         addresses = [str(entry["addr"]) for network in server["addresses"].values() for entry in network]
         if self._address not in addresses and server["status"] not in _OFF:
             actual = ", ".join(addresses) or "no address"
-            raise Refused(
+            raise OperationError(
                 f"server {self._id} has {actual}, not {self._address}: it is a different machine and was not touched;"
                 " correct kubeadm.nodes in the stack file"
             )

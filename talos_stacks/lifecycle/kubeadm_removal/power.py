@@ -4,9 +4,9 @@ import asyncio
 
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import Patience, label, until_met
+from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server
-from talos_stacks.lifecycle.kubeadm_removal.spec import Departure
+from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.ports import KUBERNETES_API_PORT
 
@@ -22,30 +22,32 @@ _CLOUD_HINT = "check `openstack server show {}`, or stop the server in OpenStack
 class Power:
     """The power state of one machine. ``cloud`` is the OpenStack session that can stop its server, if any."""
 
-    def __init__(self, removal: Departure, node: MachineNode, patience: Patience, cloud: Session | None) -> None:
+    def __init__(
+        self, removal: KubeadmRemoval, node: MachineNode, wait_options: WaitOptions, cloud: Session | None
+    ) -> None:
         self._machine = removal.machine
         self._node = node
-        self._patience = patience
+        self._wait_options = wait_options
         session = cloud if removal.server else None
         self._server = Server(session, removal.server, removal.machine.address) if session else None
         self._hint = _CLOUD_HINT.format(removal.server) if session else _MANUAL_HINT
         self.was_on = False
         """Whether any of its ports has ever accepted a connection from here."""
 
-    async def check(self) -> None:
+    async def wait_for_cloud(self) -> None:
         """Wait until OpenStack responds. Raises NotReady, or Refused if the server is a different machine."""
 
         async def probe() -> Unmet | None:
             try:
                 if self._server:
-                    await self._server.life()
+                    await self._server.running_evidence()
             except CloudError as error:
                 return Unmet(str(error), self._hint, "OpenStack to respond")
             return None
 
-        await until_met(self._machine, probe, self._patience)
+        await poll_until(self._machine, probe, self._wait_options)
 
-    async def life(self) -> str:
+    async def running_evidence(self) -> str:
         """Return the evidence that the machine is on; empty if it is off. Raises Refused for a wrong server.
 
         Closed ports only prove that it is off if they were open before, because a firewall may block them.
@@ -57,16 +59,16 @@ class Power:
             return f"{listening[0]} accepts connections"
         if self._server:
             try:
-                return await self._server.life()
+                return await self._server.running_evidence()
             except CloudError as error:
                 return str(error)
         node = None if self.was_on else await self._node.read()
         return "Kubernetes reports its Node as ready" if node and node.ready else ""
 
-    async def end(self) -> None:
+    async def power_off(self) -> None:
         """Stop the server, or ask the operator to power it off, and wait for that. Raises NotReady and Refused."""
         action = "stopping its server" if self._server else f"ready for shutdown: {self._hint}"
-        self._patience.report(f"{label(self._machine)}: {action}")
+        self._wait_options.report(f"{label(self._machine)}: {action}")
 
         async def probe() -> Unmet | None:
             if self._server:
@@ -74,10 +76,10 @@ class Power:
                     await self._server.stop()
                 except CloudError as error:
                     return Unmet(str(error), self._hint, "the server to stop")
-            evidence = await self.life()
+            evidence = await self.running_evidence()
             return Unmet(evidence, self._hint, "the machine to be powered off") if evidence else None
 
-        await until_met(self._machine, probe, self._patience)
+        await poll_until(self._machine, probe, self._wait_options)
 
 
 async def _is_port_open(address: str, port: int) -> bool:

@@ -7,15 +7,15 @@ from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.openstack import Cloud, Session
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import Patience, Report, label, until_met
-from talos_stacks.clients.talos.pool import Fleet, has_talos
-from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import Place
+from talos_stacks.clients.talos.polling import Report, WaitOptions, label, poll_until
+from talos_stacks.clients.talos.pool import ClientPool, has_talos
+from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.power import Power
-from talos_stacks.lifecycle.kubeadm_removal.spec import Departure
-from talos_stacks.lifecycle.kubeadm_removal.steps import Seen, Step, next_step
-from talos_stacks.lifecycle.kubeadm_removal.verify import serves_alike
-from talos_stacks.lifecycle.node.etcd_member import EtcdSeat
-from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, at_work
+from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
+from talos_stacks.lifecycle.kubeadm_removal.steps import KubeadmObservation, KubeadmRemovalStep, next_step
+from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
+from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
 from talos_stacks.lifecycle.node.spec import Machine
 
 _JOIN_HINT = (
@@ -25,18 +25,20 @@ _JOIN_HINT = (
 _QUORUM_HINT = "restore quorum first; see `etcdctl endpoint status --cluster` on each control plane"
 
 
-async def depart(removal: Departure, credentials: Credentials, report: Report, cloud: str = "") -> None:
+async def remove_kubeadm_machine(
+    removal: KubeadmRemoval, credentials: Credentials, report: Report, cloud: str = ""
+) -> None:
     """Remove the machine, or resume its removal. ``cloud`` is the OpenStack configuration, if any. Raises Refused."""
-    async with at_work(removal.timeout, credentials, report) as (fleet, patience):
-        await _Removal(removal, fleet, patience, cloud).run()
+    async with operation_context(removal.timeout, credentials, report) as (client_pool, wait_options):
+        await _Removal(removal, client_pool, wait_options, cloud).run()
 
 
-async def is_back(removal: Departure, credentials: Credentials) -> bool | None:
+async def is_back(removal: KubeadmRemoval, credentials: Credentials) -> bool | None:
     """Return whether a removed machine has registered its Node again; None if that is unknown."""
-    patience = Patience(timeout=15)
+    wait_options = WaitOptions(timeout=15)
     try:
-        async with patience.fleet(credentials) as fleet:
-            node = await MachineNode(removal, fleet, patience).read()
+        async with wait_options.client_pool(credentials) as client_pool:
+            node = await MachineNode(removal, client_pool, wait_options).read()
     except (NotReady, TalosError, CredentialsError, KubernetesError):
         return None
     return node is not None and (node.is_foreign or not removal.address_is_kept)
@@ -45,35 +47,35 @@ async def is_back(removal: Departure, credentials: Credentials) -> bool | None:
 class _Removal:
     """The removal of one kubeadm machine."""
 
-    def __init__(self, removal: Departure, fleet: Fleet, patience: Patience, cloud: str) -> None:
+    def __init__(self, removal: KubeadmRemoval, client_pool: ClientPool, wait_options: WaitOptions, cloud: str) -> None:
         self._removal = removal
         self._machine = removal.machine
-        self._fleet = fleet
-        self._patience = patience
-        self._node = MachineNode(removal, fleet, patience)
-        self._successor = MachineNode(replace(removal, machine=removal.successor), fleet, patience)
-        self._membership = EtcdSeat(removal, fleet, patience)
+        self._client_pool = client_pool
+        self._wait_options = wait_options
+        self._node = MachineNode(removal, client_pool, wait_options)
+        self._successor = MachineNode(replace(removal, machine=removal.successor), client_pool, wait_options)
+        self._membership = EtcdMembership(removal, client_pool, wait_options)
         session = Session(Cloud.of(cloud)) if cloud else None
-        self._power = Power(removal, self._node, patience, session)
-        self._network = Place(session, self._machine, removal.server, patience) if session else None
-        self._steps: Mapping[Step, Callable[[], Awaitable[None]]] = {
-            Step.SWITCH_OFF: self._drain_and_power_off,
-            Step.LEAVE: self._drain_and_leave_etcd,
-            Step.REMOVE: self._membership.be_removed,
-            Step.DELETE_NODE: self._node.delete,
+        self._power = Power(removal, self._node, wait_options, session)
+        self._network = ServerNetwork(session, self._machine, removal.server, wait_options) if session else None
+        self._steps: Mapping[KubeadmRemovalStep, Callable[[], Awaitable[None]]] = {
+            KubeadmRemovalStep.POWER_OFF: self._drain_and_power_off,
+            KubeadmRemovalStep.LEAVE: self._drain_and_leave_etcd,
+            KubeadmRemovalStep.REMOVE: self._membership.force_remove,
+            KubeadmRemovalStep.DELETE_NODE: self._node.delete,
         }
 
     async def run(self) -> None:
         """Take steps until there is nothing left to do."""
         if self._removal.address_is_kept and await self._is_replaced():
             return
-        await self._power.check()
+        await self._power.wait_for_cloud()
         while True:
             step = next_step(await self._observe())
-            if step is Step.NOTHING:
+            if step is KubeadmRemovalStep.NOTHING:
                 await self._release_network()
                 return
-            self._patience.report(f"{label(self._machine)}: next: {step.value}")
+            self._wait_options.report(f"{label(self._machine)}: next: {step.value}")
             await self._steps[step]()
 
     async def _is_replaced(self) -> bool:
@@ -83,33 +85,33 @@ class _Removal:
         """
         successor = Machine(self._machine.name, self._machine.address)
         try:
-            await (await self._fleet.client(successor)).version()
+            await (await self._client_pool.client(successor)).version()
         except TalosError:
             return False
         return True
 
-    async def _observe(self) -> Seen:
-        async def probe() -> Seen | Unmet:
+    async def _observe(self) -> KubeadmObservation:
+        async def probe() -> KubeadmObservation | Unmet:
             membership = await self._membership.membership() if self._removal.is_control_plane else (False, 0)
             if membership is None:
                 return Unmet("no control plane returned it", _QUORUM_HINT, "the etcd member list")
-            evidence = await self._power.life()
+            evidence = await self._power.running_evidence()
             if evidence and self._removal.is_control_plane and not self._power.was_on:
-                cure = "make its ports reachable from here; if it is off, Kubernetes notices within a minute"
-                return Unmet(f"none of its ports is open, but {evidence}", cure, "the machine to respond or to be off")
-            return Seen(bool(evidence), *membership, node=await self._node.read() is not None)
+                hint = "make its ports reachable from here; if it is off, Kubernetes notices within a minute"
+                return Unmet(f"none of its ports is open, but {evidence}", hint, "the machine to respond or to be off")
+            return KubeadmObservation(bool(evidence), *membership, node=await self._node.read() is not None)
 
-        return await until_met(self._machine, probe, self._patience)
+        return await poll_until(self._machine, probe, self._wait_options)
 
     async def _drain_and_power_off(self) -> None:
         await self._drain()
-        if self._removal.is_control_plane and await self._membership.taken():
+        if self._removal.is_control_plane and await self._membership.is_member():
             await self._membership.forfeit_leadership()
-        await self._power.end()
+        await self._power.power_off()
 
     async def _drain_and_leave_etcd(self) -> None:
         await self._drain()
-        await self._membership.be_removed()
+        await self._membership.force_remove()
 
     async def _release_network(self) -> None:
         """Release the machine's OpenStack resources, even if the operator powered it off."""
@@ -122,16 +124,16 @@ class _Removal:
         """Drain the Node once the cluster can do without it, and check quorum again afterwards."""
         if not self._removal.address_is_kept:
             await self._wait_for_successor()
-        is_member = self._removal.is_control_plane and await self._membership.taken()
+        is_member = self._removal.is_control_plane and await self._membership.is_member()
         if is_member:
-            await self._membership.until_it_may_leave()
+            await self._membership.wait_until_safe_to_leave()
             if talos_nodes := [node for node in self._removal.control_planes if has_talos(node)]:
-                await serves_alike(self._machine, talos_nodes[-1], self._fleet, self._patience)
-        async with self._node.restored():
+                await wait_until_interoperable(self._machine, talos_nodes[-1], self._client_pool, self._wait_options)
+        async with self._node.uncordon_on_error():
             if await self._node.read() is not None:
-                await self._node.empty()
+                await self._node.drain()
             if is_member:
-                await self._membership.until_it_may_leave()
+                await self._membership.wait_until_safe_to_leave()
             if self._network:
                 await self._network.leave_pool()
 
@@ -147,4 +149,4 @@ class _Removal:
             hint = f"see `talosctl -n {successor.address} logs kubelet`; {_JOIN_HINT}"
             return Unmet(state, hint, "the successor to accept pods")
 
-        await until_met(successor, probe, self._patience)
+        await poll_until(successor, probe, self._wait_options)

@@ -5,15 +5,15 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
-from talos_stacks.lifecycle.node.spec import TASK, KubeadmMachine, Machine, Task, task
-from talos_stacks.lifecycle.provider.inputs import Kinds, mistakes
+from talos_stacks.lifecycle.node.spec import TASK_INPUTS, KubeadmMachine, Machine, Task, parse_task
+from talos_stacks.lifecycle.provider.inputs import PropertyTypes, check_inputs
 
 BACK = "back"
 """The output that a refresh sets if the removed kubeadm machine is running again."""
 
 
 @dataclass(frozen=True)
-class Departure(Task):
+class KubeadmRemoval(Task):
     """A kubeadm machine to remove.
 
     ``successor`` is its replacement, which joins before the removal, or afterwards if it has the same address.
@@ -24,9 +24,9 @@ class Departure(Task):
     server: str = ""
 
     @classmethod
-    def of(cls, inputs: Mapping[str, Any]) -> "Departure":
+    def of(cls, inputs: Mapping[str, Any]) -> "KubeadmRemoval":
         """Build it from validated inputs."""
-        fields = task(inputs)
+        fields = parse_task(inputs)
         if fields["is_control_plane"]:
             fields["machine"] = KubeadmMachine(inputs["node"], inputs["address"])
         successor = Machine(inputs["successor"]["node"], inputs["successor"]["address"])
@@ -38,6 +38,6 @@ class Departure(Task):
         return self.successor.address == self.machine.address
 
 
-_TYPES: Kinds = {**TASK, "successor": dict, "server": str}
-failures = partial(mistakes, kinds=_TYPES, resource="Departure")
+_TYPES: PropertyTypes = {**TASK_INPUTS, "successor": dict, "server": str}
+failures = partial(check_inputs, kinds=_TYPES, resource="Departure")
 """Yields the property and the reason for each invalid input."""

@@ -7,10 +7,10 @@ _MIN_VOTERS = 3
 """The smallest etcd cluster that keeps quorum when one voter is down."""
 
 
-class Step(Enum):
+class KubeadmRemovalStep(Enum):
     """A step of the removal. The values appear in messages."""
 
-    SWITCH_OFF = "drain and power off"
+    POWER_OFF = "drain and power off"
     LEAVE = "drain and remove from etcd"
     REMOVE = "remove from etcd"
     DELETE_NODE = "delete the Node"
@@ -18,7 +18,7 @@ class Step(Enum):
 
 
 @dataclass(frozen=True)
-class Seen:
+class KubeadmObservation:
     """Whether the machine is ``on``, is an etcd ``member`` and has a ``node``, and the number of etcd ``voters``."""
 
     on: bool
@@ -27,16 +27,16 @@ class Seen:
     node: bool
 
 
-def next_step(observed: Seen) -> Step:
+def next_step(observed: KubeadmObservation) -> KubeadmRemovalStep:
     """Return the next step.
 
     A control plane is powered off before it leaves etcd. Otherwise its API server would return errors while a load
     balancer with a TCP health check still uses it. With two voters that would lose quorum, so it leaves first.
     """
     if observed.member and observed.on and observed.voters < _MIN_VOTERS:
-        return Step.LEAVE
+        return KubeadmRemovalStep.LEAVE
     if observed.on:
-        return Step.SWITCH_OFF
+        return KubeadmRemovalStep.POWER_OFF
     if observed.member:
-        return Step.REMOVE
-    return Step.DELETE_NODE if observed.node else Step.NOTHING
+        return KubeadmRemovalStep.REMOVE
+    return KubeadmRemovalStep.DELETE_NODE if observed.node else KubeadmRemovalStep.NOTHING

@@ -3,8 +3,8 @@
 from talos_stacks.clients.kubernetes import Client, KubernetesError, unless_not_found
 from talos_stacks.clients.talos import CredentialsError, TalosError
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import Patience, until_met
-from talos_stacks.clients.talos.pool import Fleet
+from talos_stacks.clients.talos.polling import WaitOptions, poll_until
+from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.node.spec import Machine
 
 _SECRETS = "/api/v1/namespaces/kube-system/secrets"
@@ -18,13 +18,15 @@ _ENCRYPTION_HINT = (
 )
 
 
-async def serves_alike(old: Machine, new: Machine, fleet: Fleet, patience: Patience) -> None:
+async def wait_until_interoperable(
+    old: Machine, new: Machine, client_pool: ClientPool, wait_options: WaitOptions
+) -> None:
     """Wait until each API server accepts the other's tokens and reads the other's Secrets. Raises NotReady."""
     waiting_for = f"the API servers on {new.name} and {old.name} to interoperate"
 
     async def probe() -> Unmet | None:
         try:
-            async with await _client(fleet, old) as kubeadm, await _client(fleet, new) as talos:
+            async with await _client(client_pool, old) as kubeadm, await _client(client_pool, new) as talos:
                 unmet = await _check_tokens(kubeadm, talos, old.name, new.name) or await _check_secrets(
                     kubeadm, talos, old, new
                 )
@@ -32,11 +34,11 @@ async def serves_alike(old: Machine, new: Machine, fleet: Fleet, patience: Patie
             return Unmet(str(error), "check both API servers", waiting_for)
         return unmet and Unmet(*unmet, waiting_for)
 
-    await until_met(new, probe, patience)
+    await poll_until(new, probe, wait_options)
 
 
-async def _client(fleet: Fleet, machine: Machine) -> Client:
-    return Client(fleet.kubernetes_url(machine), await fleet.kubernetes_context(machine))
+async def _client(client_pool: ClientPool, machine: Machine) -> Client:
+    return Client(client_pool.kubernetes_url(machine), await client_pool.kubernetes_context(machine))
 
 
 async def _check_tokens(kubeadm: Client, talos: Client, old: str, new: str) -> tuple[str, str] | None:
@@ -58,7 +60,7 @@ async def _check_secrets(kubeadm: Client, talos: Client, old: Machine, new: Mach
         except KubernetesError as error:
             if error.status is None:
                 raise
-            return f"{names[1].name} cannot read a Secret written by {names[0].name}: {error.said}", _ENCRYPTION_HINT
+            return f"{names[1].name} cannot read a Secret written by {names[0].name}: {error.message}", _ENCRYPTION_HINT
         finally:
             await _delete(writer)
     return None

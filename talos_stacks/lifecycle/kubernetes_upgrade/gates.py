@@ -6,11 +6,11 @@ from dataclasses import replace
 from talos_stacks.clients.kubernetes import nodes
 from talos_stacks.clients.talos import Credentials, vip
 from talos_stacks.clients.talos.conditions import KUBELET as KUBELET_HEALTHY
-from talos_stacks.clients.talos.conditions import SERVES, Unmet, first_unmet
+from talos_stacks.clients.talos.conditions import RUNS_KUBERNETES, Unmet, first_unmet
 from talos_stacks.clients.talos.kubernetes_images import API_SERVER, KUBELET, PROXY, SCHEDULER, Component, tag
-from talos_stacks.clients.talos.polling import Patience, wait
-from talos_stacks.clients.talos.pool import Fleet
-from talos_stacks.lifecycle.kubernetes_upgrade.spec import Member
+from talos_stacks.clients.talos.polling import WaitOptions, wait
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.versions import read_version
 
@@ -22,54 +22,60 @@ class Gates:
     """Checks a node through the Talos API and through a ready API server. Client errors propagate."""
 
     def __init__(
-        self, control_planes: Sequence[Member], credentials: Credentials, fleet: Fleet, patience: Patience
+        self,
+        control_planes: Sequence[NodeImages],
+        credentials: Credentials,
+        client_pool: ClientPool,
+        wait_options: WaitOptions,
     ) -> None:
         self._credentials = credentials
         self._machines = [member.machine for member in control_planes]
-        self._fleet = fleet
-        self._patience = patience
+        self._client_pool = client_pool
+        self._wait_options = wait_options
 
-    async def others_serve(self, member: Member) -> None:
+    async def wait_for_other_api_servers(self, member: NodeImages) -> None:
         """Wait until all other API servers are ready, because this one may restart. Raises NotReady."""
         if member.is_control_plane:
             others = [machine for machine in self._machines if machine != member.machine]
-            await wait([(machine, SERVES) for machine in others], self._credentials, patience=self._patience)
+            await wait(
+                [(machine, RUNS_KUBERNETES) for machine in others], self._credentials, wait_options=self._wait_options
+            )
 
-    async def hand_off_vip(self, member: Member, component: Component) -> None:
+    async def hand_off_vip(self, member: NodeImages, component: Component) -> None:
         """Move the VIP to another control plane if this step restarts the API server.
 
         Talos also restarts it for a new scheduler image: its pod carries the version of the scheduler's configuration.
         """
         if component in (API_SERVER, SCHEDULER) and len(self._machines) > 1:
-            await vip.hand_off(self._fleet, member.machine, self._patience)
+            await vip.hand_off(self._client_pool, member.machine, self._wait_options)
 
-    async def unmet(self, member: Member, component: Component, image: str) -> Unmet | None:
+    async def unmet(self, member: NodeImages, component: Component, image: str) -> Unmet | None:
         """Return why the node does not run the component with this image yet, or None if it does."""
         waiting_for = f"{component.name} {tag(image)}"
         if component is PROXY:
             return None  # its DaemonSet is updated with the bootstrap manifests
-        running = await (await self._fleet.client(member.machine)).component(component)
+        running = await (await self._client_pool.client(member.machine)).component(component)
         if running.image != image:
-            cure = f"see `talosctl -n {member.machine.address} dmesg`"
-            return Unmet(f"Talos still runs {tag(running.image)}", cure, waiting_for)
+            hint = f"see `talosctl -n {member.machine.address} dmesg`"
+            return Unmet(f"Talos still runs {tag(running.image)}", hint, waiting_for)
         if component is KUBELET and (unmet := await self._kubelet(member, image)):
             return replace(unmet, waiting_for=waiting_for)
-        if member.is_control_plane and (unmet := await first_unmet(self._fleet, member.machine, SERVES)):
+        if member.is_control_plane and (unmet := await first_unmet(self._client_pool, member.machine, RUNS_KUBERNETES)):
             return replace(unmet, waiting_for=waiting_for)
         return None
 
-    async def _kubelet(self, member: Member, image: str) -> Unmet | None:
-        if unmet := await KUBELET_HEALTHY.unmet(self._fleet, member.machine):
+    async def _kubelet(self, member: NodeImages, image: str) -> Unmet | None:
+        if unmet := await KUBELET_HEALTHY.unmet(self._client_pool, member.machine):
             return unmet
         machine, version = member.machine, _version(image)
-        cure = f"see `kubectl describe node {machine.name}` and `talosctl -n {machine.address} logs kubelet`"
-        api = await ready_api(self._fleet, self._machines, machine, self._patience)
+        hint = f"see `kubectl describe node {machine.name}` and `talosctl -n {machine.address} logs kubelet`"
+        api = await ready_api(self._client_pool, self._machines, machine, self._wait_options)
         node = await nodes.node_at(api, machine.address, machine.name)
         if node is None:
-            return Unmet("its Node is not registered", cure)
+            return Unmet("its Node is not registered", hint)
         if version and node.kubelet != version:
-            return Unmet(f"its Node reports {node.kubelet or 'no version'}", cure)
-        return None if node.ready else Unmet("its Node is not ready", cure)
+            return Unmet(f"its Node reports {node.kubelet or 'no version'}", hint)
+        return None if node.ready else Unmet("its Node is not ready", hint)
 
 
 def _version(image: str) -> str:

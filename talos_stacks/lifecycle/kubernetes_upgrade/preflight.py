@@ -4,38 +4,38 @@ import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
-from talos_stacks.clients.kubernetes.deprecated import still_asked_for, still_stored
+from talos_stacks.clients.kubernetes.deprecated import requested_removed_apis, stored_removed_resources
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.conditions import WORKER, control_plane_checks
 from talos_stacks.clients.talos.kubernetes_images import arguments, images, tag
-from talos_stacks.clients.talos.polling import Patience, label, not_ready
-from talos_stacks.clients.talos.pool import Fleet
-from talos_stacks.compatibility import SUPPORT, kubernetes_refusal
+from talos_stacks.clients.talos.polling import WaitOptions, label, not_ready
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.compatibility import SUPPORT, kubernetes_upgrade_path_error
 from talos_stacks.kubernetes_removals import removed_in, resources_removed_by
-from talos_stacks.lifecycle.errors import Refused
-from talos_stacks.lifecycle.kubernetes_upgrade.spec import Member
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.versions import Contract, read_version
 
 
-class Checks:
+class Preflight:
     """Queries every node and every API server, without changing anything."""
 
     def __init__(
         self,
         version: str,
-        members: Sequence[Member],
+        members: Sequence[NodeImages],
         credentials: Credentials,
-        fleet: Fleet,
-        patience: Patience,
+        client_pool: ClientPool,
+        wait_options: WaitOptions,
     ) -> None:
         self._version = version
         self._members = members
         self._control_planes = [member.machine for member in members if member.is_control_plane]
         self._credentials = credentials
-        self._fleet = fleet
-        self._patience = patience
+        self._client_pool = client_pool
+        self._wait_options = wait_options
 
     async def run(self, configurations: Mapping[str, str]) -> None:
         """Raise Refused with everything that blocks the upgrade. ``configurations`` are by node name."""
@@ -49,12 +49,12 @@ class Checks:
         if not problems:
             problems += await self._check_cluster(configurations)
         if problems:
-            raise Refused("\n".join([*dict.fromkeys(problems), "nothing was changed"]))
+            raise OperationError("\n".join([*dict.fromkeys(problems), "nothing was changed"]))
 
-    async def _check_node(self, member: Member) -> list[str]:
+    async def _check_node(self, member: NodeImages) -> list[str]:
         """Check that its Talos supports the version, and that it has no staged config that the upgrade would lose."""
         machine = member.machine
-        client = await self._fleet.client(machine)
+        client = await self._client_pool.client(machine)
         running, texts = (await client.version()).tag, await client.machine_configurations()
         talos, target = read_version(running), read_version(self._version)
         support = SUPPORT.get(talos.contract) if talos else None
@@ -69,12 +69,12 @@ class Checks:
     async def _check_health(self) -> list[str]:
         workers = [(member.machine, WORKER) for member in self._members if not member.is_control_plane]
         checks = [*control_plane_checks(self._control_planes), *workers]
-        unhealthy = await not_ready(checks, self._credentials, patience=self._patience)
+        unhealthy = await not_ready(checks, self._credentials, wait_options=self._wait_options)
         return [str(error) for error in unhealthy.values()]
 
     async def _check_cluster(self, configurations: Mapping[str, str]) -> list[str]:
         """Check that every Node is ready and no removed API is in use. Cordoned Nodes are fine, as no pod moves."""
-        api = await ready_api(self._fleet, self._control_planes, self._control_planes[0], self._patience)
+        api = await ready_api(self._client_pool, self._control_planes, self._control_planes[0], self._wait_options)
         registered = list(await nodes.nodes(api))
         problems = []
         for member in self._members:
@@ -88,23 +88,23 @@ class Checks:
         if target and _changes_minor_version(target.contract, configurations):
             for lines in await asyncio.gather(*map(self._check_requested_apis, self._control_planes)):
                 problems += lines
-            cure = "delete them, and recreate them after the upgrade"
-            for resource in await still_stored(api, resources_removed_by(target.contract)):
-                problems.append(f"{resource}: objects exist that Kubernetes {self._version} cannot read; {cure}")
+            hint = "delete them, and recreate them after the upgrade"
+            for resource in await stored_removed_resources(api, resources_removed_by(target.contract)):
+                problems.append(f"{resource}: objects exist that Kubernetes {self._version} cannot read; {hint}")
         return problems
 
     async def _check_requested_apis(self, machine: Machine) -> list[str]:
         """Report the removed APIs that clients have requested from one API server since it started."""
         release = self._version.removeprefix("v").rpartition(".")[0]
         try:
-            context = await self._fleet.kubernetes_context(machine)
-            async with Client(self._fleet.kubernetes_url(machine), context) as api:
-                removed = await still_asked_for(api, release)
+            context = await self._client_pool.kubernetes_context(machine)
+            async with Client(self._client_pool.kubernetes_url(machine), context) as api:
+                removed = await requested_removed_apis(api, release)
         except (TalosError, KubernetesError) as error:
             return [f"{label(machine)}: cannot read the metrics on deprecated API requests: {error}"]
-        cure = "find the clients in the audit log and update them; restarting kube-apiserver resets this metric"
+        hint = "find the clients in the audit log and update them; restarting kube-apiserver resets this metric"
         return [
-            f"{name}: clients still request this API, which Kubernetes {release} removes; {cure}" for name in removed
+            f"{name}: clients still request this API, which Kubernetes {release} removes; {hint}" for name in removed
         ]
 
 
@@ -114,17 +114,17 @@ def _changes_minor_version(target: Contract, configurations: Mapping[str, str]) 
     return any(version and version.contract != target for version in map(read_version, tags))
 
 
-def _check_config(member: Member, text: str) -> Iterator[str]:
+def _check_config(member: NodeImages, text: str) -> Iterator[str]:
     """Yield the problems that a node's machine config has with the target images."""
     machine, current = label(member.machine), images(text)
     for name, image in member.images.items():
-        if problem := kubernetes_refusal(tag(current.get(name, "")), tag(image)):
+        if problem := kubernetes_upgrade_path_error(tag(current.get(name, "")), tag(image)):
             yield f"{machine}: cannot change {name} to {tag(image)}: {problem}"
     for argument in arguments(text):
         target = read_version(tag(member.images.get(argument.component, "")))
         removed = target and removed_in(argument.component, argument.kind, argument.name, target.contract)
         if removed:
             yield (
-                f"{machine}: {argument.place}: Kubernetes {removed} removed the {argument.kind} {argument.name}, so"
+                f"{machine}: {argument.path}: Kubernetes {removed} removed the {argument.kind} {argument.name}, so"
                 f" {argument.component} would not start; remove it and run `up` with the current version first"
             )

@@ -16,59 +16,65 @@ from talos_stacks.clients.talos.kubernetes_images import (
     tag,
     with_image,
 )
-from talos_stacks.clients.talos.polling import Patience, Report, all_of, label, saying, until_met
-from talos_stacks.clients.talos.pool import Fleet
+from talos_stacks.clients.talos.polling import Report, WaitOptions, all_of, label, poll_until, report_heartbeats
+from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.clients.talos.pulling import explain_failed_pull
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
-from talos_stacks.lifecycle.kubernetes_upgrade.preflight import Checks
-from talos_stacks.lifecycle.kubernetes_upgrade.spec import Kubernetes, Member
-from talos_stacks.lifecycle.node.kubernetes_node import at_work
+from talos_stacks.lifecycle.kubernetes_upgrade.preflight import Preflight
+from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
+from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 
 
 @dataclass(frozen=True)
-class Configured:
+class NodeConfig:
     """A node and its active machine config, which contains secrets."""
 
-    member: Member
+    member: NodeImages
     text: str
 
     @property
-    def lacks(self) -> list[Component]:
+    def outdated_components(self) -> list[Component]:
         """The components whose configured image is not the target image."""
         current, target = images(self.text), self.member.images
         return [component for component in COMPONENTS if target.get(component.name) != current.get(component.name)]
 
 
-async def bring(kubernetes: Kubernetes, credentials: Credentials, report: Report, *, adopt: bool) -> None:
+async def upgrade_kubernetes(
+    kubernetes: KubernetesTarget, credentials: Credentials, report: Report, *, adopt: bool
+) -> None:
     """Upgrade the cluster to the target images. Raises Refused.
 
     Every step reads the node's state first and only does what is left, so an interrupted upgrade resumes.
     With ``adopt``, a cluster that is already configured with the target images is not checked further.
     """
-    async with at_work(kubernetes.timeout, credentials, report) as (fleet, patience):
-        await _Upgrade(kubernetes, credentials, fleet, patience).run(adopt=adopt)
+    async with operation_context(kubernetes.timeout, credentials, report) as (client_pool, wait_options):
+        await _Upgrade(kubernetes, credentials, client_pool, wait_options).run(adopt=adopt)
 
 
 class _Upgrade:
     """The upgrade of one cluster. Nodes in maintenance mode are skipped, because they join with the target version."""
 
-    def __init__(self, kubernetes: Kubernetes, credentials: Credentials, fleet: Fleet, patience: Patience) -> None:
+    def __init__(
+        self, kubernetes: KubernetesTarget, credentials: Credentials, client_pool: ClientPool, wait_options: WaitOptions
+    ) -> None:
         self._kubernetes = kubernetes
         self._credentials = credentials
-        self._fleet = fleet
-        self._patience = patience
+        self._client_pool = client_pool
+        self._wait_options = wait_options
 
     async def run(self, *, adopt: bool) -> None:
         configs = await self._read_configs()
-        outdated = [config for config in configs if config.lacks]
+        outdated = [config for config in configs if config.outdated_components]
         if not configs or (adopt and not outdated):
             return
         members = [config.member for config in configs]
         control_planes = [member for member in members if member.is_control_plane]
-        gates = Gates(control_planes, self._credentials, self._fleet, self._patience)
+        gates = Gates(control_planes, self._credentials, self._client_pool, self._wait_options)
         if outdated:
-            checks = Checks(self._kubernetes.version, members, self._credentials, self._fleet, self._patience)
+            checks = Preflight(
+                self._kubernetes.version, members, self._credentials, self._client_pool, self._wait_options
+            )
             await checks.run({config.member.machine.name: config.text for config in configs})
             await self._pull(outdated)
         for component in CONTROL_PLANE:
@@ -78,70 +84,74 @@ class _Upgrade:
             await self._pull_kubelet_again(configured)
             await self._change(configured.member, KUBELET, gates)
 
-    async def _read_configs(self) -> list[Configured]:
+    async def _read_configs(self) -> list[NodeConfig]:
         """Read all machine configs concurrently. Raises one NotReady that names every unreachable node."""
         configs = await all_of(self._read_config(member) for member in self._kubernetes.in_order)
         return [config for config in configs if config]
 
-    async def _read_config(self, member: Member) -> Configured | None:
+    async def _read_config(self, member: NodeImages) -> NodeConfig | None:
         """Wait for a node's machine config. Return None if the node is in maintenance mode."""
 
-        async def probe() -> Configured | Unmet | None:
+        async def probe() -> NodeConfig | Unmet | None:
             try:
-                text = await (await self._fleet.client(member.machine)).machine_configuration()
+                text = await (await self._client_pool.client(member.machine)).machine_configuration()
             except TalosError as error:
-                if not await in_maintenance(self._fleet, member.machine):
-                    return Unmet(error.message, error.cure, "the node to return its machine config")
+                if not await in_maintenance(self._client_pool, member.machine):
+                    return Unmet(error.message, error.hint, "the node to return its machine config")
                 return None
-            return Configured(member, text) if text else None
+            return NodeConfig(member, text) if text else None
 
-        return await until_met(member.machine, probe, self._patience)
+        return await poll_until(member.machine, probe, self._wait_options)
 
-    async def _pull(self, outdated: Sequence[Configured]) -> None:
+    async def _pull(self, outdated: Sequence[NodeConfig]) -> None:
         """Pull the target images on every node, before anything is changed."""
         results = await asyncio.gather(*(self._pull_on_node(config) for config in outdated))
         if lines := [line for line in results if line]:
-            cure = "check that the version exists and that the nodes can reach the registry; nothing was changed"
-            raise Refused("\n".join([*lines, cure]))
+            hint = "check that the version exists and that the nodes can reach the registry; nothing was changed"
+            raise OperationError("\n".join([*lines, hint]))
 
-    async def _pull_on_node(self, configured: Configured) -> str:
+    async def _pull_on_node(self, configured: NodeConfig) -> str:
         machine = configured.member.machine
-        for component in configured.lacks:
+        for component in configured.outdated_components:
             image = configured.member.images.get(component.name, "")
             if component.name == "kube-proxy" or not image:
                 continue  # the kubelets pull it for the DaemonSet
             try:
                 await self._pull_image(configured.member, component)
             except TalosError as error:
-                failure = await explain_failed_pull(self._fleet, machine, image, error)
+                failure = await explain_failed_pull(self._client_pool, machine, image, error)
                 return f"{label(machine)}: {failure or f'cannot pull {image}: {error.message}'}"
         return ""
 
-    async def _pull_kubelet_again(self, configured: Configured) -> None:
+    async def _pull_kubelet_again(self, configured: NodeConfig) -> None:
         """Make sure that the node still has the new kubelet image before Talos stops the old kubelet.
 
         Talos deletes that image when it has been unused for an hour. The next step waits for an unreachable node.
         """
         machine, image = configured.member.machine, configured.member.images.get(KUBELET.name)
-        if not image or KUBELET not in configured.lacks:
+        if not image or KUBELET not in configured.outdated_components:
             return
         try:
             await self._pull_image(configured.member, KUBELET)
         except TalosError as error:
-            if failure := await explain_failed_pull(self._fleet, machine, image, error):
-                raise Refused(f"{label(machine)}: {failure}; its kubelet is unchanged, and `up` resumes here") from None
+            if failure := await explain_failed_pull(self._client_pool, machine, image, error):
+                raise OperationError(
+                    f"{label(machine)}: {failure}; its kubelet is unchanged, and `up` resumes here"
+                ) from None
 
-    async def _pull_image(self, member: Member, component: Component) -> None:
+    async def _pull_image(self, member: NodeImages, component: Component) -> None:
         image = member.images[component.name]
         try:
-            async with saying(self._patience.report, _with_elapsed(f"{label(member.machine)}: still pulling {image}")):
-                client = await self._fleet.client(member.machine)
-                await client.pull_component(component, image, timeout=self._patience.timeout)
+            async with report_heartbeats(
+                self._wait_options.report, _with_elapsed(f"{label(member.machine)}: still pulling {image}")
+            ):
+                client = await self._client_pool.client(member.machine)
+                await client.pull_component(component, image, timeout=self._wait_options.timeout)
         except TalosError as error:
             if error.code is not Code.UNIMPLEMENTED:  # without this call, the node pulls when the component starts
                 raise
 
-    async def _change(self, member: Member, component: Component, gates: Gates) -> None:
+    async def _change(self, member: NodeImages, component: Component, gates: Gates) -> None:
         """Set a component's image on a node if it differs, and wait until that image runs."""
         image = member.images.get(component.name)
         if not image:
@@ -150,31 +160,31 @@ class _Upgrade:
         async def probe() -> Unmet | None:
             waiting_for = f"{component.name} {tag(image)}"
             try:
-                client = await self._fleet.client(member.machine)
+                client = await self._client_pool.client(member.machine)
                 text = await client.machine_configuration()
                 if images(text).get(component.name) != image:
-                    await gates.others_serve(member)
+                    await gates.wait_for_other_api_servers(member)
                     await gates.hand_off_vip(member, component)
-                    self._patience.report(f"{label(member.machine)}: next: {component.name} {tag(image)}")
+                    self._wait_options.report(f"{label(member.machine)}: next: {component.name} {tag(image)}")
                     await client.apply(_patched(member, text, component, image), mode=ApplyMode.NO_REBOOT)
                 return await gates.unmet(member, component, image)
             except TalosError as error:
                 if error.code is Code.INVALID_ARGUMENT:
                     raise
-                return Unmet(error.message, error.cure, waiting_for)
+                return Unmet(error.message, error.hint, waiting_for)
             except KubernetesError as error:
                 return Unmet(str(error), f"see `talosctl -n {member.machine.address} containers -k`", waiting_for)
 
-        await until_met(member.machine, probe, self._patience)
+        await poll_until(member.machine, probe, self._wait_options)
 
 
 def _with_elapsed(line: str) -> Callable[[float], str]:
     return lambda waited: f"{line} after {waited:.0f} s"
 
 
-def _patched(member: Member, text: str, component: Component, image: str) -> str:
+def _patched(member: NodeImages, text: str, component: Component, image: str) -> str:
     try:
         return with_image(text, component, image)
     except ValueError as error:
-        cure = "Talos would use its default image: set the image in a patch, or upgrade with `talosctl upgrade-k8s`"
-        raise Refused(f"{label(member.machine)}: {error}; {cure}") from None
+        hint = "Talos would use its default image: set the image in a patch, or upgrade with `talosctl upgrade-k8s`"
+        raise OperationError(f"{label(member.machine)}: {error}; {hint}") from None

@@ -7,9 +7,9 @@ from http import HTTPStatus
 from typing import Any
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, managers
-from talos_stacks.clients.kubernetes.gitops import keeper
+from talos_stacks.clients.kubernetes.gitops import external_owner
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource
-from talos_stacks.lifecycle.manifests.errors import passes, why
+from talos_stacks.lifecycle.manifests.errors import describe_rejection, is_transient
 
 _STAGES = {"Namespace": 0, "CustomResourceDefinition": 1, "ConfigMap": 2, "Secret": 2, "ServiceAccount": 2}
 """The apply order: kinds that other objects depend on come first."""
@@ -19,7 +19,7 @@ _REPLICAS = ".spec.replicas"
 
 
 @dataclass(frozen=True)
-class Wanted:
+class DesiredObject:
     """An object from a manifest. ``resource`` is None if the API server does not know its kind."""
 
     manifest: str
@@ -30,18 +30,18 @@ class Wanted:
 
 @dataclass
 class Outcome:
-    """The result of an apply. ``waiting`` has the temporary errors, and ``refused`` the permanent ones."""
+    """The result of an apply. ``waiting`` has the temporary errors, and ``rejected`` the permanent ones."""
 
     changed: dict[Reference, str] = field(default_factory=dict)
     waiting: dict[Reference, str] = field(default_factory=dict)
-    refused: dict[Reference, str] = field(default_factory=dict)
-    kept: dict[Reference, str] = field(default_factory=dict)
+    rejected: dict[Reference, str] = field(default_factory=dict)
+    taken_over: dict[Reference, str] = field(default_factory=dict)
     """The skipped objects, each with the tool that has taken it over."""
     live: dict[Reference, tuple[str, Object]] = field(default_factory=dict)
     """The applied objects, each as its API path and its live state."""
 
 
-class Applying:
+class Applier:
     """Applies objects through one API server. A dry run only finds out what would change."""
 
     def __init__(self, client: Client, *, inventoried: bool, dry_run: bool = False) -> None:
@@ -51,25 +51,25 @@ class Applying:
         self._inventoried = inventoried
         self._dry_run = dry_run
 
-    async def wanted(self, manifests: Mapping[str, Sequence[Object]]) -> dict[Reference, Wanted]:
+    async def resolve(self, manifests: Mapping[str, Sequence[Object]]) -> dict[Reference, DesiredObject]:
         """Resolve all objects and return them in apply order. Of duplicates, the last one wins."""
-        resolved: dict[Reference, Wanted] = {}
+        resolved: dict[Reference, DesiredObject] = {}
         for manifest, listed in manifests.items():
             for item in listed:
-                reference, resource = await self.objects.place(item)
-                resolved[reference] = Wanted(manifest, reference, resource, item)
+                reference, resource = await self.objects.locate(item)
+                resolved[reference] = DesiredObject(manifest, reference, resource, item)
         return dict(sorted(resolved.items(), key=lambda pair: _STAGES.get(pair[0].kind, _LAST)))
 
-    async def run(self, desired: Mapping[Reference, Wanted]) -> Outcome:
+    async def run(self, desired: Mapping[Reference, DesiredObject]) -> Outcome:
         """Apply all objects. Raises KubernetesError if the API server is unreachable."""
         outcome = Outcome()
         new_kinds = {
             _defined_kind(item.object) for item in desired.values() if item.reference.kind == "CustomResourceDefinition"
         }
         for reference, item in desired.items():
-            resource = item.resource or (await self.objects.place(item.object))[1]
+            resource = item.resource or (await self.objects.locate(item.object))[1]
             if resource is None:
-                errors = outcome.waiting if (reference.group, reference.kind) in new_kinds else outcome.refused
+                errors = outcome.waiting if (reference.group, reference.kind) in new_kinds else outcome.rejected
                 errors[reference] = f"Kubernetes has no kind {reference.kind} in {item.object.get('apiVersion')}"
                 continue
             try:
@@ -77,15 +77,15 @@ class Applying:
             except KubernetesError as error:
                 if error.status is None:
                     raise
-                (outcome.waiting if passes(error) else outcome.refused)[reference] = why(error)
+                (outcome.waiting if is_transient(error) else outcome.rejected)[reference] = describe_rejection(error)
         return outcome
 
-    async def _apply_object(self, desired: Wanted, resource: Resource, outcome: Outcome) -> None:
+    async def _apply_object(self, desired: DesiredObject, resource: Resource, outcome: Outcome) -> None:
         reference = desired.reference
         path = resource.path(reference.namespace, reference.name)
         before = await self.objects.get(path)
-        if before and (other := keeper(before)):
-            outcome.kept[reference] = other
+        if before and (other := external_owner(before)):
+            outcome.taken_over[reference] = other
             return
         body = self._request_body(desired, resource)
         try:
@@ -94,13 +94,13 @@ class Applying:
             if await self._upgrade_managers(path, live):  # an object without managedFields only gets them on apply
                 live = await self._apply(path, body)
         except _TakenOverError as error:
-            outcome.kept[reference] = error.by
+            outcome.taken_over[reference] = error.by
             return
         outcome.live[reference] = (path, live)
         if before is None or _content(before) != _content(live):
             outcome.changed[reference] = "is missing" if before is None else "differs"
 
-    def _request_body(self, desired: Wanted, resource: Resource) -> dict[str, Any]:
+    def _request_body(self, desired: DesiredObject, resource: Resource) -> dict[str, Any]:
         """Return the object to send, with its namespace and the inventory annotation."""
         metadata = {key: value for key, value in desired.object["metadata"].items() if value is not None}
         metadata.pop("namespace", None)
@@ -112,7 +112,7 @@ class Applying:
 
     async def _upgrade_managers(self, path: str, live: Object | None) -> bool:
         """Convert Talos's Update entries in managedFields to an Apply entry, and return whether there were any."""
-        entries = None if live is None or self._dry_run else managers.united(live)
+        entries = None if live is None or self._dry_run else managers.upgrade_managed_fields(live)
         if live is None or entries is None:
             return False
         # The resourceVersion makes a concurrent write fail this patch, so that it is retried.

@@ -7,8 +7,8 @@ from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.manifests import declared, name_of
-from talos_stacks.clients.talos.polling import Patience, all_of, until_met
-from talos_stacks.clients.talos.pool import Fleet
+from talos_stacks.clients.talos.polling import WaitOptions, all_of, poll_until
+from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.versions import read_version
@@ -19,7 +19,7 @@ _HIDDEN = "a manifest whose name is a secret"
 
 
 @dataclass(frozen=True)
-class Listing:
+class DesiredManifests:
     """The objects of each manifest, by resource ID. They may contain secrets.
 
     Attributes:
@@ -33,16 +33,18 @@ class Listing:
     staged: tuple[str, ...] = ()
     hidden: frozenset[str] = frozenset()
 
-    def told(self, manifest: str) -> str:
+    def display_name(self, manifest: str) -> str:
         """Return a manifest's name for messages."""
         return _HIDDEN if manifest in self.hidden else f"manifest {name_of(manifest)}"
 
 
-async def listing(manifests: Manifests, fleet: Fleet, patience: Patience) -> Listing:
+async def read_desired_manifests(
+    manifests: Manifests, client_pool: ClientPool, wait_options: WaitOptions
+) -> DesiredManifests:
     """Return the union of all control planes' manifests. Raises NotReady if a list stays incomplete."""
-    queries = (_query(node, manifests, fleet, patience) for node in manifests.control_planes)
+    queries = (_query(node, manifests, client_pool, wait_options) for node in manifests.control_planes)
     listings = await all_of(queries)
-    return Listing(
+    return DesiredManifests(
         {name: objects for result in reversed(listings) for name, objects in result.manifests.items()},
         all(result.prunes for result in listings),
         tuple(name for result in listings for name in result.staged),
@@ -50,32 +52,34 @@ async def listing(manifests: Manifests, fleet: Fleet, patience: Patience) -> Lis
     )
 
 
-async def _query(node: Machine, manifests: Manifests, fleet: Fleet, patience: Patience) -> Listing:
-    async def probe() -> Listing | Unmet:
+async def _query(
+    node: Machine, manifests: Manifests, client_pool: ClientPool, wait_options: WaitOptions
+) -> DesiredManifests:
+    async def probe() -> DesiredManifests | Unmet:
         try:
-            client = await fleet.client(node)
+            client = await client_pool.client(node)
             version, texts, listed = (
                 await client.version(),
                 await client.machine_configurations(),
                 await client.manifests(),
             )
         except TalosError as error:
-            return Unmet(error.message, error.cure, "the node to list its manifests")
+            return Unmet(error.message, error.hint, "the node to list its manifests")
         active = declared(texts.get("v1alpha1", ""))
         hidden = active.manifests.keys() - manifests.names
         if absent := _missing_manifests(
             active.manifests.keys(), hidden, {name_of(manifest_id) for manifest_id in listed}
         ):
-            cure = f"see `talosctl -n {node.address} dmesg`; a manifest URL must be reachable and return YAML"
-            return Unmet(f"missing {absent}", cure, "the node to list its manifests")
+            hint = f"see `talosctl -n {node.address} dmesg`; a manifest URL must be reachable and return YAML"
+            return Unmet(f"missing {absent}", hint, "the node to list its manifests")
         release = read_version(version.tag)
         staged = (node.name,) if declared(texts.get("persistent", "")) not in (active, declared("")) else ()
         prunes = release is not None and release.contract.after(_LAST_MINOR_WITHOUT_INVENTORY)
-        return Listing(
+        return DesiredManifests(
             listed, prunes, staged, frozenset(manifest_id for manifest_id in listed if name_of(manifest_id) in hidden)
         )
 
-    return await until_met(node, probe, patience)
+    return await poll_until(node, probe, wait_options)
 
 
 def _missing_manifests(expected: Set[str], hidden: Set[str], listed: Set[str]) -> str:

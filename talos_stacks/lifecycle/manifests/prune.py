@@ -4,25 +4,25 @@ from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, managers
-from talos_stacks.clients.kubernetes.content import held
-from talos_stacks.clients.kubernetes.gitops import keeper
+from talos_stacks.clients.kubernetes.content import find_contained_object
+from talos_stacks.clients.kubernetes.gitops import external_owner
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
-from talos_stacks.lifecycle.manifests.errors import passes, why
+from talos_stacks.lifecycle.manifests.errors import describe_rejection, is_transient
 
 _LAST = {"CustomResourceDefinition": 1, "Namespace": 2}
 """The deletion order: kinds that contain other objects come last."""
 
 
 @dataclass
-class Unlisted:
+class PruneResult:
     """The result of pruning the inventory's objects that no manifest has."""
 
     deleted: list[Reference] = field(default_factory=list)
-    stays: dict[Reference, str] = field(default_factory=dict)
+    kept: dict[Reference, str] = field(default_factory=dict)
     """The objects that were only dropped from the inventory, each with the reason."""
 
 
-class Pruning:
+class Pruner:
     """Prunes through one API server. Methods raise KubernetesError."""
 
     def __init__(self, client: Client, objects: Objects, wanted: Collection[Reference]) -> None:
@@ -31,7 +31,7 @@ class Pruning:
         self._objects = objects
         self._wanted = frozenset(wanted)
 
-    async def look(self) -> list[Reference]:
+    async def dry_run(self) -> list[Reference]:
         """Return the objects that `run` would delete."""
         return [
             reference
@@ -39,16 +39,16 @@ class Pruning:
             if (located := await self._locate(reference)) and not await self._reason_to_keep(located[1])
         ]
 
-    async def run(self) -> Unlisted:
+    async def run(self) -> PruneResult:
         """Delete the unlisted objects, and drop them from the inventory whether or not they could be deleted."""
-        result, unlisted = Unlisted(), await self._unlisted()
+        result, unlisted = PruneResult(), await self._unlisted()
         for reference in unlisted:
             located = await self._locate(reference)
             if located is None:
                 continue
             path, live = located
             if reason := await self._reason_to_keep(live) or await self._delete(path, live):
-                result.stays[reference] = reason
+                result.kept[reference] = reason
             else:
                 result.deleted.append(reference)
         await inventory.write(self._client, remove=unlisted)
@@ -59,9 +59,9 @@ class Pruning:
         try:
             await self._client.delete(path, live["metadata"]["uid"])
         except KubernetesError as error:
-            if error.status is None or passes(error):
+            if error.status is None or is_transient(error):
                 raise
-            return why(error)
+            return describe_rejection(error)
         return ""
 
     async def _unlisted(self) -> list[Reference]:
@@ -82,9 +82,9 @@ class Pruning:
 
     async def _reason_to_keep(self, live: Object) -> str:
         """Return why an object must be kept, or an empty string if it belongs to Talos alone."""
-        if other := keeper(live):
+        if other := external_owner(live):
             return f"{other} manages it"
-        if others := managers.others(live):
+        if others := managers.other_managers(live):
             return f"{', '.join(others)} took it over"
-        inside = await held(self._client, live)
+        inside = await find_contained_object(self._client, live)
         return f"it contains {inside}, which would be deleted too" if inside else ""

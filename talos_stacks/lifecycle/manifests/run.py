@@ -7,15 +7,15 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, 
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import Patience, Report, until_met
-from talos_stacks.clients.talos.pool import Fleet
-from talos_stacks.lifecycle.errors import Refused
-from talos_stacks.lifecycle.manifests.apply import Applying, Outcome, Wanted
-from talos_stacks.lifecycle.manifests.desired import Listing, listing
-from talos_stacks.lifecycle.manifests.errors import why
-from talos_stacks.lifecycle.manifests.prune import Pruning
+from talos_stacks.clients.talos.polling import Report, WaitOptions, poll_until
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome
+from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests
+from talos_stacks.lifecycle.manifests.errors import describe_rejection
+from talos_stacks.lifecycle.manifests.prune import Pruner
 from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests
-from talos_stacks.lifecycle.node.kubernetes_node import at_work, ready_api
+from talos_stacks.lifecycle.node.kubernetes_node import operation_context, ready_api
 
 _MANUAL = "docs/operations.md, Manifests"
 _REJECTED_HINT = (
@@ -24,45 +24,49 @@ _REJECTED_HINT = (
 )
 
 
-async def bring(manifests: Manifests, credentials: Credentials, report: Report, *, prunes: bool) -> dict[str, str]:
+async def sync_manifests(
+    manifests: Manifests, credentials: Credentials, report: Report, *, prunes: bool
+) -> dict[str, str]:
     """Apply the manifests, prune, and wait for rollouts. Raises Refused.
 
     Returns the drift that is left for the next update, by object or node. Without ``prunes``, that includes the objects
     that would have been deleted.
     """
-    async with at_work(manifests.timeout, credentials, report) as (fleet, patience):
-        return await _Sync(manifests, fleet, patience).run(prunes=prunes)
+    async with operation_context(manifests.timeout, credentials, report) as (client_pool, wait_options):
+        return await _Sync(manifests, client_pool, wait_options).run(prunes=prunes)
 
 
 class _Sync:
     """The sync of one cluster, with the results of its latest attempt."""
 
-    def __init__(self, manifests: Manifests, fleet: Fleet, patience: Patience) -> None:
+    def __init__(self, manifests: Manifests, client_pool: ClientPool, wait_options: WaitOptions) -> None:
         self._manifests = manifests
-        self._fleet = fleet
-        self._patience = patience
-        self._listing = Listing({}, prunes=False)
-        self._wanted: Mapping[Reference, Wanted] = {}
+        self._client_pool = client_pool
+        self._wait_options = wait_options
+        self._listing = DesiredManifests({}, prunes=False)
+        self._wanted: Mapping[Reference, DesiredObject] = {}
         self._outcome = Outcome()
         self._changed: set[Reference] = set()
         self._drift: dict[str, str] = {}
 
     async def run(self, *, prunes: bool) -> dict[str, str]:
-        current = await listing(self._manifests, self._fleet, self._patience)
+        current = await read_desired_manifests(self._manifests, self._client_pool, self._wait_options)
         if not current.manifests:
-            self._patience.report("the control planes list no manifests, so there is nothing to apply")
+            self._wait_options.report("the control planes list no manifests, so there is nothing to apply")
             return {}
         while current != self._listing:
             if not current.manifests:  # as after a reboot; pruning would now delete everything
-                raise Refused("the control planes no longer list any manifests; nothing was deleted; run `up` again")
+                raise OperationError(
+                    "the control planes no longer list any manifests; nothing was deleted; run `up` again"
+                )
             # Repeat until the list is stable, because a new machine config may take effect a moment later.
             self._listing = current
             await self._retry("the manifests to be applied", self._apply)
-            current = await listing(self._manifests, self._fleet, self._patience)
+            current = await read_desired_manifests(self._manifests, self._client_pool, self._wait_options)
         self._report_taken_over()
-        if self._outcome.refused:
-            lines = [f"{self._name(reference)}: {reason}" for reference, reason in self._outcome.refused.items()]
-            raise Refused("\n".join([*lines, f"{_REJECTED_HINT}; nothing was deleted"]))
+        if self._outcome.rejected:
+            lines = [f"{self._name(reference)}: {reason}" for reference, reason in self._outcome.rejected.items()]
+            raise OperationError("\n".join([*lines, f"{_REJECTED_HINT}; nothing was deleted"]))
         if current.prunes:
             await self._retry("obsolete objects to be pruned", self._prune if prunes else self._record_prunable)
         await self._retry("the manifests' workloads to roll out", self._rolled_out)
@@ -74,18 +78,18 @@ class _Sync:
 
         async def probe() -> Unmet | None:
             try:
-                api = await ready_api(self._fleet, control_planes, control_planes[-1], self._patience)
+                api = await ready_api(self._client_pool, control_planes, control_planes[-1], self._wait_options)
                 missing = await work(api)
             except KubernetesError as error:
-                missing = str(error) if error.status is None else why(error)
+                missing = str(error) if error.status is None else describe_rejection(error)
             hint = "see `kubectl describe`, then run `up` again to resume"
             return Unmet(missing, hint, waiting_for) if missing else None
 
-        await until_met(control_planes[0], probe, self._patience)
+        await poll_until(control_planes[0], probe, self._wait_options)
 
     async def _apply(self, api: Client) -> str:
-        applying = Applying(api, inventoried=self._listing.prunes)
-        self._wanted = await applying.wanted(self._listing.manifests)
+        applying = Applier(api, inventoried=self._listing.prunes)
+        self._wanted = await applying.resolve(self._listing.manifests)
         if self._listing.prunes:
             # Update the inventory first, so that an interrupted update leaves no untracked object.
             known = {item.reference for item in self._wanted.values() if item.resource}
@@ -93,45 +97,47 @@ class _Sync:
         self._outcome = await applying.run(self._wanted)
         for reference, before in self._outcome.changed.items():
             self._changed.add(reference)
-            self._patience.report(f"{self._name(reference)} was {'created' if before == 'is missing' else 'updated'}")
-        return "" if self._outcome.refused else _format_reasons(self._outcome.waiting)
+            self._wait_options.report(
+                f"{self._name(reference)} was {'created' if before == 'is missing' else 'updated'}"
+            )
+        return "" if self._outcome.rejected else _format_reasons(self._outcome.waiting)
 
     async def _prune(self, api: Client) -> str:
-        unlisted = await Pruning(api, Objects(api), self._wanted).run()
+        unlisted = await Pruner(api, Objects(api), self._wanted).run()
         for reference in unlisted.deleted:
-            self._patience.report(f"{reference} is no longer in any manifest and was deleted")
-        for reference, reason in unlisted.stays.items():
-            self._patience.report(f"{reference} is no longer in any manifest but was kept: {reason}")
+            self._wait_options.report(f"{reference} is no longer in any manifest and was deleted")
+        for reference, reason in unlisted.kept.items():
+            self._wait_options.report(f"{reference} is no longer in any manifest but was kept: {reason}")
         return ""
 
     async def _record_prunable(self, api: Client) -> str:
-        prunable = await Pruning(api, Objects(api), self._wanted).look()
+        prunable = await Pruner(api, Objects(api), self._wanted).dry_run()
         self._drift = dict.fromkeys(map(str, prunable), UNLISTED)
         return ""
 
     async def _rolled_out(self, api: Client) -> str:
-        down = await rollouts.down(api)
+        down = await rollouts.count_unavailable_nodes(api)
         missing: dict[Reference, str] = {}
         for reference, (path, live) in self._outcome.live.items() if down is not None else ():
-            if rollouts.rolls_out(live):
-                missing[reference] = rollouts.behind(
-                    await api.get(path), down=down or 0, serves=reference in self._changed
+            if rollouts.has_rolling_update(live):
+                missing[reference] = rollouts.pending_reason(
+                    await api.get(path), down=down or 0, require_available=reference in self._changed
                 )
         return _format_reasons({reference: reason for reference, reason in missing.items() if reason})
 
     def _report_taken_over(self) -> None:
         """Report the objects that other tools have taken over, in one line for each manifest and tool."""
         groups: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
-        for reference, by in self._outcome.kept.items():
-            groups[self._listing.told(self._wanted[reference].manifest), by].append(str(reference))
+        for reference, by in self._outcome.taken_over.items():
+            groups[self._listing.display_name(self._wanted[reference].manifest), by].append(str(reference))
         for (manifest, by), objects in groups.items():
-            self._patience.report(
+            self._wait_options.report(
                 f"{', '.join(objects)} of {manifest}: skipped, because {by} took over the fields that would change;"
                 f" remove it from the patch to hand it over permanently, or take it back ({_MANUAL})"
             )
 
     def _name(self, reference: Reference) -> str:
-        return f"{reference} of {self._listing.told(self._wanted[reference].manifest)}"
+        return f"{reference} of {self._listing.display_name(self._wanted[reference].manifest)}"
 
 
 def _format_reasons(reasons: Mapping[Reference, str]) -> str:

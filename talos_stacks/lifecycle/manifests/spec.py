@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.lifecycle.provider.inputs import Kinds, mistakes
+from talos_stacks.lifecycle.provider.inputs import PropertyTypes, check_inputs
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
 ADDED, CHANGED, REMOVED = "added", "changed", "removed"
@@ -34,7 +34,7 @@ class Manifests:
         return cls(tuple(control_planes), frozenset(inputs["manifests"]), float(inputs["timeout"]))
 
 
-_TYPES: Kinds = {
+_TYPES: PropertyTypes = {
     "controlPlanes": list,
     "talos": str,
     "settings": str,
@@ -43,7 +43,7 @@ _TYPES: Kinds = {
     "living": bool,
 }
 
-failures = partial(mistakes, kinds=_TYPES, resource="Manifests")
+failures = partial(check_inputs, kinds=_TYPES, resource="Manifests")
 """Yields the property and the reason for each invalid input."""
 
 

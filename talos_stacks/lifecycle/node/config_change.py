@@ -5,24 +5,24 @@ Left to the apply, Talos would reboot at once with all pods on the node, or from
 
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.errors import SILENT
-from talos_stacks.clients.talos.polling import Patience, label, until_met
+from talos_stacks.clients.talos.errors import NO_RESPONSE
+from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.node.spec import Machine, Outage
-from talos_stacks.lifecycle.node.staged_config import configure, let_pods_come
-from talos_stacks.machineconfig.impact import Impact, effects_of
+from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
+from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.versions import Version, read_version
 
-_QUICK_PROBE = Patience(timeout=5)
+_QUICK_PROBE = WaitOptions(timeout=5)
 
 
 class ConfigChange:
     """A pending config change of one node."""
 
-    def __init__(self, task: Outage, config: str, credentials: Credentials, patience: Patience) -> None:
+    def __init__(self, task: Outage, config: str, credentials: Credentials, wait_options: WaitOptions) -> None:
         self._task = task
         self._config = config
         self._credentials = credentials
-        self._patience = patience
+        self._wait_options = wait_options
         self._is_uncordoned = False
         self.must_become_ready = False
         """Whether the node was rebooted while it was ready, and so has to be ready again afterwards."""
@@ -41,9 +41,9 @@ class ConfigChange:
         if reasons is None:
             return False
         if reasons:
-            report = self._patience.report
+            report = self._wait_options.report
             report(f"{label(self._task.machine)}: its configuration needs a reboot: {', '.join(reasons)}")
-            self.must_become_ready = await configure(self._task, self._config, self._credentials, report)
+            self.must_become_ready = await stage_and_reboot(self._task, self._config, self._credentials, report)
         # Without a reboot, do not wait for the Kubernetes API: this config may be what repairs it.
         await self.uncordon(wait=bool(reasons))
         return True
@@ -54,8 +54,8 @@ class ConfigChange:
         With ``wait``, the Kubernetes API gets the full timeout instead of a few seconds.
         """
         if not self._is_uncordoned:
-            patience = self._patience if wait else _QUICK_PROBE
-            self._is_uncordoned = await let_pods_come(self._task, self._credentials, patience)
+            wait_options = self._wait_options if wait else _QUICK_PROBE
+            self._is_uncordoned = await uncordon_node(self._task, self._credentials, wait_options)
         return self._is_uncordoned
 
     async def _find_reboot_reasons(self, talos: Version, *, for_any_change: bool) -> list[str] | None:
@@ -66,19 +66,19 @@ class ConfigChange:
         machine = self._task.machine
 
         async def query() -> list[str] | Unmet | None:
-            client = await fleet.client(machine)
+            client = await client_pool.client(machine)
             try:
-                if (await client.machine_status()).stage.ends:
+                if (await client.machine_status()).stage.is_going_down:
                     hint = "check its console; if it hangs, power-cycle it"
                     return Unmet("the node is shutting down", hint, "the node to finish rebooting")
                 dry_run = await client.apply(self._config, mode=ApplyMode.AUTO, dry_run=True)
                 running = read_version((await client.version()).tag) or talos
-                effects = effects_of(await client.machine_configuration(), self._config, running.minor)
+                effects = effects_of_texts(await client.machine_configuration(), self._config, running.minor)
             except TalosError as error:
                 if error.code is Code.INVALID_ARGUMENT:
                     raise
-                if error.code in SILENT:
-                    return Unmet(error.message, error.cure, "the node to report whether the change needs a reboot")
+                if error.code in NO_RESPONSE:
+                    return Unmet(error.message, error.hint, "the node to report whether the change needs a reboot")
                 return None  # The node was reset, or its current config is what needs fixing.
             reasons = [effect.place for effect in effects if effect.impact is Impact.REBOOT]
             if not reasons and for_any_change:
@@ -87,14 +87,14 @@ class ConfigChange:
                 reasons = ["reported by Talos"]
             return reasons
 
-        async with self._patience.fleet(self._credentials) as fleet:
-            return await until_met(machine, query, self._patience)
+        async with self._wait_options.client_pool(self._credentials) as client_pool:
+            return await poll_until(machine, query, self._wait_options)
 
 
 async def has_config(machine: Machine, config: str, credentials: Credentials) -> bool:
     """Return whether the node responds, and runs exactly this config."""
     try:
-        async with _QUICK_PROBE.fleet(credentials) as fleet:
-            return await (await fleet.client(machine)).machine_configuration() == config
+        async with _QUICK_PROBE.client_pool(credentials) as client_pool:
+            return await (await client_pool.client(machine)).machine_configuration() == config
     except TalosError:
         return False

@@ -11,16 +11,16 @@ from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError,
 from talos_stacks.clients.kubernetes.nodes import Node
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import CLOSELY, Patience, Report, until_met
-from talos_stacks.clients.talos.pool import Fleet
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.clients.talos.polling import FAST_BACKOFF, Report, WaitOptions, poll_until
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, marker_in
 from talos_stacks.lifecycle.node.spec import Machine, Task
 
 T = TypeVar("T")
 
 _RETRYABLE = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
-_QUICK_PROBE = Patience(timeout=10)
+_QUICK_PROBE = WaitOptions(timeout=10)
 """For the uncordon after an error. It is short, so that the original error is reported soon."""
 _READYZ_TIMEOUT = 10.0
 """The most seconds to wait for one API server's /readyz."""
@@ -31,17 +31,17 @@ _TALOS_DRAIN = 300.0
 class MachineNode:
     """The Kubernetes Node of one machine. Methods raise NotReady, KubernetesError and Refused."""
 
-    def __init__(self, task: Task, fleet: Fleet, patience: Patience) -> None:
+    def __init__(self, task: Task, client_pool: ClientPool, wait_options: WaitOptions) -> None:
         self._task = task
-        self._fleet = fleet
-        self._patience = patience
+        self._client_pool = client_pool
+        self._wait_options = wait_options
         self._has_pods_left = False
 
-    async def read(self, patience: Patience | None = None) -> Node | None:
+    async def read(self, wait_options: WaitOptions | None = None) -> Node | None:
         """Return the Node, or None if the machine has none."""
-        return await self._with_retries(self._find, patience)
+        return await self._with_retries(self._find, wait_options)
 
-    async def note(self, marker: Marker) -> None:
+    async def set_marker(self, marker: Marker) -> None:
         """Record the progress of an installation in the Node's annotations."""
 
         async def annotate(client: Client) -> None:
@@ -50,8 +50,8 @@ class MachineNode:
 
         await self._with_retries(annotate)
 
-    async def empty(self) -> None:
-        """Cordon and drain the Node. Call this inside ``restored``.
+    async def drain(self) -> None:
+        """Cordon and drain the Node. Call this inside ``uncordon_on_error``.
 
         If pods remain after the timeout, raise DrainError unless the stack file says to continue.
         """
@@ -61,24 +61,26 @@ class MachineNode:
         except DrainError as error:
             if not self._task.go_on_undrained:
                 raise
-            self._patience.report(f"{error}; continuing anyway, as the stack file allows")
+            self._wait_options.report(f"{error}; continuing anyway, as the stack file allows")
             self._has_pods_left = True
 
-    def allow_for_talos_drain(self, patience: Patience) -> Patience:
+    def allow_for_talos_drain(self, wait_options: WaitOptions) -> WaitOptions:
         """Extend the wait for a call in which Talos drains first, if our own drain has left pods on the Node."""
-        return replace(patience, timeout=patience.timeout + _TALOS_DRAIN) if self._has_pods_left else patience
+        return (
+            replace(wait_options, timeout=wait_options.timeout + _TALOS_DRAIN) if self._has_pods_left else wait_options
+        )
 
     @contextlib.asynccontextmanager
-    async def restored(self) -> AsyncIterator[None]:
+    async def uncordon_on_error(self) -> AsyncIterator[None]:
         """Uncordon the Node if the block fails, even if the cordon is from an earlier update."""
         try:
             yield
-        except (NotReady, TalosError, KubernetesError, DrainError, Refused):
+        except (NotReady, TalosError, KubernetesError, DrainError, OperationError):
             try:
                 await self.release_cordon(_QUICK_PROBE)
             except (NotReady, KubernetesError) as error:
                 name = self._task.machine.name
-                self._patience.report(f"{name}: may still be cordoned ({error}); run `kubectl uncordon {name}`")
+                self._wait_options.report(f"{name}: may still be cordoned ({error}); run `kubectl uncordon {name}`")
             raise
 
     async def _cordon_and_drain(self) -> None:
@@ -90,7 +92,7 @@ class MachineNode:
 
         client, node = await self._with_retries(cordon)
         if self._task.drain_timeout:
-            await drain(client, node.name, timeout=self._task.drain_timeout, report=self._patience.report)
+            await drain(client, node.name, timeout=self._task.drain_timeout, report=self._wait_options.report)
 
     async def finish(self) -> None:
         """Remove the upgrade marker, and the cordon if this provider set it."""
@@ -104,7 +106,7 @@ class MachineNode:
 
         await self._with_retries(clean_up)
 
-    async def release_cordon(self, patience: Patience | None = None) -> None:
+    async def release_cordon(self, wait_options: WaitOptions | None = None) -> None:
         """Uncordon the Node if this provider cordoned it."""
 
         async def uncordon(client: Client) -> None:
@@ -112,7 +114,7 @@ class MachineNode:
             if node and CORDON in node.annotations:
                 await nodes.uncordon(client, node.name, CORDON)
 
-        await self._with_retries(uncordon, patience)
+        await self._with_retries(uncordon, wait_options)
 
     async def delete(self) -> None:
         """Delete the Node. If the machine joins again, it registers a new one."""
@@ -120,7 +122,7 @@ class MachineNode:
         if node := await self._find(client):
             await nodes.delete(client, node.name)
 
-    async def delete_former(self) -> None:
+    async def delete_old_name(self) -> None:
         """Delete the Node with the machine's old name, if it has registered another under a new name."""
         machine, client = self._task.machine, await self._api()
         names = {node.name for node in await nodes.nodes(client) if machine.address in node.addresses}
@@ -134,19 +136,21 @@ class MachineNode:
         node = await self._find(client)
         if node is None:
             name = self._task.machine.name
-            raise Refused(f"{name}: cannot drain, because its Node is not registered; see `kubectl get nodes`")
+            raise OperationError(f"{name}: cannot drain, because its Node is not registered; see `kubectl get nodes`")
         return node
 
-    async def _with_retries(self, operation: Callable[[Client], Awaitable[T]], patience: Patience | None = None) -> T:
+    async def _with_retries(
+        self, operation: Callable[[Client], Awaitable[T]], wait_options: WaitOptions | None = None
+    ) -> T:
         """Run an idempotent operation on a ready API server, and retry it after transient errors until the timeout.
 
         A server that has just passed /readyz can still fail a request, for example during an etcd leader election.
         The timeout never cancels a request in flight, because a canceled write could still take effect later.
         """
-        patience, clock = patience or self._patience, asyncio.get_running_loop().time
-        deadline, pause, reported = clock() + patience.timeout, patience.pace.first, ""
+        wait_options, clock = wait_options or self._wait_options, asyncio.get_running_loop().time
+        deadline, pause, reported = clock() + wait_options.timeout, wait_options.backoff.first, ""
         while True:
-            client = await self._api(patience)
+            client = await self._api(wait_options)
             try:
                 return await operation(client)
             except KubernetesError as error:
@@ -154,52 +158,58 @@ class MachineNode:
                     raise
                 if str(error) != reported:
                     reported = str(error)
-                    patience.report(f"{self._task.machine.name}: {error}; retrying")
+                    wait_options.report(f"{self._task.machine.name}: {error}; retrying")
             await asyncio.sleep(pause)
-            pause = min(pause * patience.pace.factor, patience.pace.longest)
+            pause = min(pause * wait_options.backoff.factor, wait_options.backoff.longest)
 
-    async def _api(self, patience: Patience | None = None) -> Client:
-        return await ready_api(self._fleet, self._task.control_planes, self._task.machine, patience or self._patience)
+    async def _api(self, wait_options: WaitOptions | None = None) -> Client:
+        return await ready_api(
+            self._client_pool, self._task.control_planes, self._task.machine, wait_options or self._wait_options
+        )
 
 
 @contextlib.asynccontextmanager
-async def at_work(timeout: float, credentials: Credentials, report: Report) -> AsyncIterator[tuple[Fleet, Patience]]:
+async def operation_context(
+    timeout: float, credentials: Credentials, report: Report
+) -> AsyncIterator[tuple[ClientPool, WaitOptions]]:
     """Yield the client pool and the wait options for one operation. Client errors are raised as Refused."""
-    patience = Patience(timeout=timeout, pace=CLOSELY, report=report)
+    wait_options = WaitOptions(timeout=timeout, backoff=FAST_BACKOFF, report=report)
     try:
-        async with patience.fleet(credentials) as fleet:
-            yield fleet, patience
+        async with wait_options.client_pool(credentials) as client_pool:
+            yield client_pool, wait_options
     except (NotReady, TalosError, CredentialsError, KubernetesError, DrainError) as error:
-        raise Refused(str(error)) from None
+        raise OperationError(str(error)) from None
 
 
-async def ready_api(fleet: Fleet, control_planes: Sequence[Machine], machine: Machine, patience: Patience) -> Client:
+async def ready_api(
+    client_pool: ClientPool, control_planes: Sequence[Machine], machine: Machine, wait_options: WaitOptions
+) -> Client:
     """Wait for a ready API server and return its client. ``machine`` is tried last, because it is about to go down."""
-    within = min(_READYZ_TIMEOUT, patience.timeout / (len(control_planes) + 1))  # leaves time to try them all
+    within = min(_READYZ_TIMEOUT, wait_options.timeout / (len(control_planes) + 1))  # leaves time to try them all
 
     async def probe() -> Client | Unmet:
         problems = []
         for node in sorted(control_planes, key=lambda node: node == machine):
-            result = await _client_if_ready(fleet, node, within)
+            result = await _client_if_ready(client_pool, node, within)
             if not isinstance(result, str):
                 return result
             problems.append(result)
         return Unmet("; ".join(problems), "see `talosctl health`", "a ready Kubernetes API server")
 
-    return await until_met(machine, probe, patience)
+    return await poll_until(machine, probe, wait_options)
 
 
-async def _client_if_ready(fleet: Fleet, node: Machine, within: float) -> Client | str:
+async def _client_if_ready(client_pool: ClientPool, node: Machine, within: float) -> Client | str:
     """Return a client if a control plane's API server is ready within the timeout, and otherwise why it is not."""
     try:
         async with asyncio.timeout(within):
-            endpoint = fleet.kubernetes_url(node), await fleet.kubernetes_context(node)
-            client = await fleet.kept(endpoint, lambda: Client(*endpoint))
+            endpoint = client_pool.kubernetes_url(node), await client_pool.kubernetes_context(node)
+            client = await client_pool.cached_client(endpoint, lambda: Client(*endpoint))
             return client if await client.ready() else f"the API server on {node.name} is not ready"
     except TimeoutError:
         return f"{node.name} does not respond"
     except (TalosError, CredentialsError, KubernetesError) as error:
-        fleet.forget_kubernetes(node)
+        client_pool.forget_kubernetes(node)
         return str(error)
 
 
@@ -207,7 +217,7 @@ def _is_transient(error: KubernetesError) -> bool:
     return error.status is None or error.status in _RETRYABLE or error.status >= HTTPStatus.INTERNAL_SERVER_ERROR
 
 
-def state_of(node: Node | None) -> tuple[Marker | None, bool]:
+def marker_and_cordon(node: Node | None) -> tuple[Marker | None, bool]:
     """Return a Node's upgrade marker, and whether this provider has cordoned it."""
     if node is None:
         return None, False

@@ -10,12 +10,12 @@ from filelock import FileLock, Timeout
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import Patience, until_met
+from talos_stacks.clients.talos.polling import WaitOptions, poll_until
 from talos_stacks.clients.talos.pool import Machine
 
 
 @asynccontextmanager
-async def spare_vote(machine: Machine, credentials: Credentials, patience: Patience) -> AsyncIterator[None]:
+async def quorum_lock(machine: Machine, credentials: Credentials, wait_options: WaitOptions) -> AsyncIterator[None]:
     """Hold the cluster's lock, from before the quorum check until other checks can see the node going down.
 
     The operating system releases the lock if its holder is killed. Raises NotReady.
@@ -32,7 +32,7 @@ async def spare_vote(machine: Machine, credentials: Credentials, patience: Patie
         return None
 
     try:
-        await until_met(machine, try_lock, patience)
+        await poll_until(machine, try_lock, wait_options)
         yield
     finally:
         lock.release()

@@ -6,83 +6,88 @@ from typing import TypeVar
 
 from talos_stacks.clients.talos import ApplyMode, Client, Credentials, TalosError, etcd
 from talos_stacks.clients.talos.conditions import Unmet, rebooted
-from talos_stacks.clients.talos.errors import CUT_OFF
-from talos_stacks.clients.talos.polling import Patience, until_met, wait
-from talos_stacks.clients.talos.pool import Fleet
-from talos_stacks.clients.talos.quorum import Step
+from talos_stacks.clients.talos.errors import INTERRUPTED
+from talos_stacks.clients.talos.polling import WaitOptions, poll_until, wait
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.clients.talos.quorum import MemberOperation
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import Outage
 
 T = TypeVar("T")
 
 
-class GoingDown:
+class NodeReboot:
     """Takes one node down and waits for its next boot."""
 
     def __init__(
-        self, task: Outage, node: MachineNode, credentials: Credentials, fleet: Fleet, patience: Patience
+        self,
+        task: Outage,
+        node: MachineNode,
+        credentials: Credentials,
+        client_pool: ClientPool,
+        wait_options: WaitOptions,
     ) -> None:
         self._task = task
         self._machine = task.machine
         self._node = node
         self._credentials = credentials
-        self._fleet = fleet
-        self._patience = patience
+        self._client_pool = client_pool
+        self._wait_options = wait_options
 
     @contextlib.asynccontextmanager
-    async def spared(self, *, empty: bool = True) -> AsyncIterator[None]:
+    async def drained(self, *, drain_pods: bool = True) -> AsyncIterator[None]:
         """Prepare the node to go down inside the block: check etcd quorum and, with ``empty``, drain it.
 
         Quorum is checked before any change, and again after the drain, which can take long. If a check or the block
         fails, the Node is uncordoned.
         """
-        async with self._node.restored():
+        async with self._node.uncordon_on_error():
             await self._wait_for_quorum()
-            if empty:
-                await self._node.empty()
+            if drain_pods:
+                await self._node.drain()
                 await self._wait_for_quorum()
             yield
 
     async def _wait_for_quorum(self) -> None:
         if self._task.is_control_plane:
-            await etcd.wait_until_it_may(
-                Step.GOES_DOWN,
+            await etcd.wait_for_quorum_check(
+                MemberOperation.GOES_DOWN,
                 self._machine,
                 self._task.control_planes,
                 self._credentials,
-                patience=self._patience,
+                wait_options=self._wait_options,
                 accept_loss=self._task.accept_quorum_loss,
             )
 
     async def reboot(self, boot: str) -> None:
-        """Request a reboot, unless the boot with the ID ``boot`` is already ending. Call this inside ``spared``."""
+        """Request a reboot, unless the boot with the ID ``boot`` is already ending. Call this inside ``drained``."""
         await self.forfeit_leadership()
-        await self.asked(Client.reboot, unless=boot)
+        await self.call_until_accepted(Client.reboot, unless=boot)
 
     async def forfeit_leadership(self) -> None:
         """Transfer etcd leadership to another member."""
         if self._task.is_control_plane and len(self._task.control_planes) > 1:
             with contextlib.suppress(TalosError):  # best effort: etcd also elects a new leader by itself
-                await (await self._fleet.client(self._machine)).forfeit_leadership()
+                await (await self._client_pool.client(self._machine)).forfeit_leadership()
 
-    async def asked(self, call: Callable[[Client], Awaitable[object]], *, unless: str = "") -> None:
+    async def call_until_accepted(self, call: Callable[[Client], Awaitable[object]], *, unless: str = "") -> None:
         """Retry a call until it succeeds, or until the boot ``unless`` ends, which shows that the call arrived."""
 
         async def probe() -> Unmet | None:
             try:
                 if unless and (
                     await self._call_with_retry(Client.boot_id) != unless
-                    or (await self._call_with_retry(Client.machine_status)).stage.ends
+                    or (await self._call_with_retry(Client.machine_status)).stage.is_going_down
                 ):
                     return None
                 await self._call_with_retry(call)
             except TalosError as error:
-                if error.code not in CUT_OFF:
+                if error.code not in INTERRUPTED:
                     raise
-                return Unmet(error.message, error.cure, "the node to accept the request")
+                return Unmet(error.message, error.hint, "the node to accept the request")
             return None
 
-        await until_met(self._machine, probe, self._patience)
+        await poll_until(self._machine, probe, self._wait_options)
 
     async def _call_with_retry(self, call: Callable[[Client], Awaitable[T]]) -> T:
         """Make a call, and repeat it at once if it was interrupted.
@@ -90,21 +95,21 @@ class GoingDown:
         Otherwise a network that drops every second or third call could drop the same call of every poll.
         """
         try:
-            return await call(await self._fleet.client(self._machine))
+            return await call(await self._client_pool.client(self._machine))
         except TalosError as error:
-            if error.code not in CUT_OFF:
+            if error.code not in INTERRUPTED:
                 raise
-        return await call(await self._fleet.client(self._machine))
+        return await call(await self._client_pool.client(self._machine))
 
-    async def keeps(self, configuration: str) -> None:
+    async def stage_config(self, configuration: str) -> None:
         """Stage a machine config for the next boot."""
 
         async def stage(client: Client) -> None:
             await client.apply(configuration, mode=ApplyMode.STAGED)
 
-        await self.asked(stage)
+        await self.call_until_accepted(stage)
 
-    async def until_rebooted(self, boot: str, *, talos_drains: bool = False) -> None:
+    async def wait_for_reboot(self, boot: str, *, talos_drains: bool = False) -> None:
         """Wait for a new boot ID. Set ``talos_drains`` if Talos drains the Node itself before it reboots."""
-        patience = self._node.allow_for_talos_drain(self._patience) if talos_drains else self._patience
-        await wait([(self._machine, [rebooted(boot)])], self._credentials, patience=patience)
+        wait_options = self._node.allow_for_talos_drain(self._wait_options) if talos_drains else self._wait_options
+        await wait([(self._machine, [rebooted(boot)])], self._credentials, wait_options=wait_options)

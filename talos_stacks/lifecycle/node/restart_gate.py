@@ -4,27 +4,31 @@ import asyncio
 from collections.abc import Sequence
 
 from talos_stacks.clients.talos.conditions import WORKER, control_plane_checks
-from talos_stacks.clients.talos.polling import Patience, wait
+from talos_stacks.clients.talos.polling import WaitOptions, wait
 from talos_stacks.clients.talos.propagation import SETTLE
 from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.lifecycle.rotation.apply import Change, Reconfiguring
+from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater
 
 
 class RollingRestart:
     """Changes machines behind health gates. Methods raise NotReady, TalosError and Refused."""
 
     def __init__(
-        self, control_planes: Sequence[Machine], workers: Sequence[Machine], machines: Reconfiguring, patience: Patience
+        self,
+        control_planes: Sequence[Machine],
+        workers: Sequence[Machine],
+        machines: ConfigUpdater,
+        wait_options: WaitOptions,
     ) -> None:
         """All machines must accept clients of the newest Talos CA."""
         self._control_planes = control_planes
         self._workers = workers
         self._machines = machines
-        self._patience = patience
+        self._wait_options = wait_options
 
     async def change_control_planes(self, change: Change, message: str) -> None:
         """Change each control plane while all are healthy, including one that an interrupted run has changed."""
-        await self._machines.leave_out_absent(self._control_planes)
+        await self._machines.detect_skipped(self._control_planes)
         await self._wait_for_control_planes()
         for machine in self._machines.running(self._control_planes):
             if await self._apply(machine, change, message):
@@ -34,7 +38,7 @@ class RollingRestart:
         """Change a worker and wait for its new kubelet, also if an interrupted run has changed it."""
         await self._apply(worker, change, message)
         checks = [(machine, WORKER) for machine in self._machines.running([worker])]
-        await wait(checks, self._machines.newest_credentials, patience=self._patience)
+        await wait(checks, self._machines.newest_credentials, wait_options=self._wait_options)
 
     async def change_all(self, change: Change, message: str) -> None:
         """Change the control planes, then the workers."""
@@ -43,11 +47,11 @@ class RollingRestart:
             await self.change_worker(worker, change, message)
 
     async def _apply(self, machine: Machine, change: Change, message: str) -> bool:
-        changed = await self._machines.give(machine, change, message)
+        changed = await self._machines.apply_change(machine, change, message)
         if changed:
             await asyncio.sleep(SETTLE)
         return changed
 
     async def _wait_for_control_planes(self) -> None:
         checks = control_plane_checks(self._machines.running(self._control_planes))
-        await wait(checks, self._machines.newest_credentials, patience=self._patience)
+        await wait(checks, self._machines.newest_credentials, wait_options=self._wait_options)

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from talos_stacks.lifecycle.provider.inputs import Kinds
+from talos_stacks.lifecycle.provider.inputs import PropertyTypes
 
 if TYPE_CHECKING:
     from talos_stacks.clients.talos.pool import Machine as Node  # slow to import, and a preview does not need it
@@ -73,7 +73,7 @@ class Outage(Task):
     accept_quorum_loss: bool
 
 
-TASK: Kinds = {
+TASK_INPUTS: PropertyTypes = {
     "node": str,
     "address": str,
     "machineType": str,
@@ -85,7 +85,7 @@ TASK: Kinds = {
 """The input types of a resource that describes a Task."""
 
 
-def task(inputs: Mapping[str, Any]) -> dict[str, Any]:
+def parse_task(inputs: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields of a Task from validated inputs."""
     return {
         "machine": Machine(inputs["node"], inputs["address"]),

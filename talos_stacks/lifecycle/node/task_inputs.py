@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from talos_stacks.lifecycle.node.spec import task
+from talos_stacks.lifecycle.node.spec import parse_task
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 ControlPlaneInputs = Sequence[Mapping[str, Any]]
@@ -31,7 +31,7 @@ def task_inputs(topology: Topology, node: Node | KubeadmNode, control_planes: Co
 
 def task_fields(topology: Topology, node: Node, control_planes: Iterable[Node | KubeadmNode]) -> dict[str, Any]:
     """Return the fields of a ``Task``, for an operation that runs outside the provider."""
-    return task(task_inputs(topology, node, control_plane_inputs(control_planes)))
+    return parse_task(task_inputs(topology, node, control_plane_inputs(control_planes)))
 
 
 def _leaving_flag(node: Node | KubeadmNode) -> dict[str, bool]:

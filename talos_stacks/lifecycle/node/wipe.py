@@ -4,12 +4,12 @@ from dataclasses import dataclass
 
 from talos_stacks.clients.talos import Client, Credentials
 from talos_stacks.clients.talos.conditions import WORKER, control_plane, rebooted
-from talos_stacks.clients.talos.errors import may_be_heard
+from talos_stacks.clients.talos.errors import ignore_lost_connection
 from talos_stacks.clients.talos.models import WipeMode
 from talos_stacks.clients.talos.polling import Report, label, wait
-from talos_stacks.lifecycle.errors import Refused
-from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, at_work
-from talos_stacks.lifecycle.node.reboot import GoingDown
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
+from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import Outage
 
 
@@ -22,17 +22,17 @@ class Wipe(Outage):
 
 async def wipe(spec: Wipe, credentials: Credentials, report: Report) -> None:
     """Wipe the disks, and wait until the node is back and healthy. Raises Refused."""
-    async with at_work(spec.timeout, credentials, report) as (fleet, patience):
-        client = await fleet.client(spec.machine)
+    async with operation_context(spec.timeout, credentials, report) as (client_pool, wait_options):
+        client = await client_pool.client(spec.machine)
         await _check_disks(spec, client)
-        node = MachineNode(spec, fleet, patience)
-        node_reboot = GoingDown(spec, node, credentials, fleet, patience)
+        node = MachineNode(spec, client_pool, wait_options)
+        node_reboot = NodeReboot(spec, node, credentials, client_pool, wait_options)
         boot = await client.boot_id()
-        async with node_reboot.spared():
-            with may_be_heard():
+        async with node_reboot.drained():
+            with ignore_lost_connection():
                 await client.reset(graceful=False, reboot=True, mode=WipeMode.USER_DISKS, user_disks=spec.disks)
         healthy = control_plane() if spec.is_control_plane else WORKER
-        await wait([(spec.machine, [rebooted(boot), *healthy])], credentials, patience=patience)
+        await wait([(spec.machine, [rebooted(boot), *healthy])], credentials, wait_options=wait_options)
         await node.release_cordon()
 
 
@@ -40,4 +40,4 @@ async def _check_disks(spec: Wipe, client: Client) -> None:
     wipeable = [disk.device_name for disk in await client.disks() if not (disk.system_disk or disk.readonly)]
     if invalid := [disk for disk in spec.disks if disk not in wipeable]:
         choices = f"its data disks are: {', '.join(wipeable)}" if wipeable else "it has none"
-        raise Refused(f"{label(spec.machine)}: not a writable data disk: {', '.join(invalid)}; {choices}")
+        raise OperationError(f"{label(spec.machine)}: not a writable data disk: {', '.join(invalid)}; {choices}")

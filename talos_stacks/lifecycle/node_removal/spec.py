@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.lifecycle.node.spec import TASK, Task, task
-from talos_stacks.lifecycle.provider.inputs import Kinds, mistakes
+from talos_stacks.lifecycle.node.spec import TASK_INPUTS, Task, parse_task
+from talos_stacks.lifecycle.provider.inputs import PropertyTypes, check_inputs
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
 REMOVED = "removed"
@@ -28,23 +28,23 @@ class Membership(Task):
     @classmethod
     def of(cls, inputs: Mapping[str, Any]) -> "Membership":
         """Build it from validated inputs."""
-        return cls(**task(inputs), labels=tuple(inputs["systemLabelsToWipe"]), reboot=bool(inputs["reboot"]))
+        return cls(**parse_task(inputs), labels=tuple(inputs["systemLabelsToWipe"]), reboot=bool(inputs["reboot"]))
 
 
-_TYPES: Kinds = {**TASK, "systemLabelsToWipe": list, "reboot": bool}
+_TYPES: PropertyTypes = {**TASK_INPUTS, "systemLabelsToWipe": list, "reboot": bool}
 _IDENTITY = ("address", "machineType")
 """The properties that identify the machine. All others only configure its removal."""
 
 
 def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield the property and the reason for each invalid input. Unknown values pass."""
-    yield from mistakes(inputs, _TYPES, "Membership")
+    yield from check_inputs(inputs, _TYPES, "Membership")
     labels = inputs.get("systemLabelsToWipe")
     if isinstance(labels, list) and labels and "STATE" not in labels:
         yield "systemLabelsToWipe", "must include STATE, or the machine would keep its config and join again"
 
 
-def ended(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
+def replacement_reasons(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
     """Return the properties that force a replacement: a refresh found the membership ended, or the machine changed."""
     refreshed = [name for name in ("stage", "etcd") if state.get(name)]
     return [*refreshed, *(name for name in _IDENTITY if inputs.get(name) not in (state.get(name), UNKNOWN))]

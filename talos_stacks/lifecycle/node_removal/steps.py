@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 
-class Step(Enum):
+class RemovalStep(Enum):
     """A step of the removal. The values appear in messages."""
 
     LEAVE = "drain, leave etcd and reset"
@@ -16,38 +16,38 @@ class Step(Enum):
     NOTHING = "nothing"
 
 
-class State(Enum):
+class MachineState(Enum):
     """The state of the machine. The values appear in messages."""
 
-    RUNS = "running"
+    RUNNING = "running"
     """It has this cluster's machine config."""
-    GOES_DOWN = "shutting down"
-    WAITS = "in maintenance mode"
+    SHUTTING_DOWN = "shutting down"
+    MAINTENANCE = "in maintenance mode"
     """Its machine config is gone."""
-    IS_SILENT = "unreachable"
+    UNREACHABLE = "unreachable"
     """Its Node is not ready either, or it was reset."""
 
 
 @dataclass(frozen=True)
-class Seen:
+class RemovalObservation:
     """The machine's state, whether it is an etcd ``member`` (voter or learner), and whether it has a ``node``."""
 
-    state: State
+    state: MachineState
     member: bool
     node: bool
 
 
-def next_step(observed: Seen) -> Step:
+def next_step(observed: RemovalObservation) -> RemovalStep:
     """Return the next step.
 
     A running machine leaves etcd before it is wiped, because afterwards only a quorum of the others could remove it.
     Its Node is deleted last, because the drain needs it to find the pods.
     """
     match observed.state:
-        case State.GOES_DOWN:
-            return Step.WAIT
-        case State.RUNS:
-            return Step.LEAVE if observed.member else Step.RESET
+        case MachineState.SHUTTING_DOWN:
+            return RemovalStep.WAIT
+        case MachineState.RUNNING:
+            return RemovalStep.LEAVE if observed.member else RemovalStep.RESET
     if observed.member:
-        return Step.REMOVE
-    return Step.DELETE_NODE if observed.node else Step.NOTHING
+        return RemovalStep.REMOVE
+    return RemovalStep.DELETE_NODE if observed.node else RemovalStep.NOTHING

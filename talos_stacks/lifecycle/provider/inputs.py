@@ -5,11 +5,11 @@ from typing import Any
 
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
-Kinds = Mapping[str, type | tuple[type, ...]]
+PropertyTypes = Mapping[str, type | tuple[type, ...]]
 """The allowed types of each property."""
 
 
-def mistakes(inputs: Mapping[str, Any], kinds: Kinds, resource: str) -> Iterator[tuple[str, str]]:
+def check_inputs(inputs: Mapping[str, Any], kinds: PropertyTypes, resource: str) -> Iterator[tuple[str, str]]:
     """Yield the property and the reason for each unknown, missing or mistyped input. Unknown values pass."""
     for name in inputs.keys() - kinds.keys():
         yield name, f"is not a property of {resource}"

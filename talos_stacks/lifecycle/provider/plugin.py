@@ -24,11 +24,11 @@ from pulumi.provider.experimental.provider import (
     UpdateResponse,
 )
 
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.provider.log import EngineLog
 from talos_stacks.lifecycle.provider.resources import resource_of
 from talos_stacks.lifecycle.provider.resources.base import Call
-from talos_stacks.lifecycle.provider.values import changed, plain
+from talos_stacks.lifecycle.provider.values import plain, with_changes
 
 T = TypeVar("T")
 _CREDENTIALS = ("ca", "crt", "key")
@@ -85,25 +85,25 @@ class Plugin(Provider):
         """Create a resource. Its ID is its name."""
         if request.preview:
             planned = resource_of(request.urn).planned({}, plain(request.properties))
-            return CreateResponse(None, changed(request.properties, planned))
+            return CreateResponse(None, with_changes(request.properties, planned))
         operation = resource_of(request.urn).create(plain(request.properties), self._call(request.urn))
-        properties = changed(request.properties, await self._interruptible(operation))
+        properties = with_changes(request.properties, await self._interruptible(operation))
         return CreateResponse(request.urn.rpartition("::")[2], properties)
 
     async def update(self, request: UpdateRequest) -> UpdateResponse:
         """Update a resource."""
         state, inputs = plain(request.olds), plain(request.news)
         if request.preview:
-            return UpdateResponse(changed(request.news, resource_of(request.urn).planned(state, inputs)))
+            return UpdateResponse(with_changes(request.news, resource_of(request.urn).planned(state, inputs)))
         operation = resource_of(request.urn).update(state, inputs, self._call(request.urn))
-        return UpdateResponse(changed(request.news, await self._interruptible(operation)))
+        return UpdateResponse(with_changes(request.news, await self._interruptible(operation)))
 
     async def read(self, request: ReadRequest) -> ReadResponse:
         """Read a resource's live state, using the inputs of the last update."""
         outputs = plain(request.properties)
         state = outputs | plain(request.inputs) | {"outputs": outputs}
         operation = resource_of(request.urn).read(state, self._call(request.urn))
-        properties = changed(request.properties, await self._interruptible(operation))
+        properties = with_changes(request.properties, await self._interruptible(operation))
         return ReadResponse(request.resource_id, properties, dict(request.inputs))
 
     async def delete(self, request: DeleteRequest) -> None:
@@ -121,15 +121,15 @@ class Plugin(Provider):
 
     def _load_credentials(self) -> Any:
         from talos_stacks.clients.talos import Credentials, address_map
-        from talos_stacks.clients.talos.kubeadm import Access
+        from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
 
         missing = [name for name in _CREDENTIALS if name not in self._credentials]
         if missing:
-            raise Refused(f"the provider configuration is missing {', '.join(missing)}")
+            raise OperationError(f"the provider configuration is missing {', '.join(missing)}")
         address_map.use(json.loads(self._credentials.get(_ADDRESS_MAP, "{}")))
         encoded = {name: value.encode() for name, value in self._credentials.items()}
         kubeadm = [encoded[name] for name in _KUBEADM if name in encoded]
-        access = Access.of(*kubeadm) if kubeadm else None
+        access = KubeadmCredentials.of(*kubeadm) if kubeadm else None
         return Credentials(encoded["ca"], encoded["crt"], encoded["key"], kubeadm=access)
 
     async def _interruptible(self, work: Coroutine[Any, Any, T]) -> T:

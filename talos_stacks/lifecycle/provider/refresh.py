@@ -9,52 +9,58 @@ from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, 
 from talos_stacks.clients.talos.conditions import in_maintenance
 from talos_stacks.clients.talos.kubernetes_images import images
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.clients.talos.polling import Patience
-from talos_stacks.clients.talos.pool import Fleet
-from talos_stacks.lifecycle.kubernetes_upgrade.spec import Kubernetes, Member
-from talos_stacks.lifecycle.manifests.apply import Applying
-from talos_stacks.lifecycle.manifests.desired import listing
-from talos_stacks.lifecycle.manifests.prune import Pruning
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
+from talos_stacks.lifecycle.manifests.apply import Applier
+from talos_stacks.lifecycle.manifests.desired import read_desired_manifests
+from talos_stacks.lifecycle.manifests.prune import Pruner
 from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests
-from talos_stacks.lifecycle.node.etcd_member import EtcdSeat
+from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
 from talos_stacks.lifecycle.node.spec import MAINTENANCE, Machine
 from talos_stacks.lifecycle.node_removal.spec import KUBEADM, REMOVED, Membership
 
-_QUICK_PROBE = Patience(timeout=10)
+_QUICK_PROBE = WaitOptions(timeout=10)
 _MAX_CONCURRENT = 50
 
 
-async def release(machine: Machine, credentials: Credentials, *, patience: Patience = _QUICK_PROBE) -> dict[str, str]:
+async def release(
+    machine: Machine, credentials: Credentials, *, wait_options: WaitOptions = _QUICK_PROBE
+) -> dict[str, str]:
     """Return a node's version and schematic, or its maintenance stage; nothing if it is unreachable."""
-    async with patience.fleet(credentials) as fleet:
+    async with wait_options.client_pool(credentials) as client_pool:
         try:
-            client = await fleet.client(machine)
+            client = await client_pool.client(machine)
             return {"version": (await client.version()).tag, "schematic": await client.schematic()}
         except TalosError:
-            return {"stage": MAINTENANCE} if await in_maintenance(fleet, machine) else {}
+            return {"stage": MAINTENANCE} if await in_maintenance(client_pool, machine) else {}
 
 
 async def membership(
-    spec: Membership, credentials: Credentials, *, patience: Patience = _QUICK_PROBE
+    spec: Membership, credentials: Credentials, *, wait_options: WaitOptions = _QUICK_PROBE
 ) -> dict[str, str] | None:
     """Return the outputs that show how a membership has ended: none if it is intact, and None if that is unknown."""
-    async with patience.fleet(credentials) as fleet:
+    async with wait_options.client_pool(credentials) as client_pool:
         try:
-            status = await (await fleet.client(spec.machine)).machine_status()
+            status = await (await client_pool.client(spec.machine)).machine_status()
         except TalosError:
-            if await in_maintenance(fleet, spec.machine):
+            if await in_maintenance(client_pool, spec.machine):
                 return {"stage": MAINTENANCE}
-            return {"stage": KUBEADM} if fleet.opens_kubeadm and await _is_foreign(spec, fleet, patience) else None
+            return (
+                {"stage": KUBEADM}
+                if client_pool.has_kubeadm_credentials and await _is_foreign(spec, client_pool, wait_options)
+                else None
+            )
         if not spec.is_control_plane or status.stage is not Stage.RUNNING:
             return {}
-        is_member = await EtcdSeat(spec, fleet, patience).taken()
+        is_member = await EtcdMembership(spec, client_pool, wait_options).is_member()
         return None if is_member is None else {} if is_member else {"etcd": REMOVED}
 
 
-async def _is_foreign(spec: Membership, fleet: Fleet, patience: Patience) -> bool:
+async def _is_foreign(spec: Membership, client_pool: ClientPool, wait_options: WaitOptions) -> bool:
     try:
-        node = await MachineNode(spec, fleet, patience).read()
+        node = await MachineNode(spec, client_pool, wait_options).read()
     except (NotReady, KubernetesError):
         return False
     return node is not None and node.is_foreign
@@ -62,7 +68,7 @@ async def _is_foreign(spec: Membership, fleet: Fleet, patience: Patience) -> boo
 
 async def kubernetes(
     nodes: Sequence[Mapping[str, Any]],
-    spec: Kubernetes,
+    spec: KubernetesTarget,
     credentials: Credentials,
     seen: Sequence[Mapping[str, Any]] = (),
 ) -> list[dict[str, Any]]:
@@ -70,17 +76,17 @@ async def kubernetes(
     last = {entry["node"]: entry["images"] for entry in seen}
     slots = asyncio.Semaphore(_MAX_CONCURRENT)
 
-    async def read_node(node: Mapping[str, Any], member: Member) -> dict[str, Any]:
+    async def read_node(node: Mapping[str, Any], member: NodeImages) -> dict[str, Any]:
         async with slots:
-            return {**node, "images": await _images(fleet, member) or last.get(node["node"], member.images)}
+            return {**node, "images": await _images(client_pool, member) or last.get(node["node"], member.images)}
 
-    async with _QUICK_PROBE.fleet(credentials) as fleet:
+    async with _QUICK_PROBE.client_pool(credentials) as client_pool:
         return list(await asyncio.gather(*map(read_node, nodes, spec.members)))
 
 
-async def _images(fleet: Fleet, member: Member) -> Mapping[str, str]:
+async def _images(client_pool: ClientPool, member: NodeImages) -> Mapping[str, str]:
     try:
-        configured = images(await (await fleet.client(member.machine)).machine_configuration())
+        configured = images(await (await client_pool.client(member.machine)).machine_configuration())
     except TalosError:
         return {}
     return {name: configured.get(name, "") for name in member.images}
@@ -90,20 +96,20 @@ async def manifests(spec: Manifests, credentials: Credentials) -> dict[str, Any]
     """Return the ``drift`` output, by object or node; nothing if the cluster cannot be read."""
     control_planes = spec.control_planes
     try:
-        async with _QUICK_PROBE.fleet(credentials) as fleet:
-            desired = await listing(spec, fleet, _QUICK_PROBE)
+        async with _QUICK_PROBE.client_pool(credentials) as client_pool:
+            desired = await read_desired_manifests(spec, client_pool, _QUICK_PROBE)
             drift = dict.fromkeys(desired.staged, STAGED)
             if desired.manifests:
-                api = await ready_api(fleet, control_planes, control_planes[-1], _QUICK_PROBE)
-                applying = Applying(api, inventoried=desired.prunes, dry_run=True)
-                wanted = await applying.wanted(desired.manifests)
+                api = await ready_api(client_pool, control_planes, control_planes[-1], _QUICK_PROBE)
+                applying = Applier(api, inventoried=desired.prunes, dry_run=True)
+                wanted = await applying.resolve(desired.manifests)
                 outcome = await applying.run(wanted)
                 drift |= {
                     str(reference): description
-                    for reference, description in (outcome.changed | outcome.refused).items()
+                    for reference, description in (outcome.changed | outcome.rejected).items()
                 }
                 if desired.prunes:
-                    drift |= dict.fromkeys(map(str, await Pruning(api, applying.objects, wanted).look()), UNLISTED)
+                    drift |= dict.fromkeys(map(str, await Pruner(api, applying.objects, wanted).dry_run()), UNLISTED)
     except (NotReady, TalosError, CredentialsError, KubernetesError):
         return {}
     return {"drift": drift or None}

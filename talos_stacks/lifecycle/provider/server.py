@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 import grpc
 from pulumi.provider.experimental.server import ProviderServicer
 
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.provider.log import EngineLog
 from talos_stacks.lifecycle.provider.plugin import Plugin
 from talos_stacks.lifecycle.provider.process import engine_address, serve_plugin
@@ -61,7 +61,7 @@ async def _plain_errors(response: Awaitable[T], context: Any) -> T:
     except Exception as error:
         # The SDK's servicer wraps every exception in one whose message is a traceback.
         cause = error.__context__ or error
-        if not isinstance(cause, Refused):
+        if not isinstance(cause, OperationError):
             raise
         await context.abort(grpc.StatusCode.UNKNOWN, str(cause))
         raise

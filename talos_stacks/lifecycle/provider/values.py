@@ -15,7 +15,7 @@ def plain(properties: Properties) -> dict[str, Any]:
     return {name: _plain(value) for name, value in properties.items()}
 
 
-def changed(properties: Properties, changes: Mapping[str, Any]) -> dict[str, PropertyValue]:
+def with_changes(properties: Properties, changes: Mapping[str, Any]) -> dict[str, PropertyValue]:
     """Return the properties with the plain values in ``changes`` applied. None removes a property."""
     unchanged = {name: value for name, value in properties.items() if name not in changes}
     return unchanged | {name: _property(value) for name, value in changes.items() if value is not None}

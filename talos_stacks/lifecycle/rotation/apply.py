@@ -9,13 +9,13 @@ from typing import TypeAlias
 
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, TalosError
 from talos_stacks.clients.talos.conditions import Unmet, in_maintenance
-from talos_stacks.clients.talos.errors import CUT_OFF
-from talos_stacks.clients.talos.polling import Patience, label, until_met
-from talos_stacks.clients.talos.pool import Fleet
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.clients.talos.errors import INTERRUPTED
+from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.lifecycle.rotation.generate import Pairs
-from talos_stacks.machinery.identity import identity
+from talos_stacks.machinery.identity import issue_identity
 from talos_stacks.machinery.secrets import KeyPair
 
 LIFETIME = timedelta(hours=24)
@@ -26,26 +26,26 @@ Change: TypeAlias = Callable[[str], str]
 """Returns the changed machine config, or the same text if no change is needed. Raises Refused."""
 
 
-class Reconfiguring:
+class ConfigUpdater:
     """Changes machine configs, with one client pool for each Talos CA that a node may trust."""
 
-    def __init__(self, authorities: Pairs, leaving: Collection[str], patience: Patience) -> None:
+    def __init__(self, authorities: Pairs, leaving: Collection[str], wait_options: WaitOptions) -> None:
         """``leaving`` has the names of the nodes that are being removed from the cluster."""
         self._authorities = authorities
         self._leaving = leaving
-        self._patience = patience
-        self._pools: list[Fleet] = []
+        self._wait_options = wait_options
+        self._pools: list[ClientPool] = []
         self._skipped: set[str] = set()
 
     async def connect(self, stack: AsyncExitStack) -> None:
         """Create the client pools, newest CA first. They connect on first use."""
         all_cas = "\n".join(pair.crt for pair in self._authorities)
         for pair in reversed(self._authorities):
-            fleet = self._patience.fleet(credentials(pair, all_cas))
-            self._pools.append(await stack.enter_async_context(fleet))
+            client_pool = self._wait_options.client_pool(credentials(pair, all_cas))
+            self._pools.append(await stack.enter_async_context(client_pool))
 
     @property
-    def newest(self) -> Fleet:
+    def newest(self) -> ClientPool:
         """The pool for the newest CA. Use it only once all nodes trust that CA."""
         return self._pools[0]
 
@@ -54,16 +54,16 @@ class Reconfiguring:
         """os:admin credentials that are signed by the newest CA and trust only that CA."""
         return credentials(self._authorities[-1], self._authorities[-1].crt)
 
-    async def leave_out_absent(self, machines: Sequence[Machine]) -> None:
+    async def detect_skipped(self, machines: Sequence[Machine]) -> None:
         """Detect the nodes that ``running`` skips, without changing any."""
         for machine in self.running(machines):
-            await self.give(machine, lambda text: text, "")
+            await self.apply_change(machine, lambda text: text, "")
 
     def running(self, machines: Sequence[Machine]) -> list[Machine]:
         """Return the nodes that are not skipped for being in maintenance mode, or unreachable while being removed."""
         return [machine for machine in machines if machine.name not in self._skipped]
 
-    async def give(self, machine: Machine, change: Change, message: str) -> bool:
+    async def apply_change(self, machine: Machine, change: Change, message: str) -> bool:
         """Apply a change until it is read back, and return whether the config had to change.
 
         If it had to, ``message`` is reported. Raises NotReady, TalosError and Refused.
@@ -83,16 +83,16 @@ class Reconfiguring:
                 if self._should_skip(machine, error, clock() - start) or await in_maintenance(self.newest, machine):
                     self._skipped.add(machine.name)
                     return None
-                if error.code not in {*CUT_OFF, Code.UNAUTHENTICATED, Code.FAILED_PRECONDITION}:
+                if error.code not in {*INTERRUPTED, Code.UNAUTHENTICATED, Code.FAILED_PRECONDITION}:
                     raise
-                return Unmet(error.message, error.cure, "the machine config to be applied")
-            except Refused as error:
-                raise Refused(f"{label(machine)}: {error}") from None
+                return Unmet(error.message, error.hint, "the machine config to be applied")
+            except OperationError as error:
+                raise OperationError(f"{label(machine)}: {error}") from None
             return Unmet("applied, but not read back yet", "", "the machine config to be applied")
 
-        await until_met(machine, probe, self._patience)
+        await poll_until(machine, probe, self._wait_options)
         if has_changed:
-            self._patience.report(f"{label(machine)}: {message}")
+            self._wait_options.report(f"{label(machine)}: {message}")
         return has_changed
 
     async def _apply(self, machine: Machine, change: Change) -> bool:
@@ -104,15 +104,15 @@ class Reconfiguring:
         if changed == text:
             return False
         if configs.get("persistent", text) != text:
-            raise Refused("a machine config is staged for the next reboot; reboot the node, then run `up` again")
+            raise OperationError("a machine config is staged for the next reboot; reboot the node, then run `up` again")
         await client.apply(changed, mode=ApplyMode.NO_REBOOT)
         return True
 
     def _should_skip(self, machine: Machine, error: TalosError, silent: float) -> bool:
-        longest = min(_SKIP_AFTER, self._patience.timeout / 4)
-        if machine.name not in self._leaving or error.code not in CUT_OFF or silent < longest:
+        longest = min(_SKIP_AFTER, self._wait_options.timeout / 4)
+        if machine.name not in self._leaving or error.code not in INTERRUPTED or silent < longest:
             return False
-        self._patience.report(
+        self._wait_options.report(
             f"{label(machine)}: skipped, because it is being removed and has not responded for {silent:.0f} s"
         )
         return True
@@ -120,8 +120,8 @@ class Reconfiguring:
     async def _client(self, machine: Machine) -> Client:
         """Return a client with a certificate that the node accepts. Raises TalosError if it accepts none."""
         problem: TalosError | None = None
-        for fleet in self._pools:
-            client = await fleet.client(machine)
+        for client_pool in self._pools:
+            client = await client_pool.client(machine)
             try:
                 await client.version()
                 return client
@@ -133,5 +133,5 @@ class Reconfiguring:
 
 def credentials(authority: KeyPair, trusted: str) -> Credentials:
     """Issue short-lived os:admin credentials from a CA. ``trusted`` has the PEM CAs to verify nodes with."""
-    client = identity(authority, "os:admin", LIFETIME).pair
+    client = issue_identity(authority, "os:admin", LIFETIME).pair
     return Credentials(trusted.encode(), client.crt.encode(), client.key.encode())

@@ -9,22 +9,22 @@ from talos_stacks.clients.kubernetes import Client as KubernetesClient
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.kubernetes.nodes import last_heartbeat, node_at
 from talos_stacks.clients.talos import CredentialsError, NotReady, TalosError
-from talos_stacks.clients.talos.conditions import ANSWERS, Unmet
+from talos_stacks.clients.talos.conditions import API_RESPONDS, Unmet
 from talos_stacks.clients.talos.kubernetes import Identity
-from talos_stacks.clients.talos.polling import Patience, Report, until_met, wait
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.clients.talos.polling import Report, WaitOptions, poll_until, wait
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.lifecycle.rotation.apply import LIFETIME, Change, Reconfiguring, credentials
-from talos_stacks.lifecycle.rotation.generate import Authorities
-from talos_stacks.lifecycle.rotation.steps import Place, Step, after
+from talos_stacks.lifecycle.rotation.apply import LIFETIME, Change, ConfigUpdater, credentials
+from talos_stacks.lifecycle.rotation.generate import CaHistory
+from talos_stacks.lifecycle.rotation.steps import CaKind, RotationStep, apply_step
 from talos_stacks.lifecycle.rotation.token import rotate_token
 from talos_stacks.machinery.pki import client_certificate
 from talos_stacks.machinery.secrets import KeyPair
 
 
 async def rotate(
-    authorities: Authorities,
+    authorities: CaHistory,
     tokens: Sequence[str],
     control_planes: Sequence[Machine],
     workers: Sequence[Machine],
@@ -38,20 +38,20 @@ async def rotate(
     ``tokens`` has every token the cluster has had, the new one last. Nodes in maintenance mode are skipped, because
     their first config has the new secrets. Nodes named in ``leaving`` are skipped if they are unreachable.
     """
-    patience = Patience(timeout=timeout, report=report)
+    wait_options = WaitOptions(timeout=timeout, report=report)
     try:
         async with AsyncExitStack() as stack:
-            machines = Reconfiguring(authorities.talos, leaving, patience)
+            machines = ConfigUpdater(authorities.talos, leaving, wait_options)
             await machines.connect(stack)
-            rotation = _CaRotation(authorities, control_planes, workers, machines, patience)
+            rotation = _CaRotation(authorities, control_planes, workers, machines, wait_options)
             if len(authorities.talos) > 1:
                 await rotation.rotate_talos_ca()
             if len(authorities.kubernetes) > 1:
                 await rotation.rotate_kubernetes_ca()
             if len(tokens) > 1:
-                await rotate_token(tokens, control_planes, workers, machines, patience)
+                await rotate_token(tokens, control_planes, workers, machines, wait_options)
     except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
-        raise Refused(str(error)) from None
+        raise OperationError(str(error)) from None
 
 
 class _CaRotation:
@@ -59,27 +59,27 @@ class _CaRotation:
 
     def __init__(
         self,
-        authorities: Authorities,
+        authorities: CaHistory,
         control_planes: Sequence[Machine],
         workers: Sequence[Machine],
-        machines: Reconfiguring,
-        patience: Patience,
+        machines: ConfigUpdater,
+        wait_options: WaitOptions,
     ) -> None:
         self._authorities = authorities
         self._control_planes = control_planes
         self._workers = workers
         self._machines = machines
-        self._patience = patience
+        self._wait_options = wait_options
 
     async def rotate_talos_ca(self) -> None:
         """Run the three steps. After each, every node must accept clients of the new CA."""
         pairs = self._authorities.talos
-        for step in Step:
+        for step in RotationStep:
             for machine in self._running():
-                await self._machines.give(machine, *_change(step, Place.TALOS, pairs))
-            trusted = "\n".join(pair.crt for pair in pairs) if step is Step.ACCEPT else pairs[-1].crt
-            checks = [(machine, [ANSWERS]) for machine in self._running()]
-            await wait(checks, credentials(pairs[-1], trusted), patience=self._patience)
+                await self._machines.apply_change(machine, *_change(step, CaKind.TALOS, pairs))
+            trusted = "\n".join(pair.crt for pair in pairs) if step is RotationStep.ACCEPT else pairs[-1].crt
+            checks = [(machine, [API_RESPONDS]) for machine in self._running()]
+            await wait(checks, credentials(pairs[-1], trusted), wait_options=self._wait_options)
 
     async def rotate_kubernetes_ca(self) -> None:
         """Run the three steps. Workers drop the old CA before the control planes do.
@@ -88,10 +88,10 @@ class _CaRotation:
         that dropped the old CA first would reject every kubelet that has not dropped it yet.
         """
         pairs = self._authorities.kubernetes
-        restart = RollingRestart(self._control_planes, self._workers, self._machines, self._patience)
-        for step in (Step.ACCEPT, Step.ISSUE):
-            await restart.change_all(*_change(step, Place.KUBERNETES, pairs))
-        drop, context = _change(Step.DROP, Place.KUBERNETES, pairs), _administrator(pairs[-1]).context()
+        restart = RollingRestart(self._control_planes, self._workers, self._machines, self._wait_options)
+        for step in (RotationStep.ACCEPT, RotationStep.ISSUE):
+            await restart.change_all(*_change(step, CaKind.KUBERNETES, pairs))
+        drop, context = _change(RotationStep.DROP, CaKind.KUBERNETES, pairs), _administrator(pairs[-1]).context()
         control_planes = self._machines.running(self._control_planes)
         for worker in self._machines.running(self._workers):
             await restart.change_worker(worker, *drop)
@@ -106,13 +106,13 @@ class _CaRotation:
 
     async def _wait_for_heartbeat(self, machine: Machine, control_plane: Machine, context: ssl.SSLContext) -> None:
         """Wait until the kubelet that runs now has renewed its Lease, read with a client certificate of the new CA."""
-        fleet = self._machines.newest
+        client_pool = self._machines.newest
         hint = f"`talosctl -n {machine.address} logs kubelet` shows why; run `up` again to resume"
         waiting_for = "a heartbeat of its kubelet with a certificate of the new CA"
 
         async def poll() -> Unmet | None:
             try:
-                kubelet = (await (await fleet.client(machine)).services()).get("kubelet")
+                kubelet = (await (await client_pool.client(machine)).services()).get("kubelet")
                 node = await node_at(api, machine.address, machine.name)
                 if node is None or (kubelet and await last_heartbeat(api, node.name) > kubelet.started):
                     return None
@@ -121,13 +121,13 @@ class _CaRotation:
             return Unmet("the kubelet has not renewed its Lease since it restarted", hint, waiting_for)
 
         if machine in self._running():
-            async with KubernetesClient(fleet.kubernetes_url(control_plane), context) as api:
-                await until_met(machine, poll, self._patience)
+            async with KubernetesClient(client_pool.kubernetes_url(control_plane), context) as api:
+                await poll_until(machine, poll, self._wait_options)
 
 
-def _change(step: Step, place: Place, pairs: Sequence[KeyPair]) -> tuple[Change, str]:
+def _change(step: RotationStep, place: CaKind, pairs: Sequence[KeyPair]) -> tuple[Change, str]:
     """Return a step's change to the machine config, and its progress message."""
-    return partial(after, step, place=place, pairs=pairs), step.value.format(place.name.title())
+    return partial(apply_step, step, kind=place, pairs=pairs), step.value.format(place.name.title())
 
 
 def _administrator(authority: KeyPair) -> Identity:

@@ -5,14 +5,14 @@ from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from talos_stacks.lifecycle.rotation.spec import AUTHORITIES, TOKEN, kept
-from talos_stacks.machinery.identity import identity
+from talos_stacks.lifecycle.rotation.spec import CA_KINDS, TOKEN, existing_secrets
+from talos_stacks.machinery.identity import issue_identity
 from talos_stacks.machinery.pki import (
     CLIENT_LIFETIME,
     client_certificate,
-    kubernetes_authority,
+    generate_kubernetes_ca,
+    generate_talos_ca,
     new_token,
-    talos_authority,
 )
 from talos_stacks.machinery.secrets import KeyPair
 
@@ -21,23 +21,23 @@ Pairs = tuple[KeyPair, ...]
 
 
 @dataclass(frozen=True)
-class Authorities:
+class CaHistory:
     """Every Talos CA and Kubernetes CA of a cluster, from the original one to the target one."""
 
     talos: Pairs
     kubernetes: Pairs
 
     @classmethod
-    def of(cls, values: Mapping[str, Any]) -> "Authorities":
+    def of(cls, values: Mapping[str, Any]) -> "CaHistory":
         """Build it from the resource's properties."""
-        return cls(*(tuple(KeyPair(**pair) for pair in values[f"{kind}Pairs"]) for kind in AUTHORITIES))
+        return cls(*(tuple(KeyPair(**pair) for pair in values[f"{kind}Pairs"]) for kind in CA_KINDS))
 
 
-def made(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dict[str, Any]:
+def generate_secrets(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dict[str, Any]:
     """Return the outputs: the existing secrets, one more for each new rotation, and a client of each newest CA."""
     now = datetime.now(UTC)
-    outputs = kept(state, inputs)
-    for kind, make in (("talos", talos_authority), ("kubernetes", kubernetes_authority)):
+    outputs = existing_secrets(state, inputs)
+    for kind, make in (("talos", generate_talos_ca), ("kubernetes", generate_kubernetes_ca)):
         pairs = outputs[f"{kind}Pairs"]
         new = [asdict(make(now)) for _ in range(len(pairs), inputs[kind] + 1)]
         if new:
@@ -48,5 +48,5 @@ def made(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dict[str, Any]:
 
 def _client(kind: str, authority: KeyPair) -> KeyPair:
     if kind == "talos":
-        return identity(authority, "os:admin", CLIENT_LIFETIME).pair
+        return issue_identity(authority, "os:admin", CLIENT_LIFETIME).pair
     return client_certificate(authority, "system:masters", "admin")

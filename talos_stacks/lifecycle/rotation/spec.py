@@ -5,10 +5,10 @@ from typing import Any
 
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
-AUTHORITIES = ("talos", "kubernetes")
+CA_KINDS = ("talos", "kubernetes")
 """The CAs that can be rotated, by their names in the stack file."""
 TOKEN = "token"  # noqa: S105 - the bootstrap token's name in the stack file
-KINDS = {**{name: f"{name.title()} CA" for name in AUTHORITIES}, TOKEN: "bootstrap token"}
+KINDS = {**{name: f"{name.title()} CA" for name in CA_KINDS}, TOKEN: "bootstrap token"}
 """Everything that can be rotated, with its name in messages."""
 
 
@@ -24,18 +24,18 @@ def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
     return [kind for kind in KINDS if inputs[kind] != state.get(kind, 0)]
 
 
-def turned_back(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
+def lowered_counters(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
     """Return the kinds whose rotation counter was lowered."""
     return [kind for kind in KINDS if inputs[kind] < state.get(kind, 0)]
 
 
-def kept(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dict[str, Any]:
+def existing_secrets(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dict[str, Any]:
     """Return the secrets that exist before this update generates any, which are those that the nodes have.
 
     A client is empty while its CA was never rotated. The one from the machine secrets is used then.
     """
     outputs: dict[str, Any] = {}
-    for kind in AUTHORITIES:
+    for kind in CA_KINDS:
         if inputs[f"{kind}First"] is UNKNOWN:  # the preview of a new cluster
             continue
         outputs[f"{kind}Pairs"] = state.get(f"{kind}Pairs") or [inputs[f"{kind}First"]]

@@ -13,14 +13,14 @@ import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from talos_stacks.clients.talos.kubernetes_images import documents_in, entry
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.machinery.secrets import KeyPair
 
 _TEXT, _MAP, _LIST = "tag:yaml.org,2002:str", "tag:yaml.org,2002:map", "tag:yaml.org,2002:seq"
 _DOCUMENT = "KubeAPIServerCAConfig"
 
 
-class Step(Enum):
+class RotationStep(Enum):
     """A step of a CA rotation. The values are progress messages."""
 
     ACCEPT = "trusts the new {} CA in addition to the old one"
@@ -28,7 +28,7 @@ class Step(Enum):
     DROP = "trusts only the new {} CA"
 
 
-class Place(Enum):
+class CaKind(Enum):
     """Which CA to rotate. The value is its section in the machine config."""
 
     TALOS = "machine"
@@ -43,17 +43,17 @@ class Trust:
     accepted: tuple[str, ...]
 
 
-def after(step: Step, text: str, place: Place, pairs: Sequence[KeyPair]) -> str:
+def apply_step(step: RotationStep, text: str, kind: CaKind, pairs: Sequence[KeyPair]) -> str:
     """Return the machine config after a step, or the same text if the step is already done.
 
     ``pairs`` has every CA that the cluster has had, the new one last. Raises Refused if the node has another CA.
     """
     documents = documents_in(text)
-    settings = _ca_settings(documents, place)
+    settings = _ca_settings(documents, kind)
     current, new = settings.read(), pairs[-1]
     if current.ca not in [_trimmed(pair.crt) for pair in pairs]:
-        raise Refused(
-            f"its {place.name.title()} CA never belonged to this stack; check that the node is part of this cluster"
+        raise OperationError(
+            f"its {kind.name.title()} CA never belonged to this stack; check that the node is part of this cluster"
         )
     ca, accepted = _STEPS[step](current, _trimmed(new.crt), {_trimmed(pair.crt) for pair in pairs[:-1]})
     target = Trust(ca, tuple(dict.fromkeys(accepted)))
@@ -68,7 +68,7 @@ def with_token(token: str, text: str) -> str:
     documents = documents_in(text)
     cluster = entry(_main(documents), "cluster")
     if not isinstance(cluster, MappingNode):
-        raise Refused("its machine config has no cluster section")
+        raise OperationError("its machine config has no cluster section")
     if _value(cluster, "token") == token:
         return text
     _set(cluster, "token", ScalarNode(_TEXT, token))
@@ -89,22 +89,22 @@ def _drop(current: Trust, new: str, old: set[str]) -> tuple[str, list[str]]:
     return current.ca, [crt for crt in current.accepted if crt not in old]
 
 
-_STEPS: dict[Step, Callable[[Trust, str, set[str]], tuple[str, list[str]]]] = {
-    Step.ACCEPT: _accept,
-    Step.ISSUE: _issue,
-    Step.DROP: _drop,
+_STEPS: dict[RotationStep, Callable[[Trust, str, set[str]], tuple[str, list[str]]]] = {
+    RotationStep.ACCEPT: _accept,
+    RotationStep.ISSUE: _issue,
+    RotationStep.DROP: _drop,
 }
 
 
-def _ca_settings(documents: Sequence[MappingNode], place: Place) -> "_Fields | _Document":
+def _ca_settings(documents: Sequence[MappingNode], place: CaKind) -> "_Fields | _Document":
     """Locate a CA's settings: in the v1alpha1 document, or from contract 1.14 on in a separate document."""
     is_worker = _value(entry(_main(documents), "machine"), "type") == "worker"
     own = next((document for document in documents if _value(document, "kind") == _DOCUMENT), None)
-    if place is Place.KUBERNETES and own is not None:
+    if place is CaKind.KUBERNETES and own is not None:
         return _Document(own, is_worker)
     section = entry(_main(documents), place.value)
     if not isinstance(section, MappingNode):
-        raise Refused(f"its machine config has no {place.value} section")
+        raise OperationError(f"its machine config has no {place.value} section")
     return _Fields(section, is_worker)
 
 

@@ -5,14 +5,14 @@ from functools import partial
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, managers, unless_not_found
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import Patience, until_met
-from talos_stacks.lifecycle.manifests.errors import why
+from talos_stacks.clients.talos.polling import WaitOptions, poll_until
+from talos_stacks.lifecycle.manifests.errors import describe_rejection
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.lifecycle.rotation.apply import Reconfiguring
+from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from talos_stacks.lifecycle.rotation.steps import with_token
-from talos_stacks.machinery.secrets import encoded
+from talos_stacks.machinery.secrets import encode_pem
 
 _SECRETS = "/api/v1/namespaces/kube-system/secrets"
 _TYPE = "bootstrap.kubernetes.io/token"
@@ -24,8 +24,8 @@ async def rotate_token(
     tokens: Sequence[str],
     control_planes: Sequence[Machine],
     workers: Sequence[Machine],
-    machines: Reconfiguring,
-    patience: Patience,
+    machines: ConfigUpdater,
+    wait_options: WaitOptions,
 ) -> None:
     """Switch the cluster to the last of ``tokens``, or resume doing so. Raises NotReady, TalosError and Refused.
 
@@ -36,18 +36,18 @@ async def rotate_token(
     async def with_api(waiting_for: str, work: Callable[[Client], Awaitable[None]]) -> None:
         async def probe() -> Unmet | None:
             try:
-                api = await ready_api(machines.newest, running, running[-1], patience)
+                api = await ready_api(machines.newest, running, running[-1], wait_options)
                 await work(api)
             except KubernetesError as error:
-                problem = str(error) if error.status is None else why(error)
+                problem = str(error) if error.status is None else describe_rejection(error)
                 return Unmet(problem, "see `talosctl health`, then run `up` again to resume", waiting_for)
             return None
 
         if running := machines.running(control_planes):
-            await until_met(running[0], probe, patience)
+            await poll_until(running[0], probe, wait_options)
 
     await with_api("a Secret with the new bootstrap token", partial(_create_secret, new))
-    restart = RollingRestart(control_planes, workers, machines, patience)
+    restart = RollingRestart(control_planes, workers, machines, wait_options)
     await restart.change_all(partial(with_token, new), "uses the new bootstrap token")
     await with_api("the old bootstrap tokens to be deleted", partial(_delete_secrets, old))
 
@@ -66,7 +66,7 @@ async def _create_secret(token: str, api: Client) -> None:
         "kind": "Secret",
         "metadata": {"name": _name(token), "namespace": "kube-system"},
         "type": _TYPE,
-        "data": {key: encoded(value) for key, value in data.items()},
+        "data": {key: encode_pem(value) for key, value in data.items()},
     }
     await api.apply(f"{_SECRETS}/{_name(token)}", manifest, managers.TALOS)
 

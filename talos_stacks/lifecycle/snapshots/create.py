@@ -8,18 +8,18 @@ from datetime import UTC, datetime
 
 from talos_stacks.clients.talos import Credentials, TalosError, etcd
 from talos_stacks.clients.talos.models import EtcdStatus
-from talos_stacks.clients.talos.polling import Patience
-from talos_stacks.clients.talos.pool import Fleet, Machine
-from talos_stacks.lifecycle.snapshots.encryption import seal
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.lifecycle.snapshots.encryption import encrypt
 from talos_stacks.lifecycle.snapshots.errors import BrokenStreamError, SnapshotError
-from talos_stacks.lifecycle.snapshots.storage import Place
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 
 _PROMPT = 2.0
 """Seconds after which the members that have responded are tried before those that have not."""
 
 
 @dataclass(frozen=True)
-class Taken:
+class StoredSnapshot:
     """A stored snapshot: its location, its source member, its plaintext size in bytes, and etcd's hash of it."""
 
     where: str
@@ -31,16 +31,16 @@ class Taken:
         return f"etcd snapshot from {self.member} ({self.size} bytes, sha256 {self.sha256[:16]}) in {self.where}"
 
 
-async def take(
+async def take_snapshot(
     cluster: str,
     control_planes: Sequence[Machine],
     credentials: Credentials,
-    place: Place,
+    place: SnapshotStorage,
     recipients: Sequence[str],
     *,
-    patience: Patience,
+    wait_options: WaitOptions,
     name: str = "",
-) -> Taken:
+) -> StoredSnapshot:
     """Take a snapshot from a healthy voter, verify it, encrypt it to the recipients, and store it.
 
     The default name has the cluster and the time. If a member's stream breaks, the next member is tried.
@@ -48,30 +48,37 @@ async def take(
     """
     name = name or f"{cluster}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.db.age"
     failed, unhealthy = list[str](), list[str]()
-    async with patience.fleet(credentials) as fleet, aclosing(_voters(fleet, control_planes, unhealthy)) as voters:
+    async with (
+        wait_options.client_pool(credentials) as client_pool,
+        aclosing(_voters(client_pool, control_planes, unhealthy)) as voters,
+    ):
         async for voter in voters:
-            client = await fleet.client(voter)
+            client = await client_pool.client(voter)
             try:
                 with place.writing(name) as file:
-                    database = await seal(client.etcd_snapshot(), recipients, file)
+                    database = await encrypt(client.etcd_snapshot(), recipients, file)
             except TalosError as error:
                 failed.append(str(error))
             except BrokenStreamError as error:
                 failed.append(f"{voter.name}: {error}")
             else:
-                return Taken(place.named(name), voter.name, database.size, database.sha256)
-            patience.report(f"snapshot failed: {failed[-1]}")
+                return StoredSnapshot(place.location_of(name), voter.name, database.size, database.sha256)
+            wait_options.report(f"snapshot failed: {failed[-1]}")
     if not failed:
         raise SnapshotError("\n".join(["cannot take a snapshot: etcd has no healthy voter", *unhealthy]))
     raise SnapshotError("\n".join(["no etcd member returned a complete snapshot", *failed, *unhealthy]))
 
 
-async def _voters(fleet: Fleet, control_planes: Sequence[Machine], unhealthy: list[str]) -> AsyncGenerator[Machine]:
+async def _voters(
+    client_pool: ClientPool, control_planes: Sequence[Machine], unhealthy: list[str]
+) -> AsyncGenerator[Machine]:
     """Yield the healthy voters, and add a line to ``unhealthy`` for each other control plane.
 
     Followers that answer promptly come first, so that a machine that is off delays nothing. The leader comes last.
     """
-    probes = {asyncio.create_task(_probe(fleet, node)): node for node in etcd.reachable(fleet, control_planes)}
+    probes = {
+        asyncio.create_task(_probe(client_pool, node)): node for node in etcd.reachable(client_pool, control_planes)
+    }
     leaders = []
     try:
         if probes:
@@ -92,9 +99,9 @@ async def _voters(fleet: Fleet, control_planes: Sequence[Machine], unhealthy: li
         await asyncio.gather(*probes, return_exceptions=True)
 
 
-async def _probe(fleet: Fleet, node: Machine) -> EtcdStatus | str:
+async def _probe(client_pool: ClientPool, node: Machine) -> EtcdStatus | str:
     """Return the status of a healthy voter, or why the node is not one. The role os:etcd:backup allows these calls."""
-    client = await fleet.client(node)
+    client = await client_pool.client(node)
     try:
         status = await client.etcd_status()
         if problem := etcd.member_problem(status):

@@ -20,7 +20,7 @@ _FILE_HINTS = {
 }
 
 
-class Database:
+class SnapshotVerifier:
     """A write-only file object that verifies the snapshot written to it, without storing it."""
 
     def __init__(self) -> None:

@@ -10,7 +10,7 @@ from typing import Any, BinaryIO
 import pyrage
 
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.database import Database
+from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 
 _CHUNK = 256 * 1024  # bytes; each chunk costs a thread switch
@@ -18,12 +18,12 @@ _AGE = b"age-encryption.org/v1\n"
 _TRUNCATED = "the snapshot cannot be fully decrypted: it is truncated or corrupt; use another snapshot"
 
 
-async def seal(chunks: AsyncIterator[bytes], recipients: Iterable[str], into: BinaryIO) -> Database:
+async def encrypt(chunks: AsyncIterator[bytes], recipients: Iterable[str], into: BinaryIO) -> SnapshotVerifier:
     """Encrypt a snapshot into a file, verify it, and return its size and hash. Raises SnapshotError."""
     parsed = keys.recipients(recipients)
     reading, writing = os.pipe()  # pyrage pulls its input from a file
     encrypting = asyncio.create_task(asyncio.to_thread(_encrypt, reading, into, parsed))
-    database = Database()
+    database = SnapshotVerifier()
     try:
         with os.fdopen(writing, "wb", buffering=0) as pipe:
             async for chunk in chunks:
@@ -51,7 +51,7 @@ def _write_all(pipe: BinaryIO, chunk: bytes) -> None:
         left = left[pipe.write(left) :]
 
 
-class Sealed:
+class SnapshotFile:
     """A snapshot file that can be read repeatedly. It is encrypted, or in plaintext as talosctl writes it."""
 
     def __init__(self, file: BinaryIO, identity: str) -> None:
@@ -60,16 +60,16 @@ class Sealed:
         self._identity = identity
         self._encrypted = False
 
-    def check(self, *, skip_hash: bool = False) -> Database:
+    def check(self, *, skip_hash: bool = False) -> SnapshotVerifier:
         """Read and verify the whole snapshot. Raises SnapshotError for a bad file or a wrong key."""
         self._file.seek(0)
         self._encrypted = self._file.read(len(_AGE)) == _AGE
-        database = Database()
+        database = SnapshotVerifier()
         self._read_plaintext(database.write)
         database.check(skip_hash=skip_hash)
         return database
 
-    async def pieces(self) -> AsyncIterator[bytes]:
+    async def chunks(self) -> AsyncIterator[bytes]:
         """Yield the plaintext in chunks. Call `check` first."""
         reading, writing = os.pipe()
         decrypting = asyncio.create_task(asyncio.to_thread(self._write_to_pipe, writing))

@@ -18,7 +18,7 @@ def recipient_of(identity: str) -> str:
     return str(_identity(identity).to_public())
 
 
-def not_recipients(texts: Iterable[str]) -> Iterator[str]:
+def invalid_recipients(texts: Iterable[str]) -> Iterator[str]:
     """Yield the texts that are not valid recipients, for example because of a typo."""
     for text in texts:
         try:
@@ -30,7 +30,7 @@ def not_recipients(texts: Iterable[str]) -> Iterator[str]:
 def recipients(texts: Iterable[str]) -> list[x25519.Recipient]:
     """Parse recipients. Raises SnapshotError."""
     texts = list(texts)
-    for text in not_recipients(texts):
+    for text in invalid_recipients(texts):
         raise SnapshotError(f"{text} is not an age recipient; `talos-stacks etcd key` prints the stack's recipient")
     return [x25519.Recipient.from_str(text) for text in texts]
 

@@ -6,26 +6,26 @@ from pathlib import Path
 
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.storage import Place
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology.settings import Backup
 
 IDENTITY = "snapshotIdentity"
 """The secret stack configuration key that holds the age identity for snapshots."""
 
 
-REHEARSED = "TALOS_STACKS_SNAPSHOTS"
+REHEARSAL_FOLDER = "TALOS_STACKS_SNAPSHOTS"
 """The environment variable with a rehearsal's snapshot folder, which keeps them apart from the real snapshots."""
 
 
-def place_of(backup: Backup, base: Path) -> Place:
+def storage_for(backup: Backup, base: Path) -> SnapshotStorage:
     """Return the snapshot storage of a stack whose file is in ``base``, or that of its rehearsal."""
-    return Place(os.environ.get(REHEARSED) or backup.to, base, backup.endpoint, backup.region)
+    return SnapshotStorage(os.environ.get(REHEARSAL_FOLDER) or backup.to, base, backup.endpoint, backup.region)
 
 
-def not_recipients(backup: Backup | None) -> Iterator[Finding]:
+def check_recipients(backup: Backup | None) -> Iterator[Finding]:
     """Yield a finding for each recipient that looks right but has an invalid checksum."""
     configured = backup.recipients if backup else ()
-    for text in keys.not_recipients(configured):
-        cure = "copy it again from `talos-stacks etcd key`, or from where the key was generated"
+    for text in keys.invalid_recipients(configured):
+        hint = "copy it again from `talos-stacks etcd key`, or from where the key was generated"
         path = ("backup", "recipients", configured.index(text))
-        yield Finding.at(path, text, "has an invalid checksum, probably from a typo", cure)
+        yield Finding.at(path, text, "has an invalid checksum, probably from a typo", hint)

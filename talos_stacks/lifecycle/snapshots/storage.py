@@ -21,7 +21,7 @@ _RETRIES: Any = {"max_retries": 3, "retry_timeout": timedelta(seconds=30)}
 
 
 @dataclass(frozen=True)
-class Place:
+class SnapshotStorage:
     """A folder relative to ``base``, or ``s3://bucket/prefix`` at ``endpoint`` in ``region``.
 
     S3 credentials come from the same environment variables as for Pulumi's S3 backend. Methods raise SnapshotError.
@@ -46,7 +46,7 @@ class Place:
             with _translate_errors(self.to, "write"):
                 _obstore().put(store, f"{prefix}/{name}".lstrip("/"), file)
 
-    def named(self, name: str) -> str:
+    def location_of(self, name: str) -> str:
         """Return the path or URL of the snapshot with this name."""
         return f"{self.to.rstrip('/')}/{name}"
 

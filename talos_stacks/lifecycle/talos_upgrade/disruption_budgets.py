@@ -5,15 +5,15 @@ from collections.abc import Sequence
 from talos_stacks.clients.kubernetes import KubernetesError, budgets
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import Patience, until_met
+from talos_stacks.clients.talos.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import Machine
 
 _HINT = "see `kubectl get pdb -A`; add replicas, wait until the pods are ready, or set rollout.drain"
 
 
-async def wait_until_pods_may_go(
-    to_drain: Sequence[Machine], control_planes: Sequence[Machine], credentials: Credentials, patience: Patience
+async def wait_for_disruption_budgets(
+    to_drain: Sequence[Machine], control_planes: Sequence[Machine], credentials: Credentials, wait_options: WaitOptions
 ) -> None:
     """Wait until every budget allows an eviction from these nodes. Raises NotReady, naming the blocking budgets."""
     first = to_drain[0]
@@ -21,13 +21,13 @@ async def wait_until_pods_may_go(
 
     async def probe() -> Unmet | None:
         try:
-            client = await ready_api(fleet, control_planes, first, patience)
-            blocking = await budgets.used_up(client, addresses)
+            client = await ready_api(client_pool, control_planes, first, wait_options)
+            blocking = await budgets.blocking_budgets(client, addresses)
         except KubernetesError as error:
             return Unmet(str(error), _HINT, "the list of disruption budgets")
         if not blocking:
             return None
         return Unmet("; ".join(map(str, blocking)), _HINT, "disruption budgets to allow a drain")
 
-    async with patience.fleet(credentials) as fleet:
-        await until_met(first, probe, patience)
+    async with wait_options.client_pool(credentials) as client_pool:
+        await poll_until(first, probe, wait_options)

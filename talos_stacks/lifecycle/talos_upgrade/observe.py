@@ -6,64 +6,72 @@ import yaml
 
 from talos_stacks.clients.talos import Client, Code, NotReady, TalosError
 from talos_stacks.clients.talos.conditions import READY, Unmet, in_maintenance
-from talos_stacks.clients.talos.polling import Patience, label, until_met
-from talos_stacks.clients.talos.pool import Fleet
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import Marker
-from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, state_of
-from talos_stacks.lifecycle.talos_upgrade.spec import Release
-from talos_stacks.lifecycle.talos_upgrade.steps import Seen
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, marker_and_cordon
+from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
+from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation
 from talos_stacks.versions import Contract, read_version
 
 _LIFECYCLE = Contract(1, 13)
 """The first release with LifecycleService."""
-_QUICK_PROBE = Patience(timeout=5)
+_QUICK_PROBE = WaitOptions(timeout=5)
 
 
 class Observer:
     """Polls one node. On timeout, every method raises NotReady with the last observation."""
 
-    def __init__(self, release: Release, fleet: Fleet, node: MachineNode, patience: Patience, *, adopt: bool) -> None:
+    def __init__(
+        self,
+        release: TalosInstallation,
+        client_pool: ClientPool,
+        node: MachineNode,
+        wait_options: WaitOptions,
+        *,
+        adopt: bool,
+    ) -> None:
         """``adopt`` means that the node is not in the Pulumi state yet."""
         self._release = release
         self._machine = release.machine
-        self._fleet = fleet
+        self._client_pool = client_pool
         self._node = node
-        self._patience = patience
+        self._wait_options = wait_options
         self._adopt = adopt
 
-    async def look(self) -> Seen | None:
+    async def observe(self) -> UpgradeObservation | None:
         """Return the node's state, or None if it is being adopted and is in maintenance mode.
 
         Raises Refused for any other node in maintenance mode.
         """
 
-        async def probe() -> Seen | Unmet | None:
+        async def probe() -> UpgradeObservation | Unmet | None:
             try:
                 return await self._observe()
             except TalosError as error:
-                if not await in_maintenance(self._fleet, self._machine):
-                    return Unmet(error.message, error.cure, "the Talos API to respond")
+                if not await in_maintenance(self._client_pool, self._machine):
+                    return Unmet(error.message, error.hint, "the Talos API to respond")
                 if not self._adopt:
-                    raise Refused(
+                    raise OperationError(
                         f"{label(self._machine)}: the node is in maintenance mode, because it was reset or reinstalled;"
                         " run `up --refresh` to configure it again"
                     ) from None
                 return None
 
-        return await until_met(self._machine, probe, self._patience)
+        return await poll_until(self._machine, probe, self._wait_options)
 
-    async def until_it_runs(self) -> None:
+    async def wait_until_ready(self) -> None:
         """Wait until the node has finished booting and is ready."""
         rollback = "if the new version is the cause, run `talosctl rollback` on the node, then `up --refresh`"
 
         async def probe() -> Unmet | None:
-            unmet = await READY.unmet(self._fleet, self._machine)
-            return unmet and replace(unmet, cure=f"{unmet.cure}; {rollback}")
+            unmet = await READY.unmet(self._client_pool, self._machine)
+            return unmet and replace(unmet, hint=f"{unmet.hint}; {rollback}")
 
-        await until_met(self._machine, probe, self._patience)
+        await poll_until(self._machine, probe, self._wait_options)
 
-    async def until_no_installer(self) -> None:
+    async def wait_for_installer(self) -> None:
         """Wait until no installer is running. The probe is an install without an image, which Talos always rejects."""
 
         async def probe() -> Unmet | None:
@@ -71,12 +79,12 @@ class Observer:
                 await (await self._client()).install("")
             except TalosError as error:
                 if error.code is not Code.INVALID_ARGUMENT:
-                    return Unmet(error.message, error.cure, "the installer to finish")
+                    return Unmet(error.message, error.hint, "the installer to finish")
             return None
 
-        await until_met(self._machine, probe, self._patience)
+        await poll_until(self._machine, probe, self._wait_options)
 
-    async def _observe(self) -> Seen:
+    async def _observe(self) -> UpgradeObservation:
         client = await self._client()
         tag, schematic, boot = (await client.version()).tag, await client.schematic(), await client.boot_id()
         status = await client.machine_status()
@@ -87,19 +95,21 @@ class Observer:
         if lifecycle and not is_target:
             lifecycle = not await client.passes_kernel_arguments()
         can_stage = is_target or not self._release.staged or _can_stage(await client.machine_configuration())
-        return Seen(tag, schematic, boot, status.stage, status.ready, marker, cordoned, lifecycle, can_stage)
+        return UpgradeObservation(
+            tag, schematic, boot, status.stage, status.ready, marker, cordoned, lifecycle, can_stage
+        )
 
     async def _read_annotations(self, *, hurry: bool) -> tuple[Marker | None, bool]:
         """Return the Node's marker and cordon. With ``hurry``, give up quickly: an adopted cluster may be down."""
         try:
-            return state_of(await self._node.read(_QUICK_PROBE if hurry else None))
+            return marker_and_cordon(await self._node.read(_QUICK_PROBE if hurry else None))
         except NotReady:
             if hurry:
                 return None, False
             raise
 
     async def _client(self) -> Client:
-        return await self._fleet.client(self._machine)
+        return await self._client_pool.client(self._machine)
 
 
 def _can_stage(configuration: str) -> bool:

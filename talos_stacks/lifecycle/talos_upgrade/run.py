@@ -4,33 +4,35 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 
 from talos_stacks.clients.talos import Client, Code, Credentials, NotReady, TalosError
-from talos_stacks.clients.talos.errors import CUT_OFF, redact
-from talos_stacks.clients.talos.models import Installed
-from talos_stacks.clients.talos.polling import Patience, Report, label, saying
-from talos_stacks.clients.talos.pool import Fleet
+from talos_stacks.clients.talos.errors import INTERRUPTED, redact
+from talos_stacks.clients.talos.models import InstallResult
+from talos_stacks.clients.talos.polling import Report, WaitOptions, label, report_heartbeats
+from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.clients.talos.pulling import explain_failed_pull, registry_hint
-from talos_stacks.compatibility import refusal
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.compatibility import upgrade_path_error
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import Marker, Phase
-from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, at_work
-from talos_stacks.lifecycle.node.reboot import GoingDown
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
+from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.talos_upgrade.observe import Observer
-from talos_stacks.lifecycle.talos_upgrade.spec import Release
-from talos_stacks.lifecycle.talos_upgrade.steps import Seen, Step, is_staged, next_step
+from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
+from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, UpgradeStep, is_staged, next_step
 
 _IMAGE_DELETED = "not found in containerd store"
 """Part of the error of an installation whose image is gone. The installer has not started then."""
 
 
-async def bring(release: Release, credentials: Credentials, report: Report, *, adopt: bool) -> Mapping[str, str]:
+async def upgrade_node(
+    release: TalosInstallation, credentials: Credentials, report: Report, *, adopt: bool
+) -> Mapping[str, str]:
     """Upgrade the node, or resume its upgrade. Raises Refused.
 
     ``adopt`` means that the node is not in the Pulumi state yet, so it may be in maintenance mode. Its first config
     installs the target, unless Talos is already on its disk. In that case the node joins with the version and schematic
     on its disk, which are returned. Otherwise the result is empty.
     """
-    async with at_work(release.timeout, credentials, report) as (fleet, patience):
-        return await _Upgrade(release, credentials, fleet, patience.over(fleet), adopt=adopt).run()
+    async with operation_context(release.timeout, credentials, report) as (client_pool, wait_options):
+        return await _Upgrade(release, credentials, client_pool, wait_options.with_pool(client_pool), adopt=adopt).run()
 
 
 class _Upgrade:
@@ -38,38 +40,38 @@ class _Upgrade:
 
     def __init__(
         self,
-        release: Release,
+        release: TalosInstallation,
         credentials: Credentials,
-        fleet: Fleet,
-        patience: Patience,
+        client_pool: ClientPool,
+        wait_options: WaitOptions,
         *,
         adopt: bool,
     ) -> None:
         self._release = release
         self._machine = release.machine
-        self._fleet = fleet
-        self._report = patience.report
-        self._node = MachineNode(release, fleet, patience)
-        self._node_reboot = GoingDown(release, self._node, credentials, fleet, patience)
-        self._observer = Observer(release, fleet, self._node, patience, adopt=adopt)
+        self._client_pool = client_pool
+        self._report = wait_options.report
+        self._node = MachineNode(release, client_pool, wait_options)
+        self._node_reboot = NodeReboot(release, self._node, credentials, client_pool, wait_options)
+        self._observer = Observer(release, client_pool, self._node, wait_options, adopt=adopt)
         self._lost_installer = False  # this update has already lost its connection to an installer once
         self._lost_image = False  # Talos has already deleted the installer image once during this update
         self._has_started = False  # this update has requested an installation
-        self._steps: Mapping[Step, Callable[[Seen], Awaitable[None]]] = {
-            Step.WAIT: self._wait,
-            Step.INSTALL: self._install,
-            Step.UPGRADE: self._legacy_upgrade,
-            Step.SETTLE: self._resume_installation,
-            Step.REBOOT: self._reboot,
-            Step.FINISH: self._finish,
-            Step.ROLLED_BACK: self._rolled_back,
+        self._steps: Mapping[UpgradeStep, Callable[[UpgradeObservation], Awaitable[None]]] = {
+            UpgradeStep.WAIT: self._wait,
+            UpgradeStep.INSTALL: self._install,
+            UpgradeStep.LEGACY_UPGRADE: self._legacy_upgrade,
+            UpgradeStep.AWAIT_INSTALLER: self._resume_installation,
+            UpgradeStep.REBOOT: self._reboot,
+            UpgradeStep.FINISH: self._finish,
+            UpgradeStep.ROLLED_BACK: self._rolled_back,
         }
 
     async def run(self) -> Mapping[str, str]:
         """Take steps until there is nothing left to do."""
-        while observed := await self._observer.look():
+        while observed := await self._observer.observe():
             step = next_step(self._release, observed)
-            if step is Step.NOTHING:
+            if step is UpgradeStep.NOTHING:
                 return {}
             self._report(f"{label(self._machine)}: running {observed.version}; next: {step.value}")
             await self._steps[step](observed)
@@ -79,7 +81,7 @@ class _Upgrade:
         """Return what a node in maintenance mode has on disk, if that is not the target. An error counts as nothing."""
         target = {"version": self._release.version, "schematic": self._release.schematic}
         try:
-            client = await self._fleet.anonymous(self._machine)
+            client = await self._client_pool.anonymous(self._machine)
             if not any(disk.system_disk for disk in await client.disks()):
                 return {}
             installed = {"version": (await client.version()).tag, "schematic": await client.schematic()}
@@ -91,10 +93,10 @@ class _Upgrade:
         self._report(f"{label(self._machine)}: {message}")
         return installed
 
-    async def _wait(self, _: Seen) -> None:
-        await self._observer.until_it_runs()
+    async def _wait(self, _: UpgradeObservation) -> None:
+        await self._observer.wait_until_ready()
 
-    async def _install(self, observed: Seen) -> None:
+    async def _install(self, observed: UpgradeObservation) -> None:
         """Install only after the quorum check and the drain, because any power failure would boot the new version."""
         self._check_path(observed)
         if self._release.staged:
@@ -104,18 +106,18 @@ class _Upgrade:
             )
         client = await self._client()
         await self._pull(client)
-        async with self._node_reboot.spared():
+        async with self._node_reboot.drained():
             await self._pull(client)  # Talos deletes an image an hour after its first pull, which may be during a drain
             await self._install_with(client, observed)
 
-    async def _install_with(self, client: Client, observed: Seen) -> None:
+    async def _install_with(self, client: Client, observed: UpgradeObservation) -> None:
         self._has_started = True
-        await self._node.note(Marker(Phase.INSTALLING, observed.boot, self._release.image))
+        await self._node.set_marker(Marker(Phase.INSTALLING, observed.boot, self._release.image))
         try:
             async with self._heartbeat(f"installing {self._release.version}"):
                 installed = await client.install(self._release.image, timeout=self._release.timeout)
         except TalosError as error:
-            if error.code in CUT_OFF:
+            if error.code in INTERRUPTED:
                 self._on_lost_installer(error)
                 return
             await self._node.finish()
@@ -125,11 +127,11 @@ class _Upgrade:
             return
         if installed.exit_code != 0:
             await self._node.finish()
-            raise Refused(
+            raise OperationError(
                 f"{label(self._machine)}: {_describe_failure(installed)}; the node still runs {observed.version};"
                 " fix the cause and run `up` again"
             )
-        await self._node.note(Marker(Phase.INSTALLED, observed.boot, self._release.image))
+        await self._node.set_marker(Marker(Phase.INSTALLED, observed.boot, self._release.image))
 
     def _on_lost_installer(self, error: TalosError) -> None:
         """Tolerate a lost connection to the installer. The reboot shows whether it has succeeded.
@@ -137,42 +139,42 @@ class _Upgrade:
         Raises Refused the second time, or a proxy that cuts all long calls would cause an endless series of reboots.
         """
         if self._lost_installer:
-            raise Refused(
+            raise OperationError(
                 f"{label(self._machine)}: lost the connection to the installer twice, and the first attempt installed"
                 f" nothing: {error.message}; check for a proxy or firewall that cuts long calls, or run `up` from a"
                 " host closer to the node"
             )
         self._lost_installer = True
 
-    async def _resume_installation(self, observed: Seen) -> None:
+    async def _resume_installation(self, observed: UpgradeObservation) -> None:
         """Wait for an installer whose result is unknown, and reboot as if it had succeeded.
 
         If it failed, the node boots its old version and is installed again. Installing again before the reboot could
         delete the running version.
         """
 
-        await self._observer.until_no_installer()
+        await self._observer.wait_for_installer()
         await self._reboot(observed)
 
-    async def _reboot(self, observed: Seen) -> None:
-        async with self._node_reboot.spared():
+    async def _reboot(self, observed: UpgradeObservation) -> None:
+        async with self._node_reboot.drained():
             await self._node_reboot.reboot(observed.boot)
-        await self._node_reboot.until_rebooted(observed.boot)
+        await self._node_reboot.wait_for_reboot(observed.boot)
 
-    async def _legacy_upgrade(self, observed: Seen) -> None:
+    async def _legacy_upgrade(self, observed: UpgradeObservation) -> None:
         """Use the legacy Upgrade call, which installs and reboots. Its response guarantees neither."""
         self._check_path(observed)
         staged = is_staged(self._release, observed)
         if observed.marker is None:  # otherwise an interrupted run has pulled, and the node may be about to reboot
             await self._pull(await self._client())  # the call pulls too, but only after the Node is drained
-        async with self._node_reboot.spared():
+        async with self._node_reboot.drained():
             await self._node_reboot.forfeit_leadership()
             await self._request_upgrade(observed.boot, staged=staged)
-        await self._node_reboot.until_rebooted(observed.boot, talos_drains=not staged)
+        await self._node_reboot.wait_for_reboot(observed.boot, talos_drains=not staged)
 
     async def _request_upgrade(self, boot: str, *, staged: bool) -> None:
         self._has_started = True
-        await self._node.note(Marker(Phase.UPGRADING, boot, self._release.image))
+        await self._node.set_marker(Marker(Phase.UPGRADING, boot, self._release.image))
         force = self._release.accept_quorum_loss and sum(not node.retire for node in self._release.control_planes) == 2
 
         def upgrade(client: Client) -> Awaitable[str]:
@@ -181,14 +183,14 @@ class _Upgrade:
 
         try:
             async with self._heartbeat(f"upgrading to {self._release.version}"):
-                await self._node_reboot.asked(upgrade, unless=boot)
+                await self._node_reboot.call_until_accepted(upgrade, unless=boot)
         except TalosError:
             await self._node.finish()
             raise
         except NotReady as error:
             if not await self._is_same_boot(boot):
                 raise
-            raise Refused(
+            raise OperationError(
                 f"{label(self._machine)}: did not accept the upgrade within {self._release.timeout:.0f} s, although the"
                 f" node answers; Talos pulls {self._release.image} first:"
                 f" {registry_hint(self._machine, self._release.image)}"
@@ -198,14 +200,14 @@ class _Upgrade:
         """Return whether the node responds with this boot ID and is not going down."""
         try:
             client = await self._client()
-            return await client.boot_id() == boot and not (await client.machine_status()).stage.ends
+            return await client.boot_id() == boot and not (await client.machine_status()).stage.is_going_down
         except TalosError:
             return False
 
-    async def _finish(self, _: Seen) -> None:
+    async def _finish(self, _: UpgradeObservation) -> None:
         await self._node.finish()
 
-    async def _rolled_back(self, observed: Seen) -> None:
+    async def _rolled_back(self, observed: UpgradeObservation) -> None:
         """Report a rollback. Raises Refused, unless it was an earlier update's attempt, which this one retries."""
         await self._node.finish()
         problem = (
@@ -214,14 +216,14 @@ class _Upgrade:
         )
         if not self._has_started:
             return self._report(f"{problem} in an earlier update")
-        raise Refused(
+        raise OperationError(
             f"{problem}; see `talosctl -n {self._machine.address} dmesg` and the node's console, fix the cause,"
             " and run `up` again"
         )
 
-    def _check_path(self, observed: Seen) -> None:
-        if problem := refusal(observed.version, self._release.version):
-            raise Refused(f"{label(self._machine)}: cannot install {self._release.version}: {problem}")
+    def _check_path(self, observed: UpgradeObservation) -> None:
+        if problem := upgrade_path_error(observed.version, self._release.version):
+            raise OperationError(f"{label(self._machine)}: cannot install {self._release.version}: {problem}")
 
     async def _pull(self, client: Client) -> None:
         try:
@@ -229,23 +231,23 @@ class _Upgrade:
                 await client.pull(self._release.image, timeout=self._release.timeout)
         except TalosError as error:
             if error.code is Code.NOT_FOUND:
-                raise Refused(
+                raise OperationError(
                     f"{label(self._machine)}: image {self._release.image} not found: {error.message}; check that the"
                     " version and its extensions exist and that the node can reach the registry"
                 ) from None
-            if failure := await explain_failed_pull(self._fleet, self._machine, self._release.image, error):
-                raise Refused(f"{label(self._machine)}: {failure}") from None
+            if failure := await explain_failed_pull(self._client_pool, self._machine, self._release.image, error):
+                raise OperationError(f"{label(self._machine)}: {failure}") from None
             raise
 
     def _heartbeat(self, what: str) -> AbstractAsyncContextManager[None]:
         line = f"{label(self._machine)}: still {what}"
-        return saying(self._report, lambda waited: f"{line} after {waited:.0f} s")
+        return report_heartbeats(self._report, lambda waited: f"{line} after {waited:.0f} s")
 
     async def _client(self) -> Client:
-        return await self._fleet.client(self._machine)
+        return await self._client_pool.client(self._machine)
 
 
-def _describe_failure(installed: Installed) -> str:
+def _describe_failure(installed: InstallResult) -> str:
     """Describe how an installer failed."""
     code = "without an exit code" if installed.exit_code is None else f"with exit code {installed.exit_code}"
-    return f"the installer failed {code}: {redact('; '.join(installed.said)) or 'no output'}"
+    return f"the installer failed {code}: {redact('; '.join(installed.last_lines)) or 'no output'}"

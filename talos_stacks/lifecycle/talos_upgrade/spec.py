@@ -4,9 +4,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.compatibility import refusal
-from talos_stacks.lifecycle.node.spec import MAINTENANCE, TASK, Outage, task
-from talos_stacks.lifecycle.provider.inputs import Kinds, mistakes
+from talos_stacks.compatibility import upgrade_path_error
+from talos_stacks.lifecycle.node.spec import MAINTENANCE, TASK_INPUTS, Outage, parse_task
+from talos_stacks.lifecycle.provider.inputs import PropertyTypes, check_inputs
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 from talos_stacks.versions import read_version
 
@@ -17,7 +17,7 @@ _COMPARED = ("address", "version", "schematic")
 
 
 @dataclass(frozen=True)
-class Release(Outage):
+class TalosInstallation(Outage):
     """A node's target version and schematic, and the settings for its upgrade."""
 
     version: str
@@ -26,10 +26,10 @@ class Release(Outage):
     staged: bool
 
     @classmethod
-    def of(cls, inputs: Mapping[str, Any]) -> "Release":
+    def of(cls, inputs: Mapping[str, Any]) -> "TalosInstallation":
         """Build it from validated inputs."""
         return cls(
-            **task(inputs),
+            **parse_task(inputs),
             accept_quorum_loss=bool(inputs["acceptQuorumLoss"]),
             version=inputs["version"],
             schematic=inputs["schematic"],
@@ -38,12 +38,19 @@ class Release(Outage):
         )
 
 
-_TYPES: Kinds = {**TASK, "version": str, "schematic": str, "image": str, "staged": bool, "acceptQuorumLoss": bool}
+_TYPES: PropertyTypes = {
+    **TASK_INPUTS,
+    "version": str,
+    "schematic": str,
+    "image": str,
+    "staged": bool,
+    "acceptQuorumLoss": bool,
+}
 
 
 def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield the property and the reason for each invalid input. Unknown values pass."""
-    yield from mistakes(inputs, _TYPES, "Release")
+    yield from check_inputs(inputs, _TYPES, "Release")
     version, image = inputs.get("version"), inputs.get("image")
     if isinstance(version, str):
         if read_version(version) is None:
@@ -62,6 +69,6 @@ def is_new(state: Mapping[str, Any]) -> bool:
     return state.get("stage") == MAINTENANCE
 
 
-def path_refusal(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> str:
+def path_error(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> str:
     """Return why the stored version cannot be upgraded to the target, or an empty string."""
-    return refusal(str(state.get("version", "")), str(inputs.get("version", "")))
+    return upgrade_path_error(str(state.get("version", "")), str(inputs.get("version", "")))

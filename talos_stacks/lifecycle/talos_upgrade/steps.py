@@ -5,26 +5,26 @@ from enum import Enum
 
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.lifecycle.node.annotations import Marker, Phase
-from talos_stacks.lifecycle.talos_upgrade.spec import Release
+from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 
 
-class Step(Enum):
+class UpgradeStep(Enum):
     """A step of the upgrade. The values appear in messages."""
 
     NOTHING = "nothing"
     WAIT = "wait until the node is ready"
     INSTALL = "install the new version"
     """With LifecycleService, from Talos 1.13 on."""
-    UPGRADE = "install and reboot in one call"
+    LEGACY_UPGRADE = "install and reboot in one call"
     """The legacy call: before Talos 1.13, for a staged upgrade, or with extra kernel arguments."""
-    SETTLE = "wait for the installer that was already started"
+    AWAIT_INSTALLER = "wait for the installer that was already started"
     REBOOT = "reboot into the installed version"
     FINISH = "uncordon"
     ROLLED_BACK = "report the rollback"
 
 
 @dataclass(frozen=True)
-class Seen:
+class UpgradeObservation:
     """The observed state of a node.
 
     Attributes:
@@ -45,7 +45,7 @@ class Seen:
     can_stage: bool = True
 
 
-def next_step(target: Release, observed: Seen) -> Step:
+def next_step(target: TalosInstallation, observed: UpgradeObservation) -> UpgradeStep:
     """Return the next step.
 
     An installation that has not been booted yet comes first, even if it is of another image. A second installation
@@ -56,34 +56,34 @@ def next_step(target: Release, observed: Seen) -> Step:
         return _step_before_reboot(marker, target, observed)
     if observed.stage is not Stage.RUNNING or not observed.ready:
         if _runs_target(target, observed) and marker is None and not observed.cordoned:
-            return Step.NOTHING
-        return Step.WAIT
+            return UpgradeStep.NOTHING
+        return UpgradeStep.WAIT
     if _runs_target(target, observed):
-        return Step.FINISH if marker or observed.cordoned else Step.NOTHING
+        return UpgradeStep.FINISH if marker or observed.cordoned else UpgradeStep.NOTHING
     if marker and marker.image == target.image and marker.phase is not Phase.INSTALLING:
-        return Step.ROLLED_BACK
-    return Step.INSTALL if observed.lifecycle and not is_staged(target, observed) else Step.UPGRADE
+        return UpgradeStep.ROLLED_BACK
+    return UpgradeStep.INSTALL if observed.lifecycle and not is_staged(target, observed) else UpgradeStep.LEGACY_UPGRADE
 
 
-def is_staged(target: Release, observed: Seen) -> bool:
+def is_staged(target: TalosInstallation, observed: UpgradeObservation) -> bool:
     """Return whether the upgrade is staged for the next boot. A node that cannot stage installs before its reboot."""
     return target.staged and observed.can_stage
 
 
-def _step_before_reboot(marker: Marker, target: Release, observed: Seen) -> Step:
-    if observed.stage.ends:
-        return Step.WAIT
+def _step_before_reboot(marker: Marker, target: TalosInstallation, observed: UpgradeObservation) -> UpgradeStep:
+    if observed.stage.is_going_down:
+        return UpgradeStep.WAIT
     match marker.phase:
         case Phase.INSTALLED:
-            return Step.REBOOT
+            return UpgradeStep.REBOOT
         case Phase.INSTALLING:
-            return Step.SETTLE
+            return UpgradeStep.AWAIT_INSTALLER
     if observed.stage is not Stage.RUNNING:
-        return Step.WAIT
+        return UpgradeStep.WAIT
     if _runs_target(target, observed):
-        return Step.FINISH
-    return Step.UPGRADE
+        return UpgradeStep.FINISH
+    return UpgradeStep.LEGACY_UPGRADE
 
 
-def _runs_target(target: Release, observed: Seen) -> bool:
+def _runs_target(target: TalosInstallation, observed: UpgradeObservation) -> bool:
     return (observed.version, observed.schematic) == (target.version, target.schematic)

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Generic, TypeVar
 
-from talos_stacks.findings import Finding, said_once
+from talos_stacks.findings import Finding, merge_by_node
 from talos_stacks.machineconfig.checks import (
     addresses,
     collisions,
@@ -43,7 +43,7 @@ from talos_stacks.machineconfig.checks import (
     values,
     yaml_text,
 )
-from talos_stacks.machineconfig.checks.configuration import Final, made
+from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
 from talos_stacks.machineconfig.checks.deduplicate import (
     DECODING_CHECKS,
     MANAGED_FIELD,
@@ -54,9 +54,9 @@ from talos_stacks.machineconfig.checks.deduplicate import (
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.checks.unapplied_keys import check_stack_keys
-from talos_stacks.machineconfig.checks.waivers import check_waivers, waived
+from talos_stacks.machineconfig.checks.waivers import check_waivers, is_waived
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.placeholder import shown_finding
+from talos_stacks.machineconfig.placeholder import finding_with_markers
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.topology import Topology
 
@@ -81,7 +81,7 @@ class Check(Generic[S]):
 
     def findings(self, target: S) -> Iterator[Finding]:
         """Run the check and tag each finding with the check id."""
-        return (shown_finding(replace(finding, check=self.id)) for finding in self.find(target))
+        return (finding_with_markers(replace(finding, check=self.id)) for finding in self.find(target))
 
 
 def _summary(function: Callable[..., object]) -> str:
@@ -135,7 +135,7 @@ PATCH_CHECKS: tuple[Check[NodePatches], ...] = (
 WARNING_CHECKS: tuple[Check[NodePatches], ...] = (Check("secret-in-clear", secrets.check_plaintext_secrets),)
 """Checks of rendered patches that only warn."""
 
-FINAL_CHECKS: tuple[Check[Final], ...] = (
+FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check(TALOS_REJECTS, final.check_talos_errors, ignores_placeholders=True),
     Check(MANAGED_FIELD, managed_fields.check_managed_fields, ignores_placeholders=True),
     Check("api-certificate", final.check_api_server_sans),
@@ -200,7 +200,7 @@ FINAL_CHECKS: tuple[Check[Final], ...] = (
 )
 """Checks of one node's final config."""
 
-STACK_CHECKS: tuple[Check[Sequence[Final]], ...] = (Check("address-twice", addresses.check_duplicate_addresses),)
+STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (Check("address-twice", addresses.check_duplicate_addresses),)
 """Checks that compare the final configs of all nodes."""
 
 _WARNING_IDS = frozenset(
@@ -220,10 +220,10 @@ CHECKS: Mapping[str, str] = {
 
 
 @dataclass(frozen=True)
-class Checked:
+class CheckResult:
     """The errors and warnings that remain after waivers are applied."""
 
-    found: tuple[Finding, ...]
+    errors: tuple[Finding, ...]
     warnings: tuple[Finding, ...]
 
 
@@ -251,33 +251,35 @@ def final_findings(
     If a node's patches have errors and no config can be generated from them, nothing more is reported for that node.
     If only some keys or values cannot be decoded, the rest of the config is still checked.
     """
-    reported = [finding for finding in patch_errors if not waived(topology, finding)]
-    invalid_nodes = {node for finding in reported for node in finding.place.nodes}
+    reported = [finding for finding in patch_errors if not is_waived(topology, finding)]
+    invalid_nodes = {node for finding in reported for node in finding.location.nodes}
     undecodable_nodes = {
-        node for finding in reported if finding.check in DECODING_CHECKS for node in finding.place.nodes
+        node for finding in reported if finding.check in DECODING_CHECKS for node in finding.location.nodes
     }
     finals, nodes = [], {node.name: node for node in topology.nodes}
     for name, rendered in patches.items():
-        final = made(topology, nodes[name], rendered, lenient=name in undecodable_nodes)
-        if isinstance(final, Final):
+        final = build_final_config(topology, nodes[name], rendered, lenient=name in undecodable_nodes)
+        if isinstance(final, FinalConfig):
             finals.append(final)
         elif name not in invalid_nodes:
-            yield shown_finding(replace(final, check=_MERGE_FAILED))
+            yield finding_with_markers(replace(final, check=_MERGE_FAILED))
     findings = [
         finding
         for check in FINAL_CHECKS
         for final in finals
         for finding in check.findings(final)
-        if not (check.ignores_placeholders and final.is_about_a_placeholder(finding))
+        if not (check.ignores_placeholders and final.is_about_placeholder(finding))
     ]
     findings += [finding for check in STACK_CHECKS for finding in check.findings(finals)]
-    reported += [finding for finding in findings if finding.check in PREFERRED_CHECKS and not waived(topology, finding)]
+    reported += [
+        finding for finding in findings if finding.check in PREFERRED_CHECKS and not is_waived(topology, finding)
+    ]
     rejections = (finding for finding in (*findings, *reported) if finding.check in (TALOS_REJECTS, MANAGED_FIELD))
-    rejected_nodes = invalid_nodes.union(*(finding.place.nodes for finding in rejections))
+    rejected_nodes = invalid_nodes.union(*(finding.location.nodes for finding in rejections))
     # Skip nodes that were already rejected: talosctl would report the same errors in other words.
     remaining = [final for final in finals if final.node.name not in rejected_nodes]
     findings += [
-        shown_finding(replace(finding, check=talosctl.ID)) for finding in talosctl.check_with_talosctl(remaining)
+        finding_with_markers(replace(finding, check=talosctl.ID)) for finding in talosctl.check_with_talosctl(remaining)
     ]
     errors = [finding for finding in findings if finding.check not in _WARNING_IDS]
     unapplied, explained = check_stack_keys(finals, patch_errors, errors, sources) if sources else ([], {})
@@ -287,15 +289,15 @@ def final_findings(
 
 def _drop_unrendered_template_errors(findings: tuple[Finding, ...]) -> tuple[Finding, ...]:
     """Drop the follow-on findings that come from parsing an unrendered template as YAML."""
-    unrendered = {finding.place.file for finding in findings if finding.check == _UNRENDERED}
+    unrendered = {finding.location.file for finding in findings if finding.check == _UNRENDERED}
     return tuple(
-        finding for finding in findings if finding.check == _UNRENDERED or finding.place.file not in unrendered
+        finding for finding in findings if finding.check == _UNRENDERED or finding.location.file not in unrendered
     )
 
 
 def check_all(
     topology: Topology, patches: Mapping[str, Sequence[Patch]], *, complete: bool = True, sources: Sources | None = None
-) -> Checked:
+) -> CheckResult:
     """Check the patches, the final configs and the waivers.
 
     Pass ``complete=False`` if some node has no rendered patches. Unused waivers are then not reported. Stack keys
@@ -306,9 +308,9 @@ def check_all(
     findings = [finding for finding in in_patches if finding.check not in _WARNING_IDS]
     findings += (*final_findings(topology, patches, findings, sources), *patch_warnings)
     unwaived = _drop_unrendered_template_errors(
-        said_once(finding for finding in findings if not waived(topology, finding))
+        merge_by_node(finding for finding in findings if not is_waived(topology, finding))
     )
     errors = (finding for finding in unwaived if finding.check not in _WARNING_IDS)
     warnings = tuple(finding for finding in unwaived if finding.check in _WARNING_IDS)
     completed = CHECKS.keys() if complete else ()
-    return Checked((*check_waivers(topology, findings, CHECKS, completed=completed), *errors), warnings)
+    return CheckResult((*check_waivers(topology, findings, CHECKS, completed=completed), *errors), warnings)

@@ -7,8 +7,8 @@ from ipaddress import IPv4Interface, IPv4Network, IPv6Interface, IPv6Network
 from typing import Any
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import Final
-from talos_stacks.machineconfig.checks.interfaces import interface_of
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.checks.interfaces import parse_interface
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at
 
 _DEVICES = ("machine", "network", "interfaces", "*")
@@ -46,32 +46,32 @@ class _Link:
             ((*self.path, "addresses", at), entry) for at, entry in enumerate(self.values.get("addresses") or ())
         ]
         for path, entry in (*entries, ((*self.path, "cidr"), self.values.get("cidr"))):
-            address = interface_of(entry.get("address") if isinstance(entry, dict) else entry)
+            address = parse_interface(entry.get("address") if isinstance(entry, dict) else entry)
             if address:
                 yield path, address
 
 
-def check_pod_subnet_overlap(final: Final) -> Iterator[Finding]:
+def check_pod_subnet_overlap(final: FinalConfig) -> Iterator[Finding]:
     """Reject a link address that overlaps the pod subnets, because pod traffic would leave through that link."""
     yield from _overlapping_addresses(final, "pod")
 
 
-def check_service_subnet_overlap(final: Final) -> Iterator[Finding]:
+def check_service_subnet_overlap(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a link address overlaps the service subnets, because a Service could get a neighbor's address."""
     yield from _overlapping_addresses(final, "service")
 
 
-def _overlapping_addresses(final: Final, owner: str) -> Iterator[Finding]:
+def _overlapping_addresses(final: FinalConfig, owner: str) -> Iterator[Finding]:
     for link in _links(final):
         for path, address in link.addresses:
             for subnet_owner, subnet in _cluster_subnets(final):
                 if subnet_owner == owner and address.version == subnet.version and address.network.overlaps(subnet):
                     message = f"{address} overlaps the {subnet_owner} subnet {subnet}"
-                    cure = "use an address in another network"
-                    yield final.finding(message, cure, title=link.title, path=path, value=str(address))
+                    hint = "use an address in another network"
+                    yield final.finding(message, hint, title=link.title, path=path, value=str(address))
 
 
-def check_external_servers(final: Final) -> Iterator[Finding]:
+def check_external_servers(final: FinalConfig) -> Iterator[Finding]:
     """Reject DNS or NTP servers that are all inside the cluster, because a node needs them before any pod runs."""
     for server_path in _SERVER_PATHS:
         servers = [
@@ -82,14 +82,14 @@ def check_external_servers(final: Final) -> Iterator[Finding]:
             yield final.finding(message, "add a server outside the cluster", title=title, path=path, value=str(server))
 
 
-def _enclosing_subnet(final: Final, server: object) -> str:
+def _enclosing_subnet(final: FinalConfig, server: object) -> str:
     """Describe the pod or service subnet that contains a server, or return "" if it is outside the cluster."""
-    address = interface_of(server)
+    address = parse_interface(server)
     subnets = _cluster_subnets(final)
     return next((f"the {owner} subnet {subnet}" for owner, subnet in subnets if address and address.ip in subnet), "")
 
 
-def check_endpoint_host_entry(final: Final) -> Iterator[Finding]:
+def check_endpoint_host_entry(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a static host entry points the endpoint's hostname at an address that does not serve the API.
 
     The node uses the host entry and never queries DNS for that name.
@@ -104,16 +104,16 @@ def check_endpoint_host_entry(final: Final) -> Iterator[Finding]:
         for address in node.addresses
     }
     for title, path, ip, names in _host_entries(final):
-        address = interface_of(ip)
+        address = parse_interface(ip)
         if not shared or address is None or final.topology.endpoint.host not in map(str.lower, names):
             continue
         if address.ip not in shared | own and not (final.node.is_controlplane and address.ip.is_loopback):
             message = f"maps the endpoint hostname {final.topology.endpoint.host} to the wrong address {address.ip}"
-            cure = f"remove the hostname, or map it to {' or '.join(sorted(map(str, shared)))}"
-            yield final.finding(message, cure, title=title, path=path, value=ip)
+            hint = f"remove the hostname, or map it to {' or '.join(sorted(map(str, shared)))}"
+            yield final.finding(message, hint, title=title, path=path, value=ip)
 
 
-def check_route_gateways(final: Final) -> Iterator[Finding]:
+def check_route_gateways(final: FinalConfig) -> Iterator[Finding]:
     """Reject a route whose IPv4 gateway is outside the link's networks, because the kernel does not add it.
 
     IPv6 is not checked: router advertisements add prefixes that are in no config. A VRF is not checked either, because
@@ -126,10 +126,10 @@ def check_route_gateways(final: Final) -> Iterator[Finding]:
         if not networks or is_vrf or link.values.get("dhcp") or link.values.get("name") in dhcp_links:
             continue
         routes = [
-            (path, route, interface_of(route.get("gateway"))) for path, route in all_at(link.values, "routes", "*")
+            (path, route, parse_interface(route.get("gateway"))) for path, route in all_at(link.values, "routes", "*")
         ]
         direct = (
-            interface_of(route.get("network") or route.get("destination"))
+            parse_interface(route.get("network") or route.get("destination"))
             for _, route, gateway in routes
             if not gateway
         )
@@ -139,14 +139,14 @@ def check_route_gateways(final: Final) -> Iterator[Finding]:
         for path, _, router in routes:
             if router and router.version == 4 and reachable and not any(router.ip in network for network in reachable):
                 message = f"gateway {router.ip} is not in any network of its link"
-                cure = "use a gateway that the link can reach, or give the link an address in the gateway's network"
+                hint = "use a gateway that the link can reach, or give the link an address in the gateway's network"
                 gateway_path = (*link.path, *path, "gateway")
-                yield final.finding(message, cure, title=link.title, path=gateway_path, value=str(router.ip))
+                yield final.finding(message, hint, title=link.title, path=gateway_path, value=str(router.ip))
 
 
-def check_duplicate_addresses(finals: Sequence[Final]) -> Iterator[Finding]:
+def check_duplicate_addresses(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
     """Reject an address that is assigned to two nodes, as happens when a shared patch sets it."""
-    first: dict[object, Final] = {}
+    first: dict[object, FinalConfig] = {}
     for final in finals:
         for link in _links(final):
             for path, address in link.addresses:
@@ -157,19 +157,19 @@ def check_duplicate_addresses(finals: Sequence[Final]) -> Iterator[Finding]:
                 if other is final or is_node_network or address.ip.is_link_local or is_vpn_client:
                     continue
                 message = f"{address.ip} is also assigned to {other.node.name}"
-                cure = "give each node its own address, with otherLinks in the stack file or with a patch in node/"
-                finding = final.finding(message, cure, title=link.title, path=path, value=str(address))
-                if not final.is_about_a_placeholder(finding):
+                hint = "give each node its own address, with otherLinks in the stack file or with a patch in node/"
+                finding = final.finding(message, hint, title=link.title, path=path, value=str(address))
+                if not final.is_about_placeholder(finding):
                     yield finding
 
 
-def _cluster_subnets(final: Final) -> list[tuple[str, IPv4Network | IPv6Network]]:
+def _cluster_subnets(final: FinalConfig) -> list[tuple[str, IPv4Network | IPv6Network]]:
     network = final.topology.network
     pods = [("pod", subnet) for subnet in network.pod_subnets]
     return pods + [("service", subnet) for subnet in network.service_subnets]
 
 
-def _host_entries(final: Final) -> Iterator[tuple[str, Path, str, list[str]]]:
+def _host_entries(final: FinalConfig) -> Iterator[tuple[str, Path, str, list[str]]]:
     """Yield the document title, address path, address and hostnames of each static host entry."""
     for title, path, entry in final.all_at("machine", "network", "extraHostEntries", "*"):
         yield title, (*path, "ip"), str(entry.get("ip")), entry.get("aliases") or []
@@ -177,7 +177,7 @@ def _host_entries(final: Final) -> Iterator[tuple[str, Path, str, list[str]]]:
         yield document.title, ("name",), document.name, document.values.get("hostnames") or []
 
 
-def _links(final: Final) -> Iterator[_Link]:
+def _links(final: FinalConfig) -> Iterator[_Link]:
     for title, path, device in final.all_at(*_DEVICES):
         if not device.get("dummy") and not _LOCAL_LINK.fullmatch(device.get("interface") or ""):
             yield _Link(title, path, device)

@@ -4,11 +4,11 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from talos_stacks.findings import Finding, written
+from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.contract_format import REPLACEMENT_ADVICE
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
-from talos_stacks.machineconfig.deletes import deletes_whole
-from talos_stacks.machineconfig.templates.context import DOCUMENTS
+from talos_stacks.machineconfig.deletes import deletes_document
+from talos_stacks.machineconfig.templates.context import DOCUMENTS_CONTRACT
 
 # Kinds in one group cannot share a name (ConflictsWithKinds in Talos's machinery; volumes mount at /var/mnt/NAME).
 _CONFLICTING_KINDS = (
@@ -45,14 +45,14 @@ def check_duplicate_documents(node_patches: NodePatches) -> Iterator[Finding]:
     levels: dict[tuple[str, str, str], PatchPart] = {}
     for part in node_patches.parts:
         document = part.document
-        if not document.is_mapping or deletes_whole(document):
+        if not document.is_mapping or deletes_document(document):
             continue
         file_key = (part.patch.source, document.kind, document.name)
-        level_key = (part.level, document.kind, document.name)
+        level_key = (part.layer, document.kind, document.name)
         other = files.get(file_key) or (levels.get(level_key) if document.name else None)
         # One chart file is split into several patches.
         if other is not None and (other.patch is part.patch or other.patch.source != part.patch.source):
-            message = f"{document.title} is already defined in this layer, at {other.place}"
+            message = f"{document.title} is already defined in this layer, at {other.location}"
             yield node_patches.finding(part, None, message, "merge the two documents")
         files.setdefault(file_key, part)
         levels.setdefault(level_key, part)
@@ -65,7 +65,7 @@ def check_conflicting_kinds(node_patches: NodePatches) -> Iterator[Finding]:
         for part in node_patches.of_kind(*kinds):
             other = first.setdefault(part.document.name, part)
             if other.document.kind != part.document.kind:
-                message = f"{part.title} conflicts with {other.title} at {other.place}"
+                message = f"{part.title} conflicts with {other.title} at {other.location}"
                 yield node_patches.finding(part, None, message, "remove or rename one of them")
 
 
@@ -76,12 +76,12 @@ def check_conflicting_fields(node_patches: NodePatches) -> Iterator[Finding]:
         for part in node_patches.of_kind(kind):
             for other, entry in node_patches.fields(*path):
                 if not entry.is_empty and not (
-                    path in REPLACEMENT_ADVICE and contract >= DOCUMENTS
+                    path in REPLACEMENT_ADVICE and contract >= DOCUMENTS_CONTRACT
                 ):  # see form-of-contract
-                    message = f"{kind} conflicts with {written(path)} at {other.place_of(entry)}"
+                    message = f"{kind} conflicts with {format_path(path)} at {other.location_of(entry)}"
                     finding = node_patches.finding(part, None, message, "set it in only one of them")
-                    place = replace(finding.place, document=other.document.place, path=entry.path)
-                    yield replace(finding, place=place)
+                    place = replace(finding.location, document=other.document.place, path=entry.path)
+                    yield replace(finding, location=place)
 
 
 def check_volume_names(node_patches: NodePatches) -> Iterator[Finding]:
@@ -89,6 +89,6 @@ def check_volume_names(node_patches: NodePatches) -> Iterator[Finding]:
     for part in node_patches.of_kind(*_VOLUMES):
         if not _VOLUME_NAME.fullmatch(part.document.name):
             name = part.document.root.get("name")
-            shown = part.shown(name) if name else "(empty)"
+            shown = part.format_value(name) if name else "(empty)"
             message = f"invalid {part.document.kind} name {shown}"
             yield node_patches.finding(part, name, message, "use 1 to 34 letters, digits and hyphens")

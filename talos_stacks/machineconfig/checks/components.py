@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import Finding, Path, near, show
-from talos_stacks.machineconfig.checks.configuration import Final
-from talos_stacks.machinery.arguments import own_arguments
-from talos_stacks.machinery.checks.names import EFFECTS, key_problem
+from talos_stacks.findings import Finding, Path, did_you_mean, show
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machinery.arguments import managed_arguments
+from talos_stacks.machinery.checks.names import TAINT_EFFECTS, key_problem
 from talos_stacks.machinery.contract import release_of
-from talos_stacks.machinery.kubelet import SETTINGS, fits
+from talos_stacks.machinery.kubelet import KUBELET_SETTINGS, has_expected_type
 
 COMPONENTS = {
     "apiServer": "the API server",
@@ -35,34 +35,34 @@ _SETTINGS = ("machine", "kubelet", "extraConfig")
 _TAINTS = ("machine", "kubelet", "extraArgs", "register-with-taints")
 
 
-def check_reserved_arguments(final: Final) -> Iterator[Finding]:
+def check_reserved_arguments(final: FinalConfig) -> Iterator[Finding]:
     """Reject extraArgs that Talos sets itself, because the component does not start if they are overridden."""
     release = release_of(str(final.topology.talos_of(final.node)))
     for path, component in _COMPONENT_PATHS.items():
         arguments = final.find(*path, "extraArgs") or {}
-        for argument in sorted(own_arguments(path[-1], release) & arguments.keys()):
+        for argument in sorted(managed_arguments(path[-1], release) & arguments.keys()):
             message = f"{component} will not start: Talos manages the argument {argument}"
             yield final.finding(message, "remove it", path=(*path, "extraArgs", argument))
 
 
-def check_argument_syntax(final: Final) -> Iterator[Finding]:
+def check_argument_syntax(final: FinalConfig) -> Iterator[Finding]:
     """Reject extraArgs with leading dashes, and OIDC arguments that lack the issuer or the client ID."""
     for path, component in _COMPONENT_PATHS.items():
         arguments = final.find(*path, "extraArgs") or {}
         for argument in arguments:
             if argument.startswith("-"):
                 message = f"{component} will not start: the argument {argument} has leading dashes"
-                cure = f"use {argument.lstrip('-')}"
-                yield final.finding(message, cure, path=(*path, "extraArgs", argument))
+                hint = f"use {argument.lstrip('-')}"
+                yield final.finding(message, hint, path=(*path, "extraArgs", argument))
         oidc = [argument for argument in arguments if argument.startswith("oidc-")]
         for required in ("oidc-issuer-url", "oidc-client-id") if oidc else ():
             if not arguments.get(required):
                 message = f"{component} will not start: {oidc[0]} requires {required}"
-                cure = "use apiServer.oidc in the stack file, which sets both"
-                yield final.finding(message, cure, path=(*path, "extraArgs", oidc[0]))
+                hint = "use apiServer.oidc in the stack file, which sets both"
+                yield final.finding(message, hint, path=(*path, "extraArgs", oidc[0]))
 
 
-def check_authorization_mode(final: Final) -> Iterator[Finding]:
+def check_authorization_mode(final: FinalConfig) -> Iterator[Finding]:
     """Reject the authorization mode AlwaysAllow on the API server and the kubelet."""
     for path in (("cluster", "apiServer"), ("machine", "kubelet")):
         mode_path = (*path, "extraArgs", _AUTHORIZATION)
@@ -72,7 +72,7 @@ def check_authorization_mode(final: Final) -> Iterator[Finding]:
             yield final.finding(message, "remove it", path=mode_path)
 
 
-def check_etcd_arguments(final: Final) -> Iterator[Finding]:
+def check_etcd_arguments(final: FinalConfig) -> Iterator[Finding]:
     """Reject etcd arguments that risk data or quorum loss, override membership, or keep etcd from starting."""
     arguments = final.find(*_ETCD) or {}
     for argument, reason in _UNSAFE_ETCD_ARGUMENTS.items():
@@ -82,8 +82,8 @@ def check_etcd_arguments(final: Final) -> Iterator[Finding]:
     if heartbeat.isdecimal() and election.isdecimal() and int(election) < 5 * int(heartbeat):
         name = next(name for name, _ in (_ELECTION, _HEARTBEAT) if name in arguments)
         message = f"etcd will not start: election-timeout {election} is too short for heartbeat-interval {heartbeat}"
-        cure = f"set election-timeout to at least {5 * int(heartbeat)}"
-        yield final.finding(message, cure, path=(*_ETCD, name))
+        hint = f"set election-timeout to at least {5 * int(heartbeat)}"
+        yield final.finding(message, hint, path=(*_ETCD, name))
 
 
 def _argument_value(value: object) -> str:
@@ -91,18 +91,18 @@ def _argument_value(value: object) -> str:
     return str(value[-1] if isinstance(value, list) and value else value).lower()
 
 
-def check_kubelet_settings(final: Final) -> Iterator[Finding]:
+def check_kubelet_settings(final: FinalConfig) -> Iterator[Finding]:
     """Reject kubelet extraConfig settings with an unknown name or a wrong type, because the kubelet does not start."""
     for name, value in (final.find(*_SETTINGS) or {}).items():
-        expected, path = SETTINGS.get(name), (*_SETTINGS, name)
+        expected, path = KUBELET_SETTINGS.get(name), (*_SETTINGS, name)
         if expected is None:
             message = f"the kubelet will not start: unknown setting {name}"
-            yield final.finding(message, f"fix the name{near(str(name), SETTINGS)}", path=path)
-        elif not fits(value, expected):
+            yield final.finding(message, f"fix the name{did_you_mean(str(name), KUBELET_SETTINGS)}", path=path)
+        elif not has_expected_type(value, expected):
             yield final.finding(f"the kubelet will not start: {name} must be {expected}", "fix the value", path=path)
 
 
-def check_registration_taints(final: Final) -> Iterator[Finding]:
+def check_registration_taints(final: FinalConfig) -> Iterator[Finding]:
     """Reject kubelet registration taints whose key or effect is not valid in Kubernetes."""
     configured = final.find(*_TAINTS) or ()
     arguments = ",".join([configured] if isinstance(configured, str) else configured)
@@ -118,6 +118,6 @@ def check_registration_taints(final: Final) -> Iterator[Finding]:
         if problem := key_problem(key):
             message = f"the kubelet cannot register the node: taint key {show(key)} {problem}"
             yield final.finding(message, "fix the key", path=path)
-        elif effect not in EFFECTS:
+        elif effect not in TAINT_EFFECTS:
             message = f"the kubelet cannot register the node: unknown taint effect {show(effect)}"
-            yield final.finding(message, f"use one of {', '.join(EFFECTS)}", path=path)
+            yield final.finding(message, f"use one of {', '.join(TAINT_EFFECTS)}", path=path)

@@ -6,12 +6,12 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from typing import Any
 
-from talos_stacks.findings import Finding, Place
-from talos_stacks.machineconfig.generation import arguments
-from talos_stacks.machineconfig.model import Patch, in_patches
-from talos_stacks.machineconfig.paths import MAIN, Path, all_at, leaves, placed, value_at
-from talos_stacks.machineconfig.placeholder import holds_placeholder, placeholder_bundle, put_in
-from talos_stacks.machineconfig.provenance.origins import Origins, origins
+from talos_stacks.findings import Finding, Location
+from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.model import Patch, project_path
+from talos_stacks.machineconfig.paths import MAIN, Path, all_at, leaves, locate_field, value_at
+from talos_stacks.machineconfig.placeholder import has_placeholder, placeholder_bundle, substitute_secrets
+from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
 from talos_stacks.machinery import (
     Bundle,
     ConfigError,
@@ -34,7 +34,7 @@ _SAMPLE_VALUES = ("", "1", "true", "192.0.2.1", "192.0.2.0/24", "https://192.0.2
 
 
 @dataclass(frozen=True)
-class Final:
+class FinalConfig:
     """A node's final machine config. ``configuration`` is ``text`` as decoded by the node's Talos release."""
 
     topology: Topology
@@ -48,8 +48,9 @@ class Final:
     @cached_property
     def origins(self) -> Origins:
         """The origin of every value. It costs as much as all checks together, so use it only to report findings."""
-        return origins(
-            arguments(self.topology, self.node, (), bundle(), lenient=self.lenient), _fill_secrets(self.patches)
+        return trace_origins(
+            generate_args(self.topology, self.node, (), sizing_bundle(), lenient=self.lenient),
+            _fill_secrets(self.patches),
         )
 
     @cached_property
@@ -73,41 +74,41 @@ class Final:
         for document in self.configuration.documents:
             if document.kind == MAIN and MAIN in kinds:
                 matches = all_at(self.configuration.fields, *steps)
-                yield from ((*self.place(path), value) for path, value in matches)
+                yield from ((*self.locate(path), value) for path, value in matches)
             elif document.kind in kinds:
                 yield from ((document.title, path, value) for path, value in all_at(document.values, *steps))
 
-    def place(self, path: Path) -> tuple[str, Path]:
+    def locate(self, path: Path) -> tuple[str, Path]:
         """Return the title of the document that holds a v1alpha1 field, and the path within that document."""
-        return placed(path, [document.title for document in self.configuration.documents])
+        return locate_field(path, [document.title for document in self.configuration.documents])
 
-    def place_of(self, path: Path, title: str = MAIN) -> str:
+    def source_of(self, path: Path, title: str = MAIN) -> str:
         """Return the file and line that set a value, for messages that refer to a second location."""
-        origin = self.origins.origin(*(self.place(path) if title == MAIN else (title, path)))
+        origin = self.origins.origin(*(self.locate(path) if title == MAIN else (title, path)))
         return str(origin) if origin is not None and origin.file else "the generated base config"
 
-    def finding(self, message: str, cure: str, *, title: str = MAIN, path: Path = (), value: str = "") -> Finding:
+    def finding(self, message: str, hint: str, *, title: str = MAIN, path: Path = (), value: str = "") -> Finding:
         """Create a finding located at the file and line that set ``path``, or its nearest parent."""
-        return self._finding(message, cure, *(self.place(path) if title == MAIN else (title, path)), value)
+        return self._finding(message, hint, *(self.locate(path) if title == MAIN else (title, path)), value)
 
-    def _finding(self, message: str, cure: str, title: str, path: Path, value: str) -> Finding:
+    def _finding(self, message: str, hint: str, title: str, path: Path, value: str) -> Finding:
         value_path, source, line = self._locate(title, path, value)
-        place = Place(in_patches(source) if source else "", line, value_path, title, (self.node.name,))
-        return Finding(place, message, cure, value=value)
+        place = Location(project_path(source) if source else "", line, value_path, title, (self.node.name,))
+        return Finding(place, message, hint, value=value)
 
-    def refused(self, problem: Problem) -> Finding:
+    def from_problem(self, problem: Problem) -> Finding:
         """Convert a Talos validation problem to a finding, keeping Talos's message."""
-        cure = "fix the patch, or the stack file key that the patch reads"
+        hint = "fix the patch, or the stack file key that the patch reads"
         title = problem.document or MAIN
-        return self._finding(problem.message, cure, title, problem.path, problem.value)
+        return self._finding(problem.message, hint, title, problem.path, problem.value)
 
-    def is_about_a_placeholder(self, finding: Finding) -> bool:
+    def is_about_placeholder(self, finding: Finding) -> bool:
         """Return whether a finding is about a secret placeholder, whose real value is unknown."""
         for patch in self.patches:
-            if patch.file == finding.place.file and patch.is_secret:
+            if patch.file == finding.location.file and patch.is_secret:
                 rows = enumerate(patch.text.split("\n"), 1)
                 return any(
-                    patch.line(number) == finding.place.line and _is_sample_value(finding.value, row)
+                    patch.line(number) == finding.location.line and _is_sample_value(finding.value, row)
                     for number, row in rows
                 )
         return False
@@ -142,7 +143,9 @@ class Final:
         )
 
 
-def made(topology: Topology, node: Node, patches: Iterable[Patch], *, lenient: bool = False) -> Final | Finding:
+def build_final_config(
+    topology: Topology, node: Node, patches: Iterable[Patch], *, lenient: bool = False
+) -> FinalConfig | Finding:
     """Build a node's final config, or return a finding that explains why the provider could not.
 
     With ``lenient``, patch values that Talos cannot decode are dropped.
@@ -150,15 +153,15 @@ def made(topology: Topology, node: Node, patches: Iterable[Patch], *, lenient: b
     patches = tuple(patches)
     filled = _fill_secrets(patches)
     try:
-        text = generate_configuration(arguments(topology, node, filled, bundle(), lenient=lenient))
+        text = generate_configuration(generate_args(topology, node, filled, sizing_bundle(), lenient=lenient))
     except ConfigError as error:
         return _merge_failure(topology, node, filled, error)
     try:
         parsed = parse_configuration(text, str(topology.talos_of(node)), lenient=lenient)
     except ConfigError as error:
-        final = Final(topology, node, patches, text, Configuration((), NEWEST), lenient)
-        return final.refused(error.problems[0])
-    return Final(topology, node, patches, text, parsed, lenient)
+        final = FinalConfig(topology, node, patches, text, Configuration((), NEWEST), lenient)
+        return final.from_problem(error.problems[0])
+    return FinalConfig(topology, node, patches, text, parsed, lenient)
 
 
 def _removal_affects(removed: Path, path: Path, length: int) -> bool:
@@ -167,7 +170,7 @@ def _removal_affects(removed: Path, path: Path, length: int) -> bool:
 
 
 @lru_cache(maxsize=1)
-def bundle() -> Bundle:
+def sizing_bundle() -> Bundle:
     """Return placeholder secrets as long as the longest real ones, so that the config size can be estimated."""
     placeholders = placeholder_bundle()
     return replace(
@@ -179,14 +182,14 @@ def _merge_failure(topology: Topology, node: Node, patches: Sequence[Patch], err
     """Return a finding for the first patch that cannot be applied."""
     for count, patch in enumerate(patches, 1):
         try:
-            generate_configuration(arguments(topology, node, patches[:count], bundle()))
+            generate_configuration(generate_args(topology, node, patches[:count], sizing_bundle()))
         except ConfigError as reason:
             problem = reason.problems[0]
             # For a JSON patch, the problem's line number refers to the config and not to the patch.
             line = None if patch.text.lstrip().startswith(("[", "- ")) else patch.line(problem.line)
-            place = Place(patch.file, line, nodes=(node.name,))
+            place = Location(patch.file, line, nodes=(node.name,))
             return Finding(place, problem.message, "fix the patch")
-    return Finding(Place(nodes=(node.name,)), str(error), "fix the patches")
+    return Finding(Location(nodes=(node.name,)), str(error), "fix the patches")
 
 
 def _fill_secrets(patches: Sequence[Patch]) -> tuple[Patch, ...]:
@@ -196,7 +199,7 @@ def _fill_secrets(patches: Sequence[Patch]) -> tuple[Patch, ...]:
 @lru_cache(maxsize=4096)
 def _with_sample_secrets(patch: Patch) -> Patch:
     """Replace each unresolved secret in a patch with a sample value that Talos can decode."""
-    if not holds_placeholder(patch.text) or _is_decodable(patch.text):
+    if not has_placeholder(patch.text) or _is_decodable(patch.text):
         return patch
     keys = sorted(patch.secrets)
     combinations = itertools.product(_SAMPLE_VALUES, repeat=min(len(keys), 3))
@@ -209,15 +212,15 @@ def _with_sample_secrets(patch: Patch) -> Patch:
 
 def _substitute(text: str, values: Mapping[str, str]) -> str:
     try:
-        return put_in(text, values)
+        return substitute_secrets(text, values)
     except ConfigError:  # the checks report this, with its line number
         return text
 
 
 def _is_sample_value(value: str, row: str) -> bool:
     """Return whether ``row`` has a placeholder, and ``value`` is not literal text from that row."""
-    is_literal = value not in _SAMPLE_VALUES and not holds_placeholder(value) and value in row
-    return holds_placeholder(row) and not is_literal
+    is_literal = value not in _SAMPLE_VALUES and not has_placeholder(value) and value in row
+    return has_placeholder(row) and not is_literal
 
 
 def _is_decodable(text: str) -> bool:

@@ -2,18 +2,20 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import Finding, written
+from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.components import COMPONENTS
-from talos_stacks.machineconfig.checks.configuration import Final
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import Entry
-from talos_stacks.machineconfig.templates.context import DOCUMENTS
-from talos_stacks.machinery.checks.conflicts import rivals
-from talos_stacks.machinery.fields import MOVES, Move, field_of
+from talos_stacks.machineconfig.templates.context import DOCUMENTS_CONTRACT
+from talos_stacks.machinery.checks.conflicts import conflicting_fields
+from talos_stacks.machinery.fields import FIELD_MAPPINGS, FieldMapping, v1alpha1_field_of
 from talos_stacks.machinery.values import get
 
-MOVED = tuple(move for move in MOVES if any(move.field[: len(place)] == place for place in rivals(move.kind)))
+MOVED = tuple(
+    move for move in FIELD_MAPPINGS if any(move.field[: len(place)] == place for place in conflicting_fields(move.kind))
+)
 """Fields that conflict with their replacement document."""
 REPLACEMENT_ADVICE: dict[tuple[str, ...], str] = {
     ("machine", "install", "disk"): "provisioning.diskSelector in an UnattendedInstallConfig",
@@ -25,7 +27,7 @@ REPLACEMENT_ADVICE: dict[tuple[str, ...], str] = {
     ("cluster", "apiServer", "authorizationConfig"): "a KubeAuthorizerConfig",
 }
 """Advice for fields that have no one-to-one replacement in a document."""
-_REPLACEMENTS = {**{move.field: f"{written(move.key)} in a {move.kind}" for move in MOVED}, **REPLACEMENT_ADVICE}
+_REPLACEMENTS = {**{move.field: f"{format_path(move.key)} in a {move.kind}" for move in MOVED}, **REPLACEMENT_ADVICE}
 _KINDS = frozenset(move.kind for move in MOVED)
 _REMOVED_FIELDS = {
     ("machine", "kubelet", "extraMounts"): "remove it: the kubelet already sees everything under /var/mnt",
@@ -44,9 +46,9 @@ _WHOLE_DOCUMENTS = {
 }
 """Kinds where a whole document replaces a field, or one entry of a field."""
 _REPLACED = (
-    *MOVES,
-    *(Move(kind, (), field) for kind, field in _WHOLE_DOCUMENTS.items()),
-    *(Move("ResolverConfig", (key,), ("machine", "network", key)) for key in ("nameservers", "searchDomains")),
+    *FIELD_MAPPINGS,
+    *(FieldMapping(kind, (), field) for kind, field in _WHOLE_DOCUMENTS.items()),
+    *(FieldMapping("ResolverConfig", (key,), ("machine", "network", key)) for key in ("nameservers", "searchDomains")),
 )
 
 
@@ -55,27 +57,29 @@ def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
     contract = node_patches.topology.versions.contract
     # If the node's Talos release does not know these documents either, unknown-kind reports them.
     for part in (
-        node_patches.parts if contract < DOCUMENTS <= node_patches.topology.talos_of(node_patches.node).contract else ()
+        node_patches.parts
+        if contract < DOCUMENTS_CONTRACT <= node_patches.topology.talos_of(node_patches.node).contract
+        else ()
     ):
         kind = part.document.kind
         for entry in part.document.root.keys if kind in _KINDS else ():
-            if field := field_of(kind, entry.path):
+            if field := v1alpha1_field_of(kind, entry.path):
                 message = f"{kind} cannot be used with contract {contract}"
-                yield node_patches.finding(part, entry, message, f"use {written(field)}")
-    for field, replacement in _REPLACEMENTS.items() if contract >= DOCUMENTS else ():
+                yield node_patches.finding(part, entry, message, f"use {format_path(field)}")
+    for field, replacement in _REPLACEMENTS.items() if contract >= DOCUMENTS_CONTRACT else ():
         for part, entry in _entries_at(node_patches, field):
-            message = f"{written(field)} is replaced by a document in contract {contract}"
+            message = f"{format_path(field)} is replaced by a document in contract {contract}"
             yield node_patches.finding(part, entry, message, f"use {replacement}")
-    for field, cure in _REMOVED_FIELDS.items() if contract >= DOCUMENTS else ():
+    for field, hint in _REMOVED_FIELDS.items() if contract >= DOCUMENTS_CONTRACT else ():
         for part, entry in _entries_at(node_patches, field):
-            yield node_patches.finding(part, entry, f"{written(field)} does not exist in contract {contract}", cure)
+            yield node_patches.finding(part, entry, f"{format_path(field)} does not exist in contract {contract}", hint)
 
 
-def check_ineffective_deletes(final: Final) -> Iterator[Finding]:
+def check_ineffective_deletes(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a patch deletes a v1alpha1 section whose settings are in a separate document from contract v1.14."""
     contract = final.topology.versions.contract
     node_patches = NodePatches(final.topology, final.node, final.patches)
-    for part in node_patches.main if contract >= DOCUMENTS else ():
+    for part in node_patches.v1alpha1_parts if contract >= DOCUMENTS_CONTRACT else ():
         for entry in _deleted(part.document.root):
             moves = [move for move in _REPLACED if move.field[: len(entry.path)] == entry.path]
             titles = [
@@ -84,7 +88,7 @@ def check_ineffective_deletes(final: Final) -> Iterator[Finding]:
                 if any(move.kind == document.kind and get(document.values, *move.key) for move in moves)
             ]
             if titles:
-                message = f"deleting {written(entry.path)} has no effect: contract {contract} keeps it in "
+                message = f"deleting {format_path(entry.path)} has no effect: contract {contract} keeps it in "
                 message += ", ".join(titles)
                 yield node_patches.finding(part, entry, message, "delete it with a patch for that document kind")
 
@@ -96,7 +100,7 @@ def _deleted(entry: Entry) -> Iterator[Entry]:
 
 def _entries_at(node_patches: NodePatches, field: tuple[str, ...]) -> Iterator[tuple[PatchPart, Entry]]:
     """Yield the values that v1alpha1 patches set for a field."""
-    for part in node_patches.main:
+    for part in node_patches.v1alpha1_parts:
         entry = part.document.root.get(*field)
         if entry is not None and not entry.is_empty and entry.get(PATCH) is None:
             yield part, entry

@@ -1,6 +1,6 @@
 """Detect findings in a final config that duplicate an earlier finding, which has a better location and hint."""
 
-from talos_stacks.findings import Finding, Path, Place
+from talos_stacks.findings import Finding, Location, Path
 
 MANAGED_FIELD, TALOS_REJECTS, CONTRACT_FORMAT = "topology-owned", "talos-refuses", "form-of-contract"
 DECODING_CHECKS = frozenset(("key-twice", "patch-word", "unknown-key", "wrong-type"))
@@ -15,7 +15,7 @@ PREFERRED_CHECKS = (MANAGED_FIELD, "list-doubles")
 
 def is_duplicate(finding: Finding, other: Finding) -> bool:
     """Return whether ``finding`` duplicates ``other``, or is a consequence of it."""
-    here, there = finding.place, other.place
+    here, there = finding.location, other.location
     if here.nodes != there.nodes or finding.check == other.check:
         return False
     if other.check == MANAGED_FIELD and there.path == (
@@ -42,8 +42,8 @@ def is_duplicate(finding: Finding, other: Finding) -> bool:
     return not in_a_list and there.file != "" and (here.file, here.line) == (there.file, there.line)
 
 
-def _is_within(place: Place, other: Place) -> bool:
-    """Return whether ``place`` is at or below ``other``, ignoring list indexes."""
+def _is_within(place: Location, other: Location) -> bool:
+    """Return whether ``location`` is at or below ``other``, ignoring list indexes."""
     keys = _keys(other.path)
     return place.path == other.path if not keys else _keys(place.path)[: len(keys)] == keys
 

@@ -5,17 +5,17 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import Final
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.selectors import (
     SYSTEM_DISK,
     Disk,
-    fits,
-    holds,
+    evaluate_selector,
     is_unique_selector,
-    meant,
     mentions,
+    required_attributes,
+    surely_matches,
 )
-from talos_stacks.machinery.checks.volumes import size_of
+from talos_stacks.machinery.checks.volumes import absolute_size
 from talos_stacks.topology import Disk as DeclaredDisk
 
 _KINDS = ("UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig", "VolumeConfig")
@@ -48,7 +48,7 @@ class _Volume:
 class _NodeDisks:
     """A node's volumes and the known attributes of its disks."""
 
-    final: Final
+    final: FinalConfig
 
     @cached_property
     def volumes(self) -> tuple[_Volume, ...]:
@@ -76,30 +76,30 @@ class _NodeDisks:
         A conflict between two whole-disk volumes is reported only for the later one.
         """
         before = self.volumes[: self.volumes.index(volume)]
-        disks = (*self.others, {**_WRITABLE, **meant(volume.match), SYSTEM_DISK: False})
+        disks = (*self.others, {**_WRITABLE, **required_attributes(volume.match), SYSTEM_DISK: False})
         for other in self.volumes:
             same = other.match.split() == volume.match.split()
             if (not other.whole or other in before) and (
-                same or any(fits(volume.match, disk) and fits(other.match, disk) for disk in disks)
+                same or any(surely_matches(volume.match, disk) and surely_matches(other.match, disk) for disk in disks)
             ):
                 yield other
 
 
-def check_disk_selectors(final: Final) -> Iterator[Finding]:
+def check_disk_selectors(final: FinalConfig) -> Iterator[Finding]:
     """Reject a disk selector that cannot match, or that gives a whole-disk volume a disk that is already in use."""
     node = _NodeDisks(final)
     for volume in node.volumes:
-        for message, cure in _selector_errors(node, volume):
-            yield final.finding(message, cure, title=volume.title, path=_MATCH)
+        for message, hint in _selector_errors(node, volume):
+            yield final.finding(message, hint, title=volume.title, path=_MATCH)
     for title, path, disk in final.all_at("machine", "disks", "*"):
         device = disk.get("device")
         if disk.get("partitions") and device in (node.system.get("dev_path"), *node.system.get("symlinks", ())):
             message = f"machine.disks lists the system disk {device}, and would mount Talos's own partitions"
-            cure = "use another disk, or a UserVolumeConfig, which allocates free space on the system disk"
-            yield final.finding(message, cure, title=title, path=(*path, "device"), value=device)
+            hint = "use another disk, or a UserVolumeConfig, which allocates free space on the system disk"
+            yield final.finding(message, hint, title=title, path=(*path, "device"), value=device)
 
 
-def check_ambiguous_selectors(final: Final) -> Iterator[Finding]:
+def check_ambiguous_selectors(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a whole-disk volume's selector is not unique, because it may match the system disk or several disks."""
     node = _NodeDisks(final)
     rejected = {problem.document for problem in final.validated[0]}
@@ -107,33 +107,33 @@ def check_ambiguous_selectors(final: Final) -> Iterator[Finding]:
         if volume.title in rejected:
             continue
         if volume.whole and not is_unique_selector(volume.match) and not any(_selector_errors(node, volume)):
-            excludes_system = holds(volume.match, node.system) is False
+            excludes_system = evaluate_selector(volume.match, node.system) is False
             risk = "which Talos rejects" if excludes_system else "or the system disk"
             message = f"the selector of whole-disk volume {volume.name} may match several disks, {risk}"
             yield final.finding(message, _HINT, title=volume.title, path=_MATCH)
 
 
-def check_ephemeral_limit(final: Final) -> Iterator[Finding]:
+def check_ephemeral_limit(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a volume is on the system disk and EPHEMERAL has no size limit, because EPHEMERAL fills the disk."""
     for title, _, provisioning in final.all_at("provisioning", kinds=("VolumeConfig",)):
         if title == "VolumeConfig/EPHEMERAL" and provisioning.keys() & {"maxSize", "diskSelector"}:
             return
     for volume in _NodeDisks(final).volumes:
-        elsewhere = holds(volume.match, {**_WRITABLE, SYSTEM_DISK: False})
+        elsewhere = evaluate_selector(volume.match, {**_WRITABLE, SYSTEM_DISK: False})
         if not volume.title.startswith("VolumeConfig/") and not volume.whole and elsewhere is False:
             message = f"volume {volume.name} is on the system disk, where EPHEMERAL takes all free space"
-            cure = "set provisioning.maxSize in a VolumeConfig for EPHEMERAL"
-            yield final.finding(message, cure, title=volume.title, path=_MATCH)
+            hint = "set provisioning.maxSize in a VolumeConfig for EPHEMERAL"
+            yield final.finding(message, hint, title=volume.title, path=_MATCH)
 
 
-def check_system_disk_capacity(final: Final) -> Iterator[Finding]:
+def check_system_disk_capacity(final: FinalConfig) -> Iterator[Finding]:
     """Reject volumes that do not fit on a system disk of known size, because the node does not boot."""
     size, required = (final.node.system_disk_size or 0) * _GIB, 0
     for title, _, provisioning in final.all_at("provisioning", kinds=_KINDS) if size else ():
         match, min_size = (provisioning.get("diskSelector") or {}).get("match"), str(provisioning.get("minSize") or "")
-        is_on_system_disk = holds(match, {**_WRITABLE, SYSTEM_DISK: False}) is False if match else True
+        is_on_system_disk = evaluate_selector(match, {**_WRITABLE, SYSTEM_DISK: False}) is False if match else True
         if is_on_system_disk and "%" not in min_size:
-            required += size_of(min_size)
+            required += absolute_size(min_size)
             if required > size:
                 message = f"the volumes need {required // _GIB} GiB, but the system disk has {size // _GIB} GiB"
                 path = ("provisioning", "minSize")
@@ -145,13 +145,13 @@ def _selector_errors(node: _NodeDisks, volume: _Volume) -> Iterator[tuple[str, s
     """Yield a message and a hint for each definite error in a volume's disk selector."""
     if volume.whole and mentions(volume.match, SYSTEM_DISK):
         yield f"the selector of {volume.name} uses {SYSTEM_DISK}, which is unavailable for whole-disk volumes", _HINT
-    elif all(holds(volume.match, {**_WRITABLE, SYSTEM_DISK: system}) is False for system in (True, False)):
+    elif all(evaluate_selector(volume.match, {**_WRITABLE, SYSTEM_DISK: system}) is False for system in (True, False)):
         yield f"the selector of {volume.name} matches no writable disk", _HINT
-    elif volume.whole and fits(volume.match, node.system):
+    elif volume.whole and surely_matches(volume.match, node.system):
         yield f"the selector of whole-disk volume {volume.name} matches the system disk", _HINT
     elif volume.whole:
         for other in node.conflicts(volume):
-            place = node.final.place_of(_MATCH, other.title)
+            place = node.final.source_of(_MATCH, other.title)
             message = f"the selector of whole-disk volume {volume.name} matches the disk of {other.name} ({place})"
             yield message, _HINT
 

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import Final, bundle
-from talos_stacks.machinery.encryption import IDENTITY, providers
-from talos_stacks.topology import unsealed
+from talos_stacks.machineconfig.checks.configuration import FinalConfig, sizing_bundle
+from talos_stacks.machinery.encryption import IDENTITY, provider_names
+from talos_stacks.topology import tpm_error
 
 _KINDS = ("VolumeConfig", "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
 _V1ALPHA1_VOLUMES = ("machine", "systemDiskEncryption", "*")
@@ -13,9 +13,9 @@ _TPM_KEYS = ("keys", "*", "tpm")
 _SECRETBOX_KEY = ("cluster", "secretboxEncryptionSecret")
 
 
-def check_tpm_keys(final: Final) -> Iterator[Finding]:
+def check_tpm_keys(final: FinalConfig) -> Iterator[Finding]:
     """Reject a TPM-sealed encryption key on a node that has no TPM or does not boot a Secure Boot image."""
-    if problem := unsealed(final.topology, final.node):
+    if problem := tpm_error(final.topology, final.node):
         for title, path, _ in (
             *final.all_at(*_V1ALPHA1_VOLUMES, *_TPM_KEYS),
             *final.all_at("encryption", *_TPM_KEYS, kinds=_KINDS),
@@ -23,11 +23,11 @@ def check_tpm_keys(final: Final) -> Iterator[Finding]:
             yield final.finding(*problem, title=title, path=path)
 
 
-def check_kubeadm_encryption(final: Final) -> Iterator[Finding]:
+def check_kubeadm_encryption(final: FinalConfig) -> Iterator[Finding]:
     """Warn when Secrets are encrypted with a key that the remaining kubeadm API servers may not have."""
-    is_stack_key = final.find(*_SECRETBOX_KEY) == bundle().secretbox_encryption_secret
-    if final.topology.kubeadm and is_stack_key and providers(final.configuration)[0] != IDENTITY:
+    is_stack_key = final.find(*_SECRETBOX_KEY) == sizing_bundle().secretbox_encryption_secret
+    if final.topology.kubeadm and is_stack_key and provider_names(final.configuration)[0] != IDENTITY:
         message = "encrypts Secrets in etcd, and the kubeadm API servers can read them only if they have the same key"
         mode = final.topology.versions.plain
-        cure = f"set `apiServer: {{ encryption: {mode} }}` in the stack file until you remove the `kubeadm` section"
-        yield final.finding(message, cure, path=_SECRETBOX_KEY)
+        hint = f"set `apiServer: {{ encryption: {mode} }}` in the stack file until you remove the `kubeadm` section"
+        yield final.finding(message, hint, path=_SECRETBOX_KEY)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import Final
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.topology.extensions import EXTENSIONS
 
 _MODULES = {
@@ -33,28 +33,28 @@ _NEEDS_SERVICE_CONFIG = (
 """Extensions whose service (of the same name) waits for a config, as of siderolabs/extensions 1.10 to 1.14."""
 
 
-def check_required_extensions(final: Final) -> Iterator[Finding]:
+def check_required_extensions(final: FinalConfig) -> Iterator[Finding]:
     """Reject a kernel module or extension service whose system extension is missing from the node's image."""
     image = final.topology.image_of(final.node)
     for kind, name, title, path, extensions in _requirements(final):
         if extensions and not any(map(image.has, extensions)):
             message = f"{kind} {name} requires siderolabs/{extensions[0]}, which is not in image {final.node.image}"
-            cure = f"add it to images.{final.node.image}.extensions in the stack file"
-            yield final.finding(message, cure, title=title, path=path, value=name)
+            hint = f"add it to images.{final.node.image}.extensions in the stack file"
+            yield final.finding(message, hint, title=title, path=path, value=name)
 
 
-def check_extension_configs(final: Final) -> Iterator[Finding]:
+def check_extension_configs(final: FinalConfig) -> Iterator[Finding]:
     """Warn when an extension service has no ExtensionServiceConfig, because the node never finishes booting."""
     image = final.topology.image_of(final.node)
     configured = {document.name for document in final.configuration.of_kind("ExtensionServiceConfig")}
     for extension in _NEEDS_SERVICE_CONFIG:
         if image.has(extension) and extension not in configured:
             message = f"siderolabs/{extension} in image {final.node.image} has no configuration"
-            cure = f"add a patch with an ExtensionServiceConfig named {extension}, or remove the extension"
-            yield final.finding(f"{message}, so the node will not finish booting", cure)
+            hint = f"add a patch with an ExtensionServiceConfig named {extension}, or remove the extension"
+            yield final.finding(f"{message}, so the node will not finish booting", hint)
 
 
-def _requirements(final: Final) -> Iterator[tuple[str, str, str, tuple[str | int, ...], tuple[str, ...]]]:
+def _requirements(final: FinalConfig) -> Iterator[tuple[str, str, str, tuple[str | int, ...], tuple[str, ...]]]:
     """Yield the kind, name, document title, path and providing extensions of each module or service in use."""
     for title, path, name in (
         *final.all_at("machine", "kernel", "modules", "*", "name"),

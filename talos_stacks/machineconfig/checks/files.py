@@ -9,10 +9,10 @@ from typing import Any
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.components import COMPONENTS
-from talos_stacks.machineconfig.checks.configuration import Final
-from talos_stacks.machineconfig.paths import MAIN, Path, leaves, written
-from talos_stacks.machineconfig.templates.context import DOCUMENTS
-from talos_stacks.machinery.arguments import OWN
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves
+from talos_stacks.machineconfig.templates.context import DOCUMENTS_CONTRACT
+from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
 
 _FILES = ("machine", "files")
 _ALLOWED_OUTSIDE_VAR = ("/etc/cri/conf.d/20-customization.part", "/etc/kubernetes/manifests")
@@ -50,7 +50,7 @@ class _FileReference:
 class _NodeFiles:
     """The files and mounts in a node's config."""
 
-    final: Final
+    final: FinalConfig
 
     @cached_property
     def files(self) -> Mapping[str, tuple[Path, Any]]:
@@ -68,7 +68,7 @@ class _NodeFiles:
         return "" if mount is None else posixpath.normpath(mounts[mount] + reference.name.removeprefix(mount))
 
 
-def check_file_locations(final: Final) -> Iterator[Finding]:
+def check_file_locations(final: FinalConfig) -> Iterator[Finding]:
     """Reject a new file outside /var, because the rest of the file system is read-only and the node does not boot."""
     for _, path, file in final.all_at(*_FILES, "*"):
         host_path = posixpath.normpath(file.get("path", ""))
@@ -78,7 +78,7 @@ def check_file_locations(final: Final) -> Iterator[Finding]:
             yield final.finding(message, "use a path under /var", path=(*path, "path"), value=host_path)
 
 
-def check_file_access(final: Final) -> Iterator[Finding]:
+def check_file_access(final: FinalConfig) -> Iterator[Finding]:
     """Reject a file that a control plane component refers to but cannot see or read, because it does not start."""
     node_files = _NodeFiles(final)
     for reference in _file_references(final):
@@ -92,7 +92,7 @@ def check_file_access(final: Final) -> Iterator[Finding]:
             yield final.finding(message, "set permissions: 0o444", path=(*path, "permissions"))
 
 
-def check_missing_files(final: Final) -> Iterator[Finding]:
+def check_missing_files(final: FinalConfig) -> Iterator[Finding]:
     """Warn when no patch writes a file that a control plane component needs in order to start."""
     node_files = _NodeFiles(final)
     for reference in _file_references(final):
@@ -102,35 +102,35 @@ def check_missing_files(final: Final) -> Iterator[Finding]:
                 f"{COMPONENTS[reference.component]} will not start until {host_path} exists, and no patch writes it"
             )
             yield final.finding(
-                message, f"add it to {written(MAIN, _FILES)}", title=reference.title, path=reference.path
+                message, f"add it to {format_config_path(MAIN, _FILES)}", title=reference.title, path=reference.path
             )
 
 
-def check_authentication_config(final: Final) -> Iterator[Finding]:
+def check_authentication_config(final: FinalConfig) -> Iterator[Finding]:
     """Reject an authentication-config file that overlaps with an API server argument, which the API server forbids."""
     node_files, arguments = _NodeFiles(final), final.find("cluster", "apiServer", "extraArgs") or {}
     for reference in _file_references(final) if "authentication-config" in arguments else ():
         path, file = node_files.files.get(node_files.host_path(reference), ((), {}))
-        for field, (argument, cure) in _CONFLICTING_ARGUMENTS.items():
+        for field, (argument, hint) in _CONFLICTING_ARGUMENTS.items():
             is_set = argument in arguments or argument == _SET_BY_TALOS
             if reference.path[-1] == "authentication-config" and is_set and f"\n{field}:" in f"\n{file.get('content')}":
                 message = f"the API server will not start: {field} in this file conflicts with the argument {argument}"
-                yield final.finding(message, cure, path=(*path, "content"))
+                yield final.finding(message, hint, path=(*path, "content"))
 
 
-def _mount_hint(final: Final, reference: _FileReference) -> str:
-    if final.topology.versions.contract >= DOCUMENTS:
+def _mount_hint(final: FinalConfig, reference: _FileReference) -> str:
+    if final.topology.versions.contract >= DOCUMENTS_CONTRACT:
         return "remove it: contract v1.14 and later do not support extra volumes"
     return f"mount it with cluster.{reference.component}.extraVolumes"
 
 
-def _file_references(final: Final) -> Iterator[_FileReference]:
+def _file_references(final: FinalConfig) -> Iterator[_FileReference]:
     """Yield the files that arguments refer to, and the kubeconfigs of webhooks."""
     for component in COMPONENTS:
         section = ("cluster", component, "extraArgs")
         for argument, value in (final.find(*section) or {}).items():
             for item in value if isinstance(value, list) else [value]:
-                if _FILE_ARGUMENT.search(argument) and argument not in OWN[component]:  # see own-argument
+                if _FILE_ARGUMENT.search(argument) and argument not in MANAGED_ARGUMENTS[component]:  # see own-argument
                     yield from _if_needs_mount(_FileReference(component, str(item), MAIN, (*section, argument)))
     for kind, root in _WEBHOOKS:
         for title, path, settings in final.all_at(*root, kinds=(kind,)):

@@ -6,10 +6,10 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_add
 from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machineconfig.checks.configuration import Final
-from talos_stacks.machineconfig.paths import all_at, leaves, written
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.paths import all_at, format_config_path, leaves
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.topology.addresses import is_nobodys
+from talos_stacks.topology.addresses import is_unassignable
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.types import is_domain
 
@@ -32,17 +32,17 @@ _ENDPOINT_SAN_SINCE = (1, 12, 0)
 """The first release in which Talos adds the endpoint's host to the API server certificate."""
 
 
-def check_talos_errors(final: Final) -> Iterator[Finding]:
+def check_talos_errors(final: FinalConfig) -> Iterator[Finding]:
     """Reject a config that fails Talos's own validation."""
-    yield from map(final.refused, final.validated[0])
+    yield from map(final.from_problem, final.validated[0])
 
 
-def check_talos_warnings(final: Final) -> Iterator[Finding]:
+def check_talos_warnings(final: FinalConfig) -> Iterator[Finding]:
     """Report the warnings of Talos's own validation, such as deprecated fields."""
-    yield from map(final.refused, final.validated[1])
+    yield from map(final.from_problem, final.validated[1])
 
 
-def check_api_server_sans(final: Final) -> Iterator[Finding]:
+def check_api_server_sans(final: FinalConfig) -> Iterator[Finding]:
     """Reject an API server certificate that lacks a name that clients use: endpoint, VIP or load balancer."""
     if not final.node.is_controlplane:
         return
@@ -53,11 +53,13 @@ def check_api_server_sans(final: Final) -> Iterator[Finding]:
     clients = [topology.endpoint.host, *topology.network.vips, *balancers, *entrances]
     for client in dict.fromkeys(_normalize_san(name) for name in (*clients, *topology.api_server.cert_sans) if name):
         if client not in sans:
-            message = f"{written(*final.place(_SANS))} is missing {client}, which clients use to reach the API"
+            message = (
+                f"{format_config_path(*final.locate(_SANS))} is missing {client}, which clients use to reach the API"
+            )
             yield final.finding(message, f"add {client}, {_KEEP_BUILT_IN}", path=_SANS)
 
 
-def check_api_server_port(final: Final) -> Iterator[Finding]:
+def check_api_server_port(final: FinalConfig) -> Iterator[Finding]:
     """Reject an endpoint port that differs from the API server's port when no load balancer is in front."""
     endpoint, path = final.topology.endpoint, ("cluster", "controlPlane", "localAPIServerPort")
     configured = final.find(*path)
@@ -65,13 +67,13 @@ def check_api_server_port(final: Final) -> Iterator[Finding]:
     direct_addresses = (*final.topology.network.vips, *final.node.addresses)
     if final.node.is_controlplane and endpoint.address in direct_addresses and endpoint.port != port:
         message = f"the API server listens on port {port}, but clients connect to {endpoint}"
-        cure = f"use port {port} in the endpoint, or set {'.'.join(path)} to {endpoint.port}"
+        hint = f"use port {port} in the endpoint, or set {'.'.join(path)} to {endpoint.port}"
         yield (
-            final.finding(message, cure, path=path) if configured else Finding.at(("endpoint",), NOTHING, message, cure)
+            final.finding(message, hint, path=path) if configured else Finding.at(("endpoint",), NOTHING, message, hint)
         )
 
 
-def check_machine_sans(final: Final) -> Iterator[Finding]:
+def check_machine_sans(final: FinalConfig) -> Iterator[Finding]:
     """Reject a Talos API certificate that lacks an address used to reach the node."""
     sans = _normalize_sans(final.find(*_MACHINE_SANS)) | set(_static_addresses(final))
     for address in map(str, (*final.node.addresses, *final.topology.platform.entrances)):
@@ -80,24 +82,26 @@ def check_machine_sans(final: Final) -> Iterator[Finding]:
             yield final.finding(message, f"add {address}, {_KEEP_BUILT_IN}", path=_MACHINE_SANS)
 
 
-def check_san_format(final: Final) -> Iterator[Finding]:
+def check_san_format(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a certSANs entry is neither a DNS name (wildcards are allowed) nor a host address."""
     for path in (_SANS, _MACHINE_SANS):
         for title, san_path, name in final.all_at(*path, "*"):
             if not _is_valid_san(str(name)):
-                message = f"{name} in {written(title, san_path[:-1])} is neither a DNS name nor a host address"
-                cure = "list each name or address separately, without a scheme, port or prefix length, or remove it"
-                yield final.finding(message, cure, title=title, path=san_path, value=str(name))
+                message = (
+                    f"{name} in {format_config_path(title, san_path[:-1])} is neither a DNS name nor a host address"
+                )
+                hint = "list each name or address separately, without a scheme, port or prefix length, or remove it"
+                yield final.finding(message, hint, title=title, path=san_path, value=str(name))
 
 
 def _is_valid_san(name: str) -> bool:
     try:
-        return not is_nobodys(ip_address(name))
+        return not is_unassignable(ip_address(name))
     except ValueError:
         return is_domain(name.removeprefix("*."))
 
 
-def check_kubelet_subnets(final: Final) -> Iterator[Finding]:
+def check_kubelet_subnets(final: FinalConfig) -> Iterator[Finding]:
     """Reject kubelet validSubnets that exclude a node address or include the VIP.
 
     The kubelet needs one node address for each IP family of the pod subnets.
@@ -108,7 +112,7 @@ def check_kubelet_subnets(final: Final) -> Iterator[Finding]:
             yield from _subnet_findings(final, _KUBELET, "the kubelet", address)
 
 
-def check_etcd_subnets(final: Final) -> Iterator[Finding]:
+def check_etcd_subnets(final: FinalConfig) -> Iterator[Finding]:
     """Reject etcd subnets that exclude the node's address or include the VIP, which moves between nodes."""
     if final.node.is_controlplane:
         yield from _subnet_findings(final, _ADVERTISED, "etcd", final.node.address)
@@ -116,7 +120,7 @@ def check_etcd_subnets(final: Final) -> Iterator[Finding]:
             yield from _subnet_findings(final, _LISTEN, "etcd", final.node.address)
 
 
-def check_user_data_size(final: Final) -> Iterator[Finding]:
+def check_user_data_size(final: FinalConfig) -> Iterator[Finding]:
     """Reject a config that exceeds the platform's user data limit."""
     limit = PLATFORMS[final.topology.platform.kind].user_data
     if limit is None:
@@ -126,19 +130,19 @@ def check_user_data_size(final: Final) -> Iterator[Finding]:
         yield _too_large(final, f"is {size} bytes in base64, over the {final.topology.platform.kind} limit of {limit}")
 
 
-def check_message_size(final: Final) -> Iterator[Finding]:
+def check_message_size(final: FinalConfig) -> Iterator[Finding]:
     """Reject a config larger than 4 MiB, the most that a node accepts in maintenance mode."""
     size = len(final.text.encode())
     if size > _MAX_MESSAGE_SIZE:
         yield _too_large(final, f"is {size} bytes, over the maintenance mode limit of {_MAX_MESSAGE_SIZE}")
 
 
-def _too_large(final: Final, message: str) -> Finding:
+def _too_large(final: FinalConfig, message: str) -> Finding:
     largest = sorted(_sizes(final.configuration.v1alpha1), key=lambda pair: -pair[1])
     keys = ", ".join(f"{key} ({count} bytes)" for key, count in largest[:3])
     path = tuple(largest[0][0].split(".")) if largest else ()
-    cure = "install large manifests after the cluster is up"
-    return final.finding(f"the config {message}; largest keys: {keys}", cure, path=path)
+    hint = "install large manifests after the cluster is up"
+    return final.finding(f"the config {message}; largest keys: {keys}", hint, path=path)
 
 
 def _sizes(values: Mapping[str, Any]) -> Iterator[tuple[str, int]]:
@@ -148,7 +152,7 @@ def _sizes(values: Mapping[str, Any]) -> Iterator[tuple[str, int]]:
             yield f"{part}.{key}", sum(len(str(leaf)) + 1 for _, leaf in leaves(value))
 
 
-def _subnet_findings(final: Final, path: tuple[str, ...], component: str, address: _Address) -> Iterator[Finding]:
+def _subnet_findings(final: FinalConfig, path: tuple[str, ...], component: str, address: _Address) -> Iterator[Finding]:
     """Check the subnets from which a component picks its address, for the IP family of ``address``."""
     subnets, field = [str(subnet) for subnet in final.find(*path) or ()], ".".join(path)
     vip = next((candidate for candidate in final.topology.network.vips if candidate.version == address.version), None)
@@ -161,8 +165,8 @@ def _subnet_findings(final: Final, path: tuple[str, ...], component: str, addres
         return
     if not _matches(address, subnets):
         message = f"{field} leaves {component} without an address: {', '.join(subnets)} does not match {address}"
-        cure = f"include the node's network {network}, and do not exclude {address}"
-        yield final.finding(message, cure, path=path, value=_responsible_subnet(address, subnets, "!"))
+        hint = f"include the node's network {network}, and do not exclude {address}"
+        yield final.finding(message, hint, path=path, value=_responsible_subnet(address, subnets, "!"))
     if vip is not None and final.node.is_controlplane and _matches(vip, subnets):
         message = f"{field} lets {component} pick the VIP {vip}, which moves between nodes"
         yield final.finding(message, f'add "{exclusion}"', path=path, value=_responsible_subnet(vip, subnets, ""))
@@ -194,7 +198,7 @@ def _network_of(subnet: str) -> IPv4Network | IPv6Network | None:
         return None
 
 
-def _static_addresses(final: Final) -> Iterator[str]:
+def _static_addresses(final: FinalConfig) -> Iterator[str]:
     """Yield the node's static addresses, which Talos adds to its certificate automatically."""
     documents = [document.values for document in final.configuration.documents]
     for _, text in (match for values in documents for path in _ADDRESSES for match in all_at(values, *path)):

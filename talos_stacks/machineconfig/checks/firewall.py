@@ -11,7 +11,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_net
 from typing import Any
 
 from talos_stacks.findings import Finding, join_names
-from talos_stacks.machineconfig.checks.configuration import Final
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 
 _DEFAULT = "NetworkDefaultActionConfig"
@@ -77,7 +77,7 @@ class _Firewall:
         return any(allowed) if self.blocks else all(allowed)
 
 
-def check_required_ports(final: Final) -> Iterator[Finding]:
+def check_required_ports(final: FinalConfig) -> Iterator[Finding]:
     """Reject a firewall that blocks nodes or operators from apid, trustd, etcd, the API server, kubelet or Flannel."""
     firewall = _firewall(final)
     if firewall is None:
@@ -96,7 +96,7 @@ def check_required_ports(final: Final) -> Iterator[Finding]:
         yield final.finding(message, _HINT, title=_DEFAULT, path=("ingress",))
 
 
-def check_dropped_replies(final: Final) -> Iterator[Finding]:
+def check_dropped_replies(final: FinalConfig) -> Iterator[Finding]:
     """Reject a firewall rule that drops replies to the node's outgoing connections by covering ephemeral ports.
 
     Talos does not track connections when the default action is accept.
@@ -112,11 +112,11 @@ def check_dropped_replies(final: Final) -> Iterator[Finding]:
                 f"{rule.title} drops replies to the node's outgoing {rule.protocol.upper()} connections (such as DNS,"
                 " NTP and image pulls) from outside its subnets, because the default action is accept"
             )
-            cure = "list only the ports of services, or set the default action to ingress: block, which allows replies"
-            yield final.finding(message, cure, title=rule.title, path=("portSelector", "ports"))
+            hint = "list only the ports of services, or set the default action to ingress: block, which allows replies"
+            yield final.finding(message, hint, title=rule.title, path=("portSelector", "ports"))
 
 
-def _services(final: Final) -> Iterator[_Service]:
+def _services(final: FinalConfig) -> Iterator[_Service]:
     """Yield the services that others must reach on a node. KubeSpan traffic bypasses the firewall."""
     topology, settings = final.topology, final.topology.firewall
     has_kubespan = _has_kubespan(final)
@@ -155,7 +155,7 @@ def _blocked_clients(firewall: _Firewall, service: _Service) -> list[str]:
     return [_OPERATORS] * blocks_operators + list(dict.fromkeys(blocked))
 
 
-def _firewall(final: Final) -> _Firewall | None:
+def _firewall(final: FinalConfig) -> _Firewall | None:
     """Return the node's firewall, or None if it has none or if part of it is a secret."""
     rules = final.configuration.of_kind(_RULE)
     blocks = any(document.values.get("ingress") == "block" for document in final.configuration.of_kind(_DEFAULT))
@@ -172,7 +172,7 @@ def _rule(title: str, values: dict[str, Any]) -> _Rule:
     return _Rule(title, selector.get("protocol", ""), ports, spans)
 
 
-def _has_kubespan(final: Final) -> bool:
+def _has_kubespan(final: FinalConfig) -> bool:
     enabled = [document.values.get("enabled") for document in final.configuration.of_kind("KubeSpanConfig")]
     return bool(final.find("machine", "network", "kubespan", "enabled") or any(enabled))
 

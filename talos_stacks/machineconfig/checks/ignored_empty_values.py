@@ -6,17 +6,17 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
 
-from talos_stacks.findings import Finding, Place
-from talos_stacks.machineconfig.checks.configuration import Final
+from talos_stacks.findings import Finding, Location
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.typed import struct_of, without_deletions
 from talos_stacks.machineconfig.documents import Entry, parse
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.paths import MAIN, Path, leaves, value_at, written
+from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves, value_at
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.contract import NEWEST
-from talos_stacks.machinery.decode import Reading, decode
-from talos_stacks.machinery.merge import matches
-from talos_stacks.machinery.structure import STRUCTS, Anything, ListOf, MapOf, Scalar, Struct, Type
+from talos_stacks.machinery.decode import DecodeState, decode
+from talos_stacks.machinery.merge import is_same_item
+from talos_stacks.machinery.structure import STRUCTS, AnyMap, ListOf, MapOf, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.load import Node, ScalarNode, is_null, value_of
 
 
@@ -42,7 +42,7 @@ _MAY_HAVE_EMPTY_VALUE = re.compile(
 """Matches every text that has an empty or zero value. Most patches do not match, and are skipped without parsing."""
 
 
-def check_empty_values(final: Final) -> Iterator[Finding]:
+def check_empty_values(final: FinalConfig) -> Iterator[Finding]:
     """Reject an empty or zero value that is meant to unset an earlier value, because Talos's merge ignores it."""
     order = {patch.source: index for index, patch in enumerate(final.patches)}
     values = {document.title: document.values for document in final.configuration.documents}
@@ -54,17 +54,17 @@ def check_empty_values(final: Final) -> Iterator[Finding]:
 
 
 def _surviving_value(
-    final: Final, patch: Patch, title: str, entry: Entry, path: Path, order: dict[str, int]
+    final: FinalConfig, patch: Patch, title: str, entry: Entry, path: Path, order: dict[str, int]
 ) -> Iterator[Finding]:
     """Yield a finding if ``path`` holds a value that was set before the patch."""
     for below, value in leaves(value_at(final.origins.documents.get(title, {}), path)):
         origin = final.origins.origin(title, (*path, *below)) if value or value is False else None
         if origin is not None and order.get(origin.file, -1) < order[patch.source]:
-            source = final.place_of((*path, *below), title)
-            message = f"{written(title, path)}: {_describe(entry)} does not unset the value from {source}"
-            cure = _hint(source, path, generated=not origin.file)
-            place = Place(patch.file, patch.line(entry.line), path, title, (final.node.name,))
-            yield Finding(place, message, cure)
+            source = final.source_of((*path, *below), title)
+            message = f"{format_config_path(title, path)}: {_describe(entry)} does not unset the value from {source}"
+            hint = _hint(source, path, generated=not origin.file)
+            place = Location(patch.file, patch.line(entry.line), path, title, (final.node.name,))
+            yield Finding(place, message, hint)
             return
 
 
@@ -75,7 +75,7 @@ def _hint(source: str, path: Path, *, generated: bool) -> str:
         return "delete it with {$patch: delete}"
     if not generated:
         return f"change it in {source}"
-    return f"remove it, or delete {written(MAIN, path[:index])} with {{$patch: delete}} and set it in a later patch"
+    return f"remove it, or delete {format_config_path(MAIN, path[:index])} with {{$patch: delete}} and set it in a later patch"
 
 
 def _describe(entry: Entry) -> str:
@@ -91,7 +91,8 @@ def _resolve_path(value: Any, steps: _Steps) -> Path | None:
         if isinstance(step, _KeyedItem):
             items = value if isinstance(value, list) else []
             index = next(
-                (position for position, item in enumerate(items) if matches(list(step.keys), item, step.item)), None
+                (position for position, item in enumerate(items) if is_same_item(list(step.keys), item, step.item)),
+                None,
             )
             if index is None:
                 return None
@@ -129,10 +130,10 @@ def _walk(kind: Type, entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _Ste
         yield from _in_map(kind, entry, steps)
     elif isinstance(kind, ListOf) and kind.key and not kind.replaces:
         for child in entry.items:
-            item = decode(kind.item, child.node, (), Reading(NEWEST))
+            item = decode(kind.item, child.node, (), DecodeState(NEWEST))
             if isinstance(item, dict):
                 yield from _walk(kind.item, child, (*steps, _KeyedItem(tuple(kind.key.split("|")), item)))
-    elif isinstance(kind, Anything):
+    elif isinstance(kind, AnyMap):
         yield from _in_anything(entry, steps)
 
 
@@ -145,9 +146,13 @@ def _in_map(kind: MapOf, entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _
 
 
 def _in_struct(kind: Struct, entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _Steps]]:
-    reading = Reading(NEWEST)
+    reading = DecodeState(NEWEST)
     decoded = decode(kind, entry.node, (), reading)
-    invalid = {problem.path[0] for problem in (*reading.twice, *reading.wrong, *reading.unknown) if problem.path}
+    invalid = {
+        problem.path[0]
+        for problem in (*reading.duplicates, *reading.type_errors, *reading.unknown_keys)
+        if problem.path
+    }
     fields = kind.at(NEWEST)
     for child in entry.keys:
         field = fields.get(_key(child))
@@ -159,7 +164,11 @@ def _in_struct(kind: Struct, entry: Entry, steps: _Steps) -> Iterator[tuple[Entr
             continue
         if not isinstance(field.type, Scalar):
             yield from _walk(field.type, child, (*steps, field.name))
-        elif field.name not in decoded and not field.type.kind.always and not (_is_null(child.node) and child.text):
+        elif (
+            field.name not in decoded
+            and not field.type.kind.always_overwritten
+            and not (_is_null(child.node) and child.text)
+        ):
             yield child, (*steps, field.name)
 
 

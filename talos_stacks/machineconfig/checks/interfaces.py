@@ -8,7 +8,7 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery.yaml.load import ScalarNode, plain
+from talos_stacks.machinery.yaml.load import ScalarNode, scalar_value
 
 _INTERFACES = ("machine", "network", "interfaces")
 _LOGICAL = ("bond", "bridge", "dummy", "wireguard")
@@ -23,8 +23,8 @@ def check_duplicate_interfaces(node_patches: NodePatches) -> Iterator[Finding]:
     """
     selected: dict[str, list[tuple[PatchPart, Entry]]] = {}
     for part, interfaces in node_patches.fields(*_INTERFACES):
-        yield from _duplicate_names(node_patches, part, interfaces.given, "interface", lambda name: name.text)
-        for entry in interfaces.given:
+        yield from _duplicate_names(node_patches, part, interfaces.retained_items, "interface", lambda name: name.text)
+        for entry in interfaces.retained_items:
             selector = entry.get("deviceSelector")
             if selector is not None:
                 others = selected.setdefault(_comparable(selector), [])
@@ -34,14 +34,14 @@ def check_duplicate_interfaces(node_patches: NodePatches) -> Iterator[Finding]:
 
 def check_duplicate_vlans(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a VLAN that is listed twice on one interface, or defined by two documents with different names."""
-    for part, entry in entries(node_patches):
-        yield from _duplicate_names(node_patches, part, entry.listed("vlans"), "vlanId", _number)
+    for part, entry in interface_entries(node_patches):
+        yield from _duplicate_names(node_patches, part, entry.items_at("vlans"), "vlanId", _number)
     first_by_vlan: dict[str, PatchPart] = {}
     for part in node_patches.of_kind("VLANConfig"):
         for vlan in [*_link_names(part)][1:]:
             first = first_by_vlan.setdefault(vlan, part)
             if first.document.name != part.document.name:
-                message = f"{part.title} defines VLAN {vlan}, which {first.title} already defines at {first.place}"
+                message = f"{part.title} defines VLAN {vlan}, which {first.title} already defines at {first.location}"
                 yield node_patches.finding(part, None, message, "merge the two documents")
 
 
@@ -56,10 +56,12 @@ def check_interface_names(node_patches: NodePatches) -> Iterator[Finding]:
     named += [(part, port) for part, _, ports in links_with_members(node_patches) for port in ports]
     for part, name in named:
         if not platform.has_interfaces_like(name.text):
-            message = f"no interface {part.shown(name)} on {platform.kind}, where interfaces are named eth0, eth1, ..."
+            message = (
+                f"no interface {part.format_value(name)} on {platform.kind}, where interfaces are named eth0, eth1, ..."
+            )
             yield node_patches.finding(part, name, message, f"use {platform.default_interface} or another ethN name")
         elif existing and re.fullmatch("eth[0-9]+", name.text) and name.text not in existing:
-            message = f"{node_patches.node.name} has no interface {part.shown(name)}, only {', '.join(existing)}"
+            message = f"{node_patches.node.name} has no interface {part.format_value(name)}, only {', '.join(existing)}"
             yield node_patches.finding(part, name, message, "use one of those, or add an interface to the node")
 
 
@@ -70,9 +72,9 @@ def check_name_and_selector(node_patches: NodePatches) -> Iterator[Finding]:
         if named and _is_primary_interface(node_patches, entry):
             other, first = named[0]
             name = first.get("interface")
-            shown = other.shown(name) if name else ""
+            shown = other.format_value(name) if name else ""
             message = (
-                f"selects the interface that {other.place_of(first)} names {shown}:"
+                f"selects the interface that {other.location_of(first)} names {shown}:"
                 " Talos would treat the entries as two interfaces and apply both"
             )
             yield node_patches.finding(part, entry, message, f"use interface: {shown} instead of deviceSelector")
@@ -83,15 +85,15 @@ def check_mixed_formats(node_patches: NodePatches) -> Iterator[Finding]:
     named: dict[str, tuple[PatchPart, Entry]] = {}
     for part, entry, name in named_interfaces(node_patches):
         named.setdefault(name.text, (part, entry))
-        for vlan in entry.listed("vlans"):
-            named.setdefault(f"{name.text}.{vlan_of(vlan)}", (part, vlan))
+        for vlan in entry.items_at("vlans"):
+            named.setdefault(f"{name.text}.{vlan_id_of(vlan)}", (part, vlan))
     for part in node_patches.of_kind(
         "LinkConfig", "DHCPv4Config", "DHCPv6Config", "BondConfig", "VLANConfig", "BridgeConfig"
     ):
         duplicate = next((link for link in _link_names(part) if link in named), None)
         if duplicate is not None:
             other, entry = named[duplicate]
-            message = f"{part.title} configures an interface that {other.place_of(entry)} also configures"
+            message = f"{part.title} configures an interface that {other.location_of(entry)} also configures"
             yield node_patches.finding(part, None, message, "configure the interface in one place")
 
 
@@ -103,16 +105,16 @@ def _link_names(part: PatchPart) -> Iterator[str]:
         yield f"{parent.text}.{_number(number)}"
 
 
-def entries(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry]]:
+def interface_entries(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry]]:
     """Yield every entry of machine.network.interfaces."""
     for part, interfaces in node_patches.fields(*_INTERFACES):
-        for entry in interfaces.given:
+        for entry in interfaces.retained_items:
             yield part, entry
 
 
 def named_interfaces(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, Entry]]:
     """Yield the interface entries that have a name, each with its name."""
-    for part, entry in entries(node_patches):
+    for part, entry in interface_entries(node_patches):
         name = entry.get("interface")
         if name is not None:
             yield part, entry, name
@@ -120,15 +122,15 @@ def named_interfaces(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Ent
 
 def links_with_members(node_patches: NodePatches) -> Iterator[tuple[PatchPart, str, tuple[Entry, ...]]]:
     """Yield each bond, bridge and VRF with its display name and its named member links."""
-    for part, entry in entries(node_patches):
+    for part, entry in interface_entries(node_patches):
         name = entry.get("interface")
         for kind in ("bond", "bridge"):
-            yield part, part.shown(name) if name else f"a {kind}", entry.listed(kind, "interfaces")
+            yield part, part.format_value(name) if name else f"a {kind}", entry.items_at(kind, "interfaces")
     for part in node_patches.of_kind("BondConfig", "BridgeConfig", "VRFConfig"):
-        yield part, part.title, part.document.root.listed("links")
+        yield part, part.title, part.document.root.items_at("links")
 
 
-def vlan_of(vlan: Entry) -> object:
+def vlan_id_of(vlan: Entry) -> object:
     """Return a VLAN's ID as Talos decodes it, whatever its notation, or None if it has none."""
     return _number(vlan.get("vlanId"))
 
@@ -137,7 +139,7 @@ def _number(entry: Entry | None) -> object:
     if entry is None:
         return None
     try:
-        return plain(entry.node) if isinstance(entry.node, ScalarNode) else entry.text
+        return scalar_value(entry.node) if isinstance(entry.node, ScalarNode) else entry.text
     except ConfigError:  # another check reports this
         return entry.text
 
@@ -151,17 +153,17 @@ def _duplicate_names(
         name = item.get(key)
         if name is not None and (first := first_by_name.setdefault(name_of(name), item)) is not item:
             label = "VLAN" if key == "vlanId" else key
-            message = f"{label} {part.shown(name)} appears twice in one list, first at {part.place_of(first)}"
+            message = f"{label} {part.format_value(name)} appears twice in one list, first at {part.location_of(first)}"
             yield node_patches.finding(part, item, message, "merge the two entries", called=name)
 
 
-def address_of(text: str) -> IPv4Address | IPv6Address | None:
+def parse_address(text: str) -> IPv4Address | IPv6Address | None:
     """Parse an address and drop its prefix length. Return None if it is invalid."""
-    interface = interface_of(text)
+    interface = parse_interface(text)
     return interface.ip if interface else None
 
 
-def interface_of(value: object) -> IPv4Interface | IPv6Interface | None:
+def parse_interface(value: object) -> IPv4Interface | IPv6Interface | None:
     """Parse an address with its prefix length. Return None if it is invalid, which Talos's validation reports."""
     try:
         return ip_interface(str(value))
@@ -177,7 +179,7 @@ def _conflicting_settings(
         shared = sorted(set(_settings(entry)) & set(_settings(first)))
         if shared:
             message = (
-                f"two entries with the same deviceSelector both set {shared[0][0]} (first at {other.place_of(first)}),"
+                f"two entries with the same deviceSelector both set {shared[0][0]} (first at {other.location_of(first)}),"
                 " and Talos does not merge them"
             )
             yield node_patches.finding(part, entry, message, "configure the interface in one place")
@@ -202,7 +204,7 @@ def _comparable(entry: Entry) -> str:
 def _physical(node_patches: NodePatches, key: str) -> list[tuple[PatchPart, Entry]]:
     return [
         (part, entry)
-        for part, entry in entries(node_patches)
+        for part, entry in interface_entries(node_patches)
         if entry.get(key) is not None and not any(entry.get(logical) for logical in _LOGICAL)
     ]
 
@@ -211,7 +213,7 @@ def _is_primary_interface(node_patches: NodePatches, entry: Entry) -> bool:
     """Return whether a selected interface is certain to hold the node's address."""
     if len(node_patches.node.interfaces) == 1 or entry.get("vip") is not None:
         return True
-    addresses = [address_of(item.text) for item in entry.listed("addresses")]
+    addresses = [parse_address(item.text) for item in entry.items_at("addresses")]
     return any(
         address in network for address in addresses if address for network in node_patches.topology.network.nodes
     )

@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from typing import Any
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import Final
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.paths import Path, all_at
-from talos_stacks.topology.link import ETHERNET, LONGEST_NAME
+from talos_stacks.topology.link import DEFAULT_MTU, MAX_LINK_NAME_LENGTH
 
 _LOGICAL_LINK_KINDS = ("VLANConfig", "BondConfig", "BridgeConfig", "DummyLinkConfig", "WireguardConfig", "VRFConfig")
 """Documents that create a link with the document's name."""
@@ -17,19 +17,19 @@ _Mtu = tuple[int, str, Path]
 """An MTU in bytes, with the document title and path that set it."""
 
 
-def check_vlan_mtu(final: Final) -> Iterator[Finding]:
+def check_vlan_mtu(final: FinalConfig) -> Iterator[Finding]:
     """Reject a VLAN whose MTU exceeds that of its parent link, because the kernel does not create it."""
     parents = _link_mtus(final)
     for name, parent, (mtu, title, path) in _vlans(final):
-        parent_mtu, document, parent_path = parents.get(parent, (ETHERNET, "", ()))
+        parent_mtu, document, parent_path = parents.get(parent, (DEFAULT_MTU, "", ()))
         if mtu > parent_mtu:
-            source = f"in {final.place_of(parent_path, document)}" if document else "by default"
+            source = f"in {final.source_of(parent_path, document)}" if document else "by default"
             message = f"VLAN {name} has MTU {mtu}, but its parent {parent} has {parent_mtu} {source}"
-            cure = f"lower the VLAN's MTU to {parent_mtu} or less, or raise the MTU of {parent} to {mtu}"
-            yield final.finding(message, cure, title=title, path=path, value=str(mtu))
+            hint = f"lower the VLAN's MTU to {parent_mtu} or less, or raise the MTU of {parent} to {mtu}"
+            yield final.finding(message, hint, title=title, path=path, value=str(mtu))
 
 
-def check_default_routes(final: Final) -> Iterator[Finding]:
+def check_default_routes(final: FinalConfig) -> Iterator[Finding]:
     """Reject two default routes with the same IP family and metric, because the kernel installs only the first."""
     defaults: dict[tuple[bool, int], tuple[str, str, Path]] = {}
     for title, path, route in _routes(final):
@@ -42,27 +42,27 @@ def check_default_routes(final: Final) -> Iterator[Finding]:
         metric = route.get("metric") or _DEFAULT_METRIC
         first = defaults.setdefault((":" in gateway, metric), (gateway, title, path))
         if first[0] != gateway and (first[1], first[2][:-1]) != (title, path[:-1]):  # own-link covers a single link
-            place = final.place_of(first[2], first[1])
+            place = final.source_of(first[2], first[1])
             message = f"a second default route via {gateway} has the same metric as the one via {first[0]} ({place})"
             yield final.finding(message, f"remove it, or set a metric above {metric}", title=title, path=path)
 
 
-def check_link_names(final: Final) -> Iterator[Finding]:
+def check_link_names(final: FinalConfig) -> Iterator[Finding]:
     """Reject a link name that is too long for the kernel, because the link and its addresses are never created."""
     for document in final.configuration.documents:
-        if document.kind in _LOGICAL_LINK_KINDS and len(document.name) > LONGEST_NAME:
-            message = f"link name {document.name} is longer than the kernel limit of {LONGEST_NAME} characters"
+        if document.kind in _LOGICAL_LINK_KINDS and len(document.name) > MAX_LINK_NAME_LENGTH:
+            message = f"link name {document.name} is longer than the kernel limit of {MAX_LINK_NAME_LENGTH} characters"
             yield final.finding(message, "use a shorter name", title=document.title, path=("name",))
 
 
-def _routes(final: Final) -> Iterator[tuple[str, Path, dict[str, Any]]]:
+def _routes(final: FinalConfig) -> Iterator[tuple[str, Path, dict[str, Any]]]:
     """Yield every route with its document title and path."""
     yield from final.all_at(*_DEVICES, "routes", "*")
     yield from final.all_at(*_DEVICES, "vlans", "*", "routes", "*")
     yield from final.all_at("routes", "*", kinds=("LinkConfig", *_LOGICAL_LINK_KINDS))
 
 
-def _link_mtus(final: Final) -> dict[str, _Mtu]:
+def _link_mtus(final: FinalConfig) -> dict[str, _Mtu]:
     """Return the MTU of every link that sets one."""
     mtus: dict[str, _Mtu] = {}
     for title, path, device in final.all_at(*_DEVICES):
@@ -74,7 +74,7 @@ def _link_mtus(final: Final) -> dict[str, _Mtu]:
     return mtus
 
 
-def _vlans(final: Final) -> Iterator[tuple[str, str, _Mtu]]:
+def _vlans(final: FinalConfig) -> Iterator[tuple[str, str, _Mtu]]:
     """Yield every VLAN that sets an MTU, with the name of its parent link."""
     for title, path, device in final.all_at(*_DEVICES):
         for below, vlan in all_at(device, "vlans", "*"):

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import Final
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.node_patches import HIDDEN
-from talos_stacks.machineconfig.paths import MAIN, Path, all_at, written
+from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery.structure import ListOf, MapOf, Struct, Type
 
@@ -61,19 +61,19 @@ _STRICT_KUBELET_LISTS = ("registerWithTaints", "reservedMemory")
 """Kubelet lists in which a duplicate is an error. The kubelet ignores duplicates in its other lists."""
 
 
-def check_list_duplicates(final: Final) -> Iterator[Finding]:
+def check_list_duplicates(final: FinalConfig) -> Iterator[Finding]:
     """Reject a duplicate entry or name in a list that patches append to, unless Talos deduplicates the list."""
     for document in final.configuration.documents:
         for path, field, items in _appended_lists(document.struct, document.values, (), ""):
             names = _IDENTITY_KEYS.get(field, ())
             for index, first in _duplicate_indexes(items, names):
                 shown = _entry_label(items[index], names, (*path, *names), HIDDEN)
-                place = final.place_of((*path, first), document.title)
+                place = final.source_of((*path, first), document.title)
                 message = f"{shown or 'an entry'} appears twice in {field}, first in {place}"
                 yield final.finding(message, _HINT, title=document.title, path=(*path, index), value=shown)
 
 
-def check_free_form_duplicates(final: Final) -> Iterator[Finding]:
+def check_free_form_duplicates(final: FinalConfig) -> Iterator[Finding]:
     """Reject a duplicate entry or name in a list inside a free-form map, because the component does not start."""
     for duplicate in _free_form_duplicates(final):
         if not duplicate.is_ignored:
@@ -81,7 +81,7 @@ def check_free_form_duplicates(final: Final) -> Iterator[Finding]:
             yield _finding(final, message, duplicate)
 
 
-def check_ignored_duplicates(final: Final) -> Iterator[Finding]:
+def check_ignored_duplicates(final: FinalConfig) -> Iterator[Finding]:
     """Warn about a repeated audit rule or kubelet list entry, because only the first one takes effect."""
     for duplicate in _free_form_duplicates(final):
         if duplicate.is_ignored:
@@ -102,13 +102,13 @@ class _Duplicate:
 
     @property
     def list_path(self) -> str:
-        return written(self.title, self.path)
+        return format_config_path(self.title, self.path)
 
-    def first(self, final: Final) -> str:
-        return final.place_of((*self.path, self.first_index), self.title)
+    def first(self, final: FinalConfig) -> str:
+        return final.source_of((*self.path, self.first_index), self.title)
 
 
-def _finding(final: Final, message: str, duplicate: _Duplicate) -> Finding:
+def _finding(final: FinalConfig, message: str, duplicate: _Duplicate) -> Finding:
     shown = _entry_label(duplicate.items[duplicate.index], ("name", "schedulerName", "key"), duplicate.path, "")
     message, path = f"{shown or f'entry {duplicate.index}'} {message}", (*duplicate.path, duplicate.index)
     return final.finding(message, _HINT, title=duplicate.title, path=path, value=shown)
@@ -136,7 +136,7 @@ def _appended_lists(kind: Type, value: Any, path: Path, field: str) -> Iterator[
             yield from _appended_lists(kind.by_name[key].type, item, (*path, key), key)
 
 
-def _free_form_duplicates(final: Final) -> Iterator[_Duplicate]:
+def _free_form_duplicates(final: FinalConfig) -> Iterator[_Duplicate]:
     for kind, root in _FREE_FORM_MAPS:
         for title, path, free in final.all_at(*root, kinds=(kind,)):
             for below, items in _free_lists(free):

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import Finding, written
+from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import Entry
-from talos_stacks.machineconfig.layers import levels
-from talos_stacks.machineconfig.templates.context import HOSTNAME_DOCUMENT, NodeFacts
+from talos_stacks.machineconfig.layers import layer_folders
+from talos_stacks.machineconfig.templates.context import HOSTNAME_DOCUMENT_CONTRACT, NodeFacts
 from talos_stacks.topology import Topology
 from talos_stacks.topology.labels import worker_may_set
 
@@ -17,7 +17,7 @@ _USE_UKI_CMDLINE = ("machine", "install", "grubUseUKICmdline")
 _KUBELET_LABELS = ("machine", "kubelet", "extraArgs", "node-labels")
 _ETCD = ("cluster", "etcd")
 
-FOR_CONTROL_PLANES = (
+CONTROL_PLANE_FIELDS = (
     *(("cluster", name) for name in ("apiServer", "controllerManager", "scheduler", "proxy", "coreDNS")),
     *(("cluster", name) for name in ("inlineManifests", "extraManifests", "extraManifestHeaders")),
     *(("cluster", name) for name in ("adminKubeconfig", "allowSchedulingOnControlPlanes")),
@@ -36,23 +36,25 @@ _LABEL_HINT = "set it through the Kubernetes API after the node joins, or use an
 def check_hostname(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a hostname that differs from the node's name, or that is set in the wrong place for the contract."""
     contract, name = node_patches.topology.versions.contract, node_patches.node.name
-    uses_document = contract >= HOSTNAME_DOCUMENT
+    uses_document = contract >= HOSTNAME_DOCUMENT_CONTRACT
     for part, entry in node_patches.fields(*_HOSTNAME):
         if uses_document and not entry.is_empty:
-            message = f"{written(_HOSTNAME)} is not allowed from contract {HOSTNAME_DOCUMENT} on (using {contract})"
+            message = f"{format_path(_HOSTNAME)} is not allowed from contract {HOSTNAME_DOCUMENT_CONTRACT} on (using {contract})"
             yield node_patches.finding(
                 part, entry, message, "remove it: the built-in patch 10-hostname sets HostnameConfig"
             )
         elif entry.text != name and not entry.is_empty:
-            yield node_patches.finding(part, entry, _hostname_mismatch(part.shown(entry), name), "remove it")
+            yield node_patches.finding(part, entry, _hostname_mismatch(part.format_value(entry), name), "remove it")
     for part in node_patches.of_kind("HostnameConfig"):
         hostname = part.document.root.get("hostname")
         if not uses_document:
-            message = f"HostnameConfig requires contract {HOSTNAME_DOCUMENT} or later (using {contract})"
-            cure = f"remove it: the built-in patch 10-hostname sets {written(_HOSTNAME)}"
-            yield node_patches.finding(part, None, message, cure)
+            message = f"HostnameConfig requires contract {HOSTNAME_DOCUMENT_CONTRACT} or later (using {contract})"
+            hint = f"remove it: the built-in patch 10-hostname sets {format_path(_HOSTNAME)}"
+            yield node_patches.finding(part, None, message, hint)
         elif hostname is not None and hostname.text != name:
-            yield node_patches.finding(part, hostname, _hostname_mismatch(part.shown(hostname), name), "remove it")
+            yield node_patches.finding(
+                part, hostname, _hostname_mismatch(part.format_value(hostname), name), "remove it"
+            )
 
 
 def check_hostname_auto(node_patches: NodePatches) -> Iterator[Finding]:
@@ -66,7 +68,7 @@ def check_hostname_auto(node_patches: NodePatches) -> Iterator[Finding]:
         has_hostname = has_hostname or part.document.root.get("hostname") is not None
         last = (part, auto) if auto is not None else last
     if has_hostname and last is not None and last[1].text != "off":
-        message = f"HostnameConfig sets both a hostname and auto: {last[0].shown(last[1])}"
+        message = f"HostnameConfig sets both a hostname and auto: {last[0].format_value(last[1])}"
         yield node_patches.finding(last[0], last[1], message, 'set auto: "off"')
     elif has_hostname and last is None:
         part = next(node_patches.of_kind("HostnameConfig"))
@@ -78,9 +80,9 @@ def check_installer_image(node_patches: NodePatches) -> Iterator[Finding]:
     installer = NodeFacts(node_patches.topology, node_patches.node).installer
     for part, entry in node_patches.fields("machine", "install", "image"):
         if entry.text not in ("", installer):  # empty-unsets-nothing reports an empty value
-            message = f"sets the installer image {part.shown(entry)}, but the stack file specifies {installer}"
-            cure = f"set versions.talos or images.{node_patches.node.image} in the stack file instead"
-            yield node_patches.finding(part, entry, message, cure)
+            message = f"sets the installer image {part.format_value(entry)}, but the stack file specifies {installer}"
+            hint = f"set versions.talos or images.{node_patches.node.image} in the stack file instead"
+            yield node_patches.finding(part, entry, message, hint)
 
 
 def check_kernel_arguments(node_patches: NodePatches) -> Iterator[Finding]:
@@ -92,17 +94,19 @@ def check_kernel_arguments(node_patches: NodePatches) -> Iterator[Finding]:
     if [entry.text for _, entry in node_patches.fields(*_USE_UKI_CMDLINE)][-1:] == ["false"]:
         return
     for part, entry in node_patches.fields(*_KERNEL_ARGUMENTS):
-        if contract >= HOSTNAME_DOCUMENT and entry.items:
-            message = f"{written(_KERNEL_ARGUMENTS)} is not allowed from contract v1.12 on (using {contract})"
-            cure = f"move the arguments to images.{node_patches.node.image}.extraKernelArgs in the stack file"
-            yield node_patches.finding(part, entry, message, cure)
+        if contract >= HOSTNAME_DOCUMENT_CONTRACT and entry.items:
+            message = f"{format_path(_KERNEL_ARGUMENTS)} is not allowed from contract v1.12 on (using {contract})"
+            hint = f"move the arguments to images.{node_patches.node.image}.extraKernelArgs in the stack file"
+            yield node_patches.finding(part, entry, message, hint)
 
 
 def check_worker_labels(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a node label that a worker may not set on itself, because all of its labels then fail silently."""
     for part, entry in _worker_map_entries(node_patches, "nodeLabels"):
         if not worker_may_set(str(entry.path[-1])):
-            message = f"a worker may not set the label {part.key(entry)} on itself, so none of its labels would apply"
+            message = (
+                f"a worker may not set the label {part.format_key(entry)} on itself, so none of its labels would apply"
+            )
             yield node_patches.finding(part, entry, message, _LABEL_HINT)
 
 
@@ -124,9 +128,9 @@ def check_worker_taints(node_patches: NodePatches) -> Iterator[Finding]:
     if node_patches.topology.talos_of(node_patches.node).minor >= _WORKER_TAINTS_SINCE:
         return
     for part, entry in _worker_map_entries(node_patches, "nodeTaints"):
-        message = f"a worker may not set the taint {part.key(entry)} on itself"
-        cure = "use machine.kubelet.extraConfig.registerWithTaints, which applies when the node registers"
-        yield node_patches.finding(part, entry, message, cure)
+        message = f"a worker may not set the taint {part.format_key(entry)} on itself"
+        hint = "use machine.kubelet.extraConfig.registerWithTaints, which applies when the node registers"
+        yield node_patches.finding(part, entry, message, hint)
 
 
 def _worker_map_entries(node_patches: NodePatches, key: str) -> Iterator[tuple[PatchPart, Entry]]:
@@ -148,24 +152,24 @@ def check_control_plane_settings(node_patches: NodePatches) -> Iterator[Finding]
     """Reject a control plane setting that reaches only workers, or that gives a worker a secret."""
     if node_patches.node.is_controlplane:
         return
-    for path in FOR_CONTROL_PLANES:
+    for path in CONTROL_PLANE_FIELDS:
         for part, entry in node_patches.fields(*path):
             if entry.is_empty or entry.get(PATCH) is not None:
                 continue
-            cure = "move it to a patch in controlplane/"
+            hint = "move it to a patch in controlplane/"
             if part.patch.is_secret:
                 message = (
-                    f"{written(path)} is a control plane setting, and this patch would give its secret to a worker"
+                    f"{format_path(path)} is a control plane setting, and this patch would give its secret to a worker"
                 )
-                yield node_patches.finding(part, entry, message, cure)
-            elif part.level not in _control_plane_layers(node_patches.topology):
-                message = f"{written(path)} is a control plane setting, and workers ignore it"
-                yield node_patches.finding(part, entry, message, cure)
+                yield node_patches.finding(part, entry, message, hint)
+            elif part.layer not in _control_plane_layers(node_patches.topology):
+                message = f"{format_path(path)} is a control plane setting, and workers ignore it"
+                yield node_patches.finding(part, entry, message, hint)
 
 
 def _control_plane_layers(topology: Topology) -> set[str]:
     """Return the patch layers that apply to at least one control plane node."""
-    return {level for node in topology.controlplanes for level in levels(topology, node)}
+    return {level for node in topology.controlplanes for level in layer_folders(topology, node)}
 
 
 def _hostname_mismatch(hostname: str, name: str) -> str:

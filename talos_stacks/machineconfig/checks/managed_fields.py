@@ -6,8 +6,8 @@ from ipaddress import ip_network
 from typing import Any
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import Final
-from talos_stacks.machineconfig.paths import Path, written
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.paths import Path, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.ports import KUBERNETES_API_PORT
@@ -39,34 +39,34 @@ class _ManagedField:
         return _normalize(self.path, value, self.default) != _normalize(self.path, self.expected, "")
 
 
-def check_managed_fields(final: Final) -> Iterator[Finding]:
+def check_managed_fields(final: FinalConfig) -> Iterator[Finding]:
     """Reject a patch that overrides a value from the stack file, such as the name, endpoint, versions or subnets."""
     fields = (*_cluster_fields(final), *_kubernetes_fields(final), *_node_fields(final), *_argument_fields(final))
     for managed in fields:
         value = final.find(*map(str, managed.path))
         if managed.differs(value):
             actual = "a different value" if looks_secret(managed.path, _text(value)) else _text(value)
-            place = written(*final.place(managed.path))
+            place = format_config_path(*final.locate(managed.path))
             message = (
                 f"{place} is {actual or 'not set'}, but the stack file specifies {managed.display or managed.expected}"
             )
-            cure = "remove it from the patch" + (f", or set {managed.key} in the stack file" if managed.key else "")
-            yield final.finding(message, cure, path=managed.path, value=actual)
+            hint = "remove it from the patch" + (f", or set {managed.key} in the stack file" if managed.key else "")
+            yield final.finding(message, hint, path=managed.path, value=actual)
     yield from _oidc_findings(final)
 
 
-def _oidc_findings(final: Final) -> Iterator[Finding]:
+def _oidc_findings(final: FinalConfig) -> Iterator[Finding]:
     """Check that a KubeAuthenticationConfig has the JWT issuers from apiServer.oidc."""
     issuer = final.topology.api_server.oidc
     for document in final.configuration.of_kind(_AUTHENTICATION) if issuer else ():
         jwt, path = _facts(final).authentication["jwt"], ("configuration", "jwt")
         if jwt != document.values["configuration"].get("jwt"):
-            message = f"{written(_AUTHENTICATION, path)} differs from apiServer.oidc in the stack file"
-            cure = "remove it from the patch, or remove apiServer.oidc from the stack file"
-            yield final.finding(message, cure, title=_AUTHENTICATION, path=path)
+            message = f"{format_config_path(_AUTHENTICATION, path)} differs from apiServer.oidc in the stack file"
+            hint = "remove it from the patch, or remove apiServer.oidc from the stack file"
+            yield final.finding(message, hint, title=_AUTHENTICATION, path=path)
 
 
-def _cluster_fields(final: Final) -> Iterator[_ManagedField]:
+def _cluster_fields(final: FinalConfig) -> Iterator[_ManagedField]:
     topology, network = final.topology, final.topology.network
     yield _ManagedField(("cluster", "clusterName"), topology.name, "name")
     yield _ManagedField(("cluster", "controlPlane", "endpoint"), topology.endpoint.url, "endpoint")
@@ -76,7 +76,7 @@ def _cluster_fields(final: Final) -> Iterator[_ManagedField]:
     yield _ManagedField(("cluster", "discovery", "enabled"), _text(network.discovery), "network.discovery", "false")
 
 
-def _kubernetes_fields(final: Final) -> Iterator[_ManagedField]:
+def _kubernetes_fields(final: FinalConfig) -> Iterator[_ManagedField]:
     """Yield the managed fields of the Kubernetes components. A worker has only the kubelet."""
     topology, network = final.topology, final.topology.network
     for image in _IMAGES:
@@ -95,7 +95,7 @@ def _kubernetes_fields(final: Final) -> Iterator[_ManagedField]:
                 yield _ManagedField(("cluster", "apiServer", "extraArgs", flag), value, "apiServer.oidc")
 
 
-def _node_fields(final: Final) -> Iterator[_ManagedField]:
+def _node_fields(final: FinalConfig) -> Iterator[_ManagedField]:
     topology, node = final.topology, final.node
     yield _ManagedField(("machine", "type"), node.machine_type, "the node's role")
     if node.zone:
@@ -122,7 +122,7 @@ def _node_fields(final: Final) -> Iterator[_ManagedField]:
     yield _ManagedField(("machine", "install", "diskSelector"), selector, key, display=display)
 
 
-def _argument_fields(final: Final) -> Iterator[_ManagedField]:
+def _argument_fields(final: FinalConfig) -> Iterator[_ManagedField]:
     """Yield the component arguments that would override what Talos derives from the config."""
     network, node = final.topology.network, final.node
     pods, services = (",".join(map(str, subnets)) for subnets in (network.pod_subnets, network.service_subnets))
@@ -148,7 +148,7 @@ def _argument_fields(final: Final) -> Iterator[_ManagedField]:
     yield _ManagedField(("cluster", "apiServer", "extraArgs", "secure-port"), port, "", port)
 
 
-def _zone_fields(final: Final) -> Iterator[_ManagedField]:
+def _zone_fields(final: FinalConfig) -> Iterator[_ManagedField]:
     site, zone = final.topology.site_of(final.node), final.node.zone
     section = f"zones.{zone}" if zone else "network"
     for name, url in (("http_proxy", site.proxy.http), ("https_proxy", site.proxy.https)) if site.proxy else ():
@@ -160,7 +160,7 @@ def _zone_fields(final: Final) -> Iterator[_ManagedField]:
             yield _ManagedField((*path, "overridePath"), "true", f"{section}.registryMirrors")
 
 
-def _facts(final: Final) -> NodeFacts:
+def _facts(final: FinalConfig) -> NodeFacts:
     return NodeFacts(final.topology, final.node)
 
 

@@ -7,7 +7,7 @@ from functools import lru_cache
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.documents import Entry, parse
-from talos_stacks.machineconfig.placeholder import holds_placeholder
+from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import ScalarNode
 
@@ -17,10 +17,12 @@ _REQUIRED_KEYS = (("apiVersion",), ("kind",), ("metadata", "name"))
 def check_inline_manifests(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject an inline manifest that is not YAML, or that has an object without apiVersion, kind or name."""
     for part, name, text in _inline_manifests(node_patches):
-        for line, message, cure in _manifest_errors(text.text):
+        for line, message, hint in _manifest_errors(text.text):
             is_block = isinstance(text.node, ScalarNode) and text.node.style in ("|", ">")
             location = replace(text, line=text.line + line) if is_block else text
-            yield node_patches.finding(part, location, f"manifest {part.shown(name)} {message}", cure, called=name)
+            yield node_patches.finding(
+                part, location, f"manifest {part.format_value(name)} {message}", hint, called=name
+            )
 
 
 def _inline_manifests(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, Entry]]:
@@ -28,7 +30,7 @@ def _inline_manifests(node_patches: NodePatches) -> Iterator[tuple[PatchPart, En
     manifests = [
         (part, item, "contents")
         for part, entries in node_patches.fields("cluster", "inlineManifests")
-        for item in entries.given
+        for item in entries.retained_items
     ]
     manifests += [(part, part.document.root, "manifest") for part in node_patches.of_kind("KubeInlineManifestConfig")]
     for part, entry, key in manifests:
@@ -51,7 +53,7 @@ def _manifest_errors(text: str) -> tuple[tuple[int, str, str], ...]:
 
 def _is_opaque(root: Entry) -> bool:
     """Return whether a document is entirely a secret, or is empty, which Talos skips."""
-    return (isinstance(root.node, ScalarNode) and holds_placeholder(root.text)) or not (root.text or root.keys)
+    return (isinstance(root.node, ScalarNode) and has_placeholder(root.text)) or not (root.text or root.keys)
 
 
 def _objects(root: Entry) -> tuple[Entry, ...]:

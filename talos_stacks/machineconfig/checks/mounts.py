@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import Final
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.paths import Path
 
 _MOUNTED = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")
@@ -49,7 +49,7 @@ class _Mount:
 class _Volumes:
     """A node's volumes, as maps from volume name to document title."""
 
-    final: Final
+    final: FinalConfig
 
     @cached_property
     def mounted(self) -> Mapping[str, str]:
@@ -71,25 +71,25 @@ class _Volumes:
         return {document.name: document.title for kind in kinds for document in self.final.configuration.of_kind(kind)}
 
     def place(self, name: str) -> str:
-        return self.final.place_of(("name",), {**self.mounted, **self.raw}[name])
+        return self.final.source_of(("name",), {**self.mounted, **self.raw}[name])
 
 
-def check_mounts(final: Final) -> Iterator[Finding]:
+def check_mounts(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a bind mount misses the volume that it appears to target, or hides a volume or a Talos path."""
     volumes, earlier = _Volumes(final), list[_Mount]()
     yield from _partition_findings(final, volumes)
     for mount in _mounts(final):
-        for key, message, cure in (
+        for key, message, hint in (
             *_source_problems(volumes, mount),
             *_destination_problems(volumes, mount),
             *_shadowed_mounts(final, mount, earlier),
         ):
             value = mount.source if key == mount.keys[0] else mount.destination
-            yield final.finding(message, cure, title=mount.title, path=(*mount.path, key), value=value)
+            yield final.finding(message, hint, title=mount.title, path=(*mount.path, key), value=value)
         earlier.append(mount)
 
 
-def _partition_findings(final: Final, volumes: _Volumes) -> Iterator[Finding]:
+def _partition_findings(final: FinalConfig, volumes: _Volumes) -> Iterator[Finding]:
     """Report a machine.disks partition that is mounted over a volume."""
     for title, path, place in final.all_at("machine", "disks", "*", "partitions", "*", "mountpoint"):
         for name in volumes.mounted:
@@ -104,8 +104,8 @@ def _source_problems(volumes: _Volumes, mount: _Mount) -> Iterator[tuple[str, st
     if not any(_is_under(source, place) for place in _ROOT_DIRECTORIES):
         name = next((segment for segment in source.split("/") if segment in volumes.mounted), "")
         message = f"mounts {source}, which cannot exist because the root file system is read-only"
-        cure = f"use {key}: {_MOUNT_ROOT}/{name}" if name else "use a path under /var, or a volume under /var/mnt"
-        yield key, message, cure
+        hint = f"use {key}: {_MOUNT_ROOT}/{name}" if name else "use a path under /var, or a volume under /var/mnt"
+        yield key, message, hint
         return
     if any(_is_under(source, place) for place in (*volumes.partitions, *_TALOS_PATHS)) or not _is_under(source, "/var"):
         return
@@ -130,27 +130,27 @@ def _destination_problems(volumes: _Volumes, mount: _Mount) -> Iterator[tuple[st
     """Yield the key, message and hint for each volume or Talos path that a mount hides."""
     if mount.source == mount.destination:
         return
-    key, cure = mount.keys[1], "use another mount point"
+    key, hint = mount.keys[1], "use another mount point"
     for name in volumes.mounted:
         if _is_under(f"{_MOUNT_ROOT}/{name}", mount.destination):
-            yield key, f"hides volume {name} ({volumes.place(name)}) behind {mount.source}", cure
+            yield key, f"hides volume {name} ({volumes.place(name)}) behind {mount.source}", hint
     for place in _TALOS_PATHS:
         if _is_under(place, mount.destination):
-            yield key, f"hides {place}, which Talos needs, behind {mount.source}", cure
+            yield key, f"hides {place}, which Talos needs, behind {mount.source}", hint
             return
 
 
-def _shadowed_mounts(final: Final, mount: _Mount, earlier: Sequence[_Mount]) -> Iterator[tuple[str, str, str]]:
+def _shadowed_mounts(final: FinalConfig, mount: _Mount, earlier: Sequence[_Mount]) -> Iterator[tuple[str, str, str]]:
     """Report the earlier mounts in the same list that this mount covers. Mounts are created in order."""
     for other in earlier:
         inside = _is_under(other.destination, mount.destination) and other.destination != mount.destination
         if other.path[:-1] == mount.path[:-1] and inside and other.source != other.destination:
-            place = final.place_of((*other.path, other.keys[1]))
+            place = final.source_of((*other.path, other.keys[1]))
             message = f"hides the earlier mount at {other.destination} ({place})"
             yield mount.keys[1], message, "move the outer mount to an earlier patch than the inner one"
 
 
-def _mounts(final: Final) -> Iterator[_Mount]:
+def _mounts(final: FinalConfig) -> Iterator[_Mount]:
     places = (
         (("machine", "kubelet", "extraMounts"), ("source", "destination")),
         *(

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.interfaces import address_of, entries, named_interfaces, vlan_of
+from talos_stacks.machineconfig.checks.interfaces import interface_entries, named_interfaces, parse_address, vlan_id_of
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import Entry
@@ -15,14 +15,14 @@ TRUE_WORDS = ("true", "yes", "on")
 def check_node_addresses(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject an address in the node networks that the stack file does not assign to the node."""
     for part, entry in _addresses(node_patches):
-        address = address_of(entry.text)
+        address = parse_address(entry.text)
         networks = node_patches.topology.network.nodes
         own = node_patches.node.addresses
         if address is not None and address not in own and any(address in network for network in networks):
             expected = " and ".join(map(str, own))
-            message = f"sets the address {part.shown(entry)}, but the stack file specifies {expected}"
-            cure = f"remove it from the patch, or change the address of {node_patches.node.name} in the stack file"
-            yield node_patches.finding(part, entry, message, cure)
+            message = f"sets the address {part.format_value(entry)}, but the stack file specifies {expected}"
+            hint = f"remove it from the patch, or change the address of {node_patches.node.name} in the stack file"
+            yield node_patches.finding(part, entry, message, hint)
 
 
 def check_dhcp(node_patches: NodePatches) -> Iterator[Finding]:
@@ -40,7 +40,9 @@ def check_dhcp(node_patches: NodePatches) -> Iterator[Finding]:
             and not dhcp.is_empty
             and (dhcp.text.lower() in TRUE_WORDS) is not leases
         ):
-            message = f"{action} DHCP on {part.shown(name)}, which gets {node_patches.node.address} from {source}"
+            message = (
+                f"{action} DHCP on {part.format_value(name)}, which gets {node_patches.node.address} from {source}"
+            )
             yield node_patches.finding(part, dhcp, message, "remove it")
     facts = NodeFacts(node_patches.topology, node_patches.node)
     for part in node_patches.of_kind("DHCPv4Config") if facts.in_documents and not leases else ():
@@ -54,12 +56,14 @@ def check_dhcp(node_patches: NodePatches) -> Iterator[Finding]:
 def check_vip(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a VIP on a worker, and a VIP on a control plane node that differs from network.vip."""
     vips = node_patches.topology.network.vips
-    own = next((part.place_of(entry) for part, entry, _ in _vips(node_patches) if address_of(entry.text) in vips), "")
+    own = next(
+        (part.location_of(entry) for part, entry, _ in _vips(node_patches) if parse_address(entry.text) in vips), ""
+    )
     for part, entry, _ in _vips(node_patches):
-        address = address_of(entry.text)
+        address = parse_address(entry.text)
         # The stack file cannot declare a VIP for only the secondary IP family, so a patch may.
         is_secondary_only = not vips and address is not None and address.version != node_patches.topology.family
-        shown = f"the VIP {part.shown(entry)}" if entry.text else "a VIP"
+        shown = f"the VIP {part.format_value(entry)}" if entry.text else "a VIP"
         if not node_patches.node.is_controlplane:
             message = f"assigns {shown} to a worker"
             yield node_patches.finding(part, entry, message, "move it to a patch in controlplane/")
@@ -73,21 +77,21 @@ def check_duplicate_vip(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a VIP that is configured on two links or in two formats, because both would answer for it."""
     assignments: dict[object, tuple[PatchPart, Entry, str]] = {}
     for part, entry, link in _vips(node_patches) if node_patches.node.is_controlplane else ():
-        vip = address_of(entry.text)
+        vip = parse_address(entry.text)
         if link and vip in node_patches.topology.network.vips:
             existing = assignments.setdefault(vip, (part, entry, link))
             if link != existing[2]:
-                first = f"{existing[0].place_of(existing[1])} already assigns it to {existing[2]}"
-                message = f"assigns the VIP {part.shown(entry)} to {link}, but {first}"
+                first = f"{existing[0].location_of(existing[1])} already assigns it to {existing[2]}"
+                message = f"assigns the VIP {part.format_value(entry)} to {link}, but {first}"
                 yield node_patches.finding(part, entry, message, "remove it: the stack file determines the VIP's link")
 
 
 def _addresses(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry]]:
-    for part, entry in entries(node_patches):
-        for device in (entry, *entry.listed("vlans")):
-            yield from ((part, item) for item in device.listed("addresses"))
-    for part in node_patches.typed:
-        for item in part.document.root.listed("addresses"):
+    for part, entry in interface_entries(node_patches):
+        for device in (entry, *entry.items_at("vlans")):
+            yield from ((part, item) for item in device.items_at("addresses"))
+    for part in node_patches.documents_with_kind:
+        for item in part.document.root.items_at("addresses"):
             address = item.get("address")
             if address is not None:
                 yield part, address
@@ -95,12 +99,12 @@ def _addresses(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry]]:
 
 def _vips(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, str]]:
     """Yield every VIP with its link name, if known. Links in documents never equal those in v1alpha1."""
-    for part, entry in entries(node_patches):
+    for part, entry in interface_entries(node_patches):
         name = entry.get("interface")
-        for device in (entry, *entry.listed("vlans")):
+        for device in (entry, *entry.items_at("vlans")):
             vip = device.get("vip")
             if vip is not None and not vip.is_empty and vip.get(PATCH) is None:
-                link = "" if name is None else name.text if device is entry else f"{name.text}.{vlan_of(device)}"
+                link = "" if name is None else name.text if device is entry else f"{name.text}.{vlan_id_of(device)}"
                 yield part, vip.get("ip") or vip, link
     for part in node_patches.of_kind("Layer2VIPConfig", "HCloudVIPConfig"):
         address, link_entry = part.document.root.get("name"), part.document.root.get("link")

@@ -4,15 +4,15 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from talos_stacks.findings import Finding, Place
-from talos_stacks.machineconfig.deletes import deletes_whole
+from talos_stacks.findings import Finding, Location
+from talos_stacks.machineconfig.deletes import deletes_document
 from talos_stacks.machineconfig.documents import Document, Entry, parse
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import MAIN
-from talos_stacks.machineconfig.placeholder import is_mark, shown
+from talos_stacks.machineconfig.placeholder import is_marker, with_markers
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.fields import places_of
+from talos_stacks.machinery.fields import document_paths_of
 from talos_stacks.topology import Node, Topology
 
 HIDDEN = "a secret value"
@@ -29,32 +29,32 @@ class PatchPart:
     """The document's position in the patch."""
 
     @property
-    def level(self) -> str:
+    def layer(self) -> str:
         """The patch's directory, such as ``all`` or ``zone/dc1``."""
         return self.patch.source.rpartition("/")[0]
 
     @property
-    def place(self) -> str:
+    def location(self) -> str:
         """The file and line, such as ``patches/all/20-network.yaml.j2:3``, for messages about a second location."""
-        return self.place_of(self.document.root)
+        return self.location_of(self.document.root)
 
-    def place_of(self, entry: Entry) -> str:
+    def location_of(self, entry: Entry) -> str:
         """Return the file and line of a value in this document."""
         return f"{self.patch.file}:{self.patch.line(entry.line)}"
 
     @property
     def title(self) -> str:
         """The document's title, safe to show in a message."""
-        return shown(self.document.title)
+        return with_markers(self.document.title)
 
-    def shown(self, entry: Entry) -> str:
+    def format_value(self, entry: Entry) -> str:
         """Format a value for a message. Secret references appear as markers, and plaintext secrets are hidden."""
-        text = shown(entry.text)
-        return HIDDEN if looks_secret(entry.path, text) and not is_mark(text) else text
+        text = with_markers(entry.text)
+        return HIDDEN if looks_secret(entry.path, text) and not is_marker(text) else text
 
-    def key(self, entry: Entry) -> str:
+    def format_key(self, entry: Entry) -> str:
         """Format a value's key for a message."""
-        return shown(str(entry.path[-1]))
+        return with_markers(str(entry.path[-1]))
 
 
 @dataclass(frozen=True)
@@ -71,17 +71,17 @@ class NodePatches:
         return tuple(self._read())
 
     @property
-    def main(self) -> Iterator[PatchPart]:
+    def v1alpha1_parts(self) -> Iterator[PatchPart]:
         """The v1alpha1 documents, which patch ``machine`` and ``cluster``."""
         return (part for part in self.parts if part.document.is_main)
 
     @cached_property
-    def typed(self) -> tuple[PatchPart, ...]:
+    def documents_with_kind(self) -> tuple[PatchPart, ...]:
         """The documents that have a kind, except those that a later patch deletes."""
         remaining: list[PatchPart] = []
         for part in self.parts:
             kind, name = part.document.kind, part.document.name
-            if deletes_whole(part.document):
+            if deletes_document(part.document):
                 remaining = [other for other in remaining if (other.document.kind, other.document.name) != (kind, name)]
             elif kind:
                 remaining.append(part)
@@ -89,7 +89,7 @@ class NodePatches:
 
     def fields(self, *path: str) -> Iterator[tuple[PatchPart, Entry]]:
         """Yield every value set for a v1alpha1 field in merge order, including in documents that replace the field."""
-        places = {MAIN: path, **dict(places_of(path))}
+        places = {MAIN: path, **dict(document_paths_of(path))}
         for kind, part in self._by_kind:
             entry = part.document.root.get(*map(str, places[kind])) if kind in places else None
             if entry is not None:
@@ -97,18 +97,18 @@ class NodePatches:
 
     def of_kind(self, *kinds: str) -> Iterator[PatchPart]:
         """Yield the documents of the given kinds."""
-        return (part for part in self.typed if part.document.kind in kinds)
+        return (part for part in self.documents_with_kind if part.document.kind in kinds)
 
     def finding(
-        self, part: PatchPart, entry: Entry | None, message: str, cure: str, *, called: Entry | None = None
+        self, part: PatchPart, entry: Entry | None, message: str, hint: str, *, called: Entry | None = None
     ) -> Finding:
         """Create a finding at a value, or at the start of its document. ``called`` is the entry that names a map."""
         location = entry or part.document.root
         named = called or location
-        place = Place(
+        place = Location(
             part.patch.file, part.patch.line(location.line), location.path, part.document.place, (self.node.name,)
         )
-        return Finding(place, message, cure, value=part.shown(named) if named.text else "")
+        return Finding(place, message, hint, value=part.format_value(named) if named.text else "")
 
     @cached_property
     def _by_kind(self) -> tuple[tuple[str, PatchPart], ...]:

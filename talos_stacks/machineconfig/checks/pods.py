@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import Final
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
 
 _ARGUMENTS = ("cluster", "controllerManager", "extraArgs")
 _ALLOCATE, _FALSE_WORDS = "allocate-node-cidrs", ("false", "f", "0")
@@ -20,7 +20,7 @@ _MAX_PODS = ("machine", "kubelet", "extraConfig", "maxPods")
 _PODS = ("cluster", "network", "podSubnets")
 
 
-def check_node_cidr_mask(final: Final) -> Iterator[Finding]:
+def check_node_cidr_mask(final: FinalConfig) -> Iterator[Finding]:
     """Reject a pod subnet or node CIDR mask size that cannot give every node its own pod CIDR."""
     arguments, networks = _arguments(final), _networks(final)
     if not final.node.is_controlplane or arguments.get(_ALLOCATE, "").lower() in _FALSE_WORDS:
@@ -29,17 +29,17 @@ def check_node_cidr_mask(final: Final) -> Iterator[Finding]:
     for flag in (_MASK_FLAG, *_FAMILY_FLAGS.values()):
         if flag in arguments:
             value, path = arguments[flag], (*_ARGUMENTS, flag)
-            for message, cure in _mask_problems(flag, value, networks, nodes):
-                yield final.finding(f"{flag} {value or '(empty)'} {message}", cure, path=path, value=value)
+            for message, hint in _mask_problems(flag, value, networks, nodes):
+                yield final.finding(f"{flag} {value or '(empty)'} {message}", hint, path=path, value=value)
     if _MASK_FLAG in arguments:
         return
     for index, network in enumerate(final.topology.network.pod_subnets):
         if _FAMILY_FLAGS[network.version] not in arguments:
-            for message, cure in _default_mask_problems(network, nodes):
-                yield Finding.at(("network", "podSubnets", index), str(network), message, cure)
+            for message, hint in _default_mask_problems(network, nodes):
+                yield Finding.at(("network", "podSubnets", index), str(network), message, hint)
 
 
-def check_max_pods(final: Final) -> Iterator[Finding]:
+def check_max_pods(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a control plane node's IPv4 pod CIDR has fewer addresses than the kubelet's maxPods."""
     arguments, max_pods = _arguments(final), final.find(*_MAX_PODS) or 110
     mask = next(
@@ -53,16 +53,16 @@ def check_max_pods(final: Final) -> Iterator[Finding]:
     free = max(2 ** (32 - int(mask)) - 3, 0)  # minus the network, bridge and broadcast addresses
     if max_pods > free:
         message = f"allows {max_pods} pods per node, but a /{mask} node CIDR has only {free} addresses"
-        cure = f"set machine.kubelet.extraConfig.maxPods to {free} or less, or lower {_FAMILY_FLAGS[4]}"
+        hint = f"set machine.kubelet.extraConfig.maxPods to {free} or less, or lower {_FAMILY_FLAGS[4]}"
         path = (
             _MAX_PODS
             if final.find(*_MAX_PODS)
             else (*_ARGUMENTS, _FAMILY_FLAGS[4] if _FAMILY_FLAGS[4] in arguments else _MASK_FLAG)
         )
-        yield final.finding(message, cure, path=path)
+        yield final.finding(message, hint, path=path)
 
 
-def _arguments(final: Final) -> dict[str, str]:
+def _arguments(final: FinalConfig) -> dict[str, str]:
     """Return the kube-controller-manager arguments. If an argument is repeated, the last value wins."""
     arguments = final.find(*_ARGUMENTS) or {}
     return {flag: str(value[-1] if isinstance(value, list) and value else value) for flag, value in arguments.items()}
@@ -79,8 +79,8 @@ def _default_mask_problems(network: IPv4Network | IPv6Network, nodes: int) -> It
             f"use a prefix length of /{mask - _MAX_MASK_GAP} or longer{alternative}",
         )
     elif bits < 0 or 2**bits < nodes:
-        cure = f"use a prefix length of /{mask - (nodes - 1).bit_length()} or shorter{alternative}"
-        yield f"is too small to give each of {nodes} nodes a /{mask}", cure
+        hint = f"use a prefix length of /{mask - (nodes - 1).bit_length()} or shorter{alternative}"
+        yield f"is too small to give each of {nodes} nodes a /{mask}", hint
 
 
 def _mask_problems(
@@ -97,23 +97,23 @@ def _mask_problems(
         return
     longest, bits = network.max_prefixlen, (nodes - 1).bit_length()
     smallest, largest = network.prefixlen + bits, min(longest, network.prefixlen + _MAX_MASK_GAP)
-    cure = f"use a value from {smallest} to {largest}" if smallest <= largest else "use a larger pod subnet"
+    hint = f"use a value from {smallest} to {largest}" if smallest <= largest else "use a larger pod subnet"
     if not (value.isascii() and value.isdigit()) or int(value) > longest:
-        yield f"is not a valid IPv{version} prefix length", cure
+        yield f"is not a valid IPv{version} prefix length", hint
     elif int(value) < network.prefixlen:
-        yield f"makes node CIDRs larger than the pod subnet {network}", cure
+        yield f"makes node CIDRs larger than the pod subnet {network}", hint
     elif int(value) - network.prefixlen > _MAX_MASK_GAP:
         gap = int(value) - network.prefixlen
         yield (
             f"is {gap} bits longer than the prefix of the pod subnet {network}, and the limit is {_MAX_MASK_GAP}",
-            cure,
+            hint,
         )
     elif int(value) < smallest:
         count = 2 ** (int(value) - network.prefixlen)
-        yield f"leaves room in {network} for only {count} of {nodes} nodes", cure
+        yield f"leaves room in {network} for only {count} of {nodes} nodes", hint
 
 
-def _networks(final: Final) -> dict[int, IPv4Network | IPv6Network]:
+def _networks(final: FinalConfig) -> dict[int, IPv4Network | IPv6Network]:
     networks: dict[int, IPv4Network | IPv6Network] = {}
     for text in final.find(*_PODS) or ():
         try:

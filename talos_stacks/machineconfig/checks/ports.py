@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.interfaces import entries, links_with_members
+from talos_stacks.machineconfig.checks.interfaces import interface_entries, links_with_members
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.documents import Entry
 
@@ -20,14 +20,14 @@ def check_link_members(
     ``own`` and ``link`` locate the primary link in the built-in patch. ``place`` and ``name`` identify the link or VLAN
     that holds the node's address.
     """
-    ports, bond = _ports(link), own.place_of(link)
-    for part, entry in entries(node_patches):
+    ports, bond = _ports(link), own.location_of(link)
+    for part, entry in interface_entries(node_patches):
         selector = entry.get("deviceSelector")
         bus = selector.get("busPath") if selector is not None else None
         if bus is not None and bus.text in ports and any(entry.get(key) for key in _LINK_ONLY_KEYS):
             message = f"configures {bus.text} as a separate link, but it is a member of the bond at {bond}"
             yield node_patches.finding(part, bus, message, _HINT)
-        for selected in entry.listed("bond", "deviceSelectors") if entry is not link else ():
+        for selected in entry.items_at("bond", "deviceSelectors") if entry is not link else ():
             bus = selected.get("busPath")
             if bus is not None and bus.text in ports:
                 message = f"adds {bus.text} to a second bond, but it is already a member of the bond at {bond}"
@@ -46,5 +46,5 @@ def check_link_members(
 
 def _ports(link: Entry) -> set[str]:
     """Return a bond's members: bus paths in v1alpha1, or link names in a document."""
-    buses = (selector.get("busPath") for selector in link.listed("bond", "deviceSelectors"))
-    return {port.text for port in (*buses, *link.listed("links")) if port is not None}
+    buses = (selector.get("busPath") for selector in link.items_at("bond", "deviceSelectors"))
+    return {port.text for port in (*buses, *link.items_at("links")) if port is not None}

@@ -5,14 +5,14 @@ from dataclasses import dataclass
 from ipaddress import ip_interface
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.interfaces import address_of, named_interfaces, vlan_of
+from talos_stacks.machineconfig.checks.interfaces import named_interfaces, parse_address, vlan_id_of
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.ports import check_link_members
 from talos_stacks.machineconfig.documents import Entry
-from talos_stacks.machineconfig.templates.context import DOCUMENTS
+from talos_stacks.machineconfig.templates.context import DOCUMENTS_CONTRACT
 from talos_stacks.topology import Link
-from talos_stacks.topology.link import ETHERNET, vlan_name
+from talos_stacks.topology.link import DEFAULT_MTU, vlan_name
 
 _MEMBER_KEYS = ("interfaces", "deviceSelectors", "links")
 """The keys that list a bond's members."""
@@ -35,7 +35,7 @@ class _PrimaryLink:
 
     @property
     def place(self) -> str:
-        return self.holder_part.place_of(self.holder)
+        return self.holder_part.location_of(self.holder)
 
 
 def check_primary_link(node_patches: NodePatches) -> Iterator[Finding]:
@@ -56,14 +56,14 @@ def check_primary_link(node_patches: NodePatches) -> Iterator[Finding]:
         turned_off = f"takes down the primary link ({primary.place}), which holds the node's address"
         yield from _flag_findings(node_patches, part, entry, "up", _FALSE_WORDS, turned_off)
         if is_the_link and link is not None:
-            place = primary.part.place_of(primary.entry)
-            yield from _mtu_findings(node_patches, place, part, entry, link.mtu or ETHERNET, "the link's mtu")
+            place = primary.part.location_of(primary.entry)
+            yield from _mtu_findings(node_patches, place, part, entry, link.mtu or DEFAULT_MTU, "the link's mtu")
             yield from _bond_findings(node_patches, primary, part, entry, link)
         for holder in _holders(node_patches, part, entry, name.text):
             yield from _address_findings(node_patches, primary, part, holder)
             yield from _default_route_findings(node_patches, primary, part, holder)
             if link is not None and link.vlan is not None:
-                mtu = link.vlan.mtu or link.mtu or ETHERNET
+                mtu = link.vlan.mtu or link.mtu or DEFAULT_MTU
                 yield from _mtu_findings(node_patches, primary.place, part, holder, mtu, "the link's vlan.mtu")
                 address = _node_cidr(node_patches)
                 message = (
@@ -75,7 +75,9 @@ def check_primary_link(node_patches: NodePatches) -> Iterator[Finding]:
 def _named_links(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, Entry]]:
     """Yield each named link with its name: machine.network.interfaces entries first, then documents."""
     yield from named_interfaces(node_patches)
-    for part in node_patches.of_kind(*_LINK_KINDS) if node_patches.topology.versions.contract >= DOCUMENTS else ():
+    for part in (
+        node_patches.of_kind(*_LINK_KINDS) if node_patches.topology.versions.contract >= DOCUMENTS_CONTRACT else ()
+    ):
         name = part.document.root.get("name")
         if name is not None:
             yield part, part.document.root, name
@@ -100,7 +102,7 @@ def _holders(node_patches: NodePatches, part: PatchPart, entry: Entry, name: str
         return [entry]
     if part.document.kind or link is None or link.vlan is None or name != link.name:
         return []
-    return [vlan for vlan in entry.listed("vlans") if vlan_of(vlan) == link.vlan.id]
+    return [vlan for vlan in entry.items_at("vlans") if vlan_id_of(vlan) == link.vlan.id]
 
 
 def _holder_name(node_patches: NodePatches) -> str | None:
@@ -121,7 +123,7 @@ def _mtu_findings(
 ) -> Iterator[Finding]:
     mtu = entry.get("mtu")
     if mtu is not None and mtu.text not in ("", str(expected)):
-        message = f"sets MTU {part.shown(mtu)} on the primary link ({place}), which has MTU {expected}"
+        message = f"sets MTU {part.format_value(mtu)} on the primary link ({place}), which has MTU {expected}"
         yield node_patches.finding(part, mtu, message, f"set {key} in the stack file instead")
 
 
@@ -138,7 +140,7 @@ def _bond_findings(
         key = str(option.path[-1])
         overrides = key in _MEMBER_KEYS or (key in options and str(options[key]) != option.text)
         if overrides and not option.is_empty:
-            message = f"overrides {part.key(option)} of the bond at {primary.part.place_of(primary.entry)}"
+            message = f"overrides {part.format_key(option)} of the bond at {primary.part.location_of(primary.entry)}"
             yield node_patches.finding(part, option, message, "set it in the link's bond in the stack file instead")
 
 
@@ -147,13 +149,13 @@ def _address_findings(
 ) -> Iterator[Finding]:
     """Report a second IPv4 address on a static link. The address check covers addresses in the node networks."""
     for item in () if node_patches.topology.platform.leases else _address_entries(holder):
-        address = address_of(item.text)
+        address = parse_address(item.text)
         if address is None or address.version == 6:
             continue
         is_in_node_network = address != node_patches.node.address and node_patches.topology.network.network_of(address)
         if is_in_node_network or str(ip_interface(item.text)) == _node_cidr(node_patches):
             continue
-        message = f"adds {part.shown(item)} to the primary link ({primary.place}), which has {_node_cidr(node_patches)}"
+        message = f"adds {part.format_value(item)} to the primary link ({primary.place}), which has {_node_cidr(node_patches)}"
         yield node_patches.finding(part, item, message, "remove it, or put it on another interface or VLAN")
 
 
@@ -174,25 +176,25 @@ def _default_route_findings(
         for other_family, gateway in _default_gateways(holder):
             if other_family == family and gateway.text != first.text:
                 message = (
-                    f"adds a second default route via {part.shown(gateway)} to the primary link ({primary.place}),"
+                    f"adds a second default route via {part.format_value(gateway)} to the primary link ({primary.place}),"
                     f" whose gateway is {first.text}"
                 )
-                cure = "set the gateway in the stack file instead, or give the route a metric above 1024"
-                yield node_patches.finding(part, gateway, message, cure)
+                hint = "set the gateway in the stack file instead, or give the route a metric above 1024"
+                yield node_patches.finding(part, gateway, message, hint)
 
 
 def _default_gateways(holder: Entry) -> Iterator[tuple[int, Entry]]:
     """Yield the IP version and gateway of each default route that has the default metric."""
-    for route in holder.listed("routes"):
+    for route in holder.items_at("routes"):
         network, gateway = route.get("network") or route.get("destination"), route.get("gateway")
         metric = route.get("metric")
         is_default = (network is None or network.text in _DEFAULT_DESTINATIONS) and (
             not metric or metric.text in _DEFAULT_METRICS
         )
-        if is_default and gateway is not None and (address := address_of(gateway.text)):
+        if is_default and gateway is not None and (address := parse_address(gateway.text)):
             yield address.version, gateway
 
 
 def _address_entries(holder: Entry) -> tuple[Entry, ...]:
     cidr = holder.get("cidr")
-    return (*(item.get("address") or item for item in holder.listed("addresses")), *([cidr] if cidr else ()))
+    return (*(item.get("address") or item for item in holder.items_at("addresses")), *([cidr] if cidr else ()))

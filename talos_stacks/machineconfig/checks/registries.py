@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import Final
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.paths import Path, all_at
 
 _MIRRORS = ("machine", "registries", "mirrors", "*")
@@ -32,7 +32,7 @@ class _Endpoint:
     """The path of the overridePath key."""
 
 
-def check_unused_credentials(final: Final) -> Iterator[Finding]:
+def check_unused_credentials(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a registry credential or TLS config is for a host that no image is pulled from, as with mirrors."""
     mirrors: dict[str, dict[str, _Endpoint]] = {}
     for endpoint in _endpoints(final):
@@ -47,22 +47,22 @@ def check_unused_credentials(final: Final) -> Iterator[Finding]:
         hosts = mirrors.get(name, mirrors.get(_WILDCARD, {}))
         others = [host for host in hosts if host != name and not {host, name} <= _DOCKER]
         if hosts and len(others) == len(hosts):
-            place = final.place_of(hosts[others[0]].path, hosts[others[0]].title)
+            place = final.source_of(hosts[others[0]].path, hosts[others[0]].title)
             message = f"{label} {name} does not apply to its mirrors ({', '.join(others)}, {place})"
-            cure = f"use the mirror's host name, {others[0]}"
-            yield final.finding(message, cure, title=title, path=path)
+            hint = f"use the mirror's host name, {others[0]}"
+            yield final.finding(message, hint, title=title, path=path)
 
 
-def check_missing_mirror_path(final: Final) -> Iterator[Finding]:
+def check_missing_mirror_path(final: FinalConfig) -> Iterator[Finding]:
     """Reject a mirror URL without a path when overridePath is set, because containerd then does not append /v2."""
     for mirror in _endpoints(final):
         if mirror.overrides_path and not _path(mirror.url):
-            host, place = _host(mirror.url), final.place_of(mirror.flag_path, mirror.title)
+            host, place = _host(mirror.url), final.source_of(mirror.flag_path, mirror.title)
             message = f"mirror {host} of {mirror.registry} has no path, but overridePath is set ({place})"
             yield final.finding(message, "append /v2 to its URL", title=mirror.title, path=mirror.path)
 
 
-def check_doubled_mirror_path(final: Final) -> Iterator[Finding]:
+def check_doubled_mirror_path(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a mirror URL has /v2 inside its path without overridePath, because containerd appends another /v2."""
     for mirror in _endpoints(final):
         if not mirror.overrides_path and _is_inside_v2(mirror.url):
@@ -85,7 +85,7 @@ def _intended_host(name: str, mirrors: Collection[str]) -> str:
     return next((host for host in mirrors if host.rpartition(":")[0] == name), "")
 
 
-def _endpoints(final: Final) -> Iterator[_Endpoint]:
+def _endpoints(final: FinalConfig) -> Iterator[_Endpoint]:
     """Yield every mirror of every registry."""
     for title, path, mirror in final.all_at(*_MIRRORS):
         overrides_path = bool(mirror.get("overridePath"))
@@ -99,7 +99,7 @@ def _endpoints(final: Final) -> Iterator[_Endpoint]:
             )
 
 
-def _host_settings(final: Final) -> Iterator[tuple[str, str, str, Path]]:
+def _host_settings(final: FinalConfig) -> Iterator[tuple[str, str, str, Path]]:
     """Yield the label, host name, document title and path of each credential and TLS config."""
     for key, (label, kind) in _HOST_SETTINGS.items():
         for title, path, value in final.all_at("machine", "registries", "config", "*", key):

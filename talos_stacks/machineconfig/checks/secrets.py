@@ -7,10 +7,10 @@ from functools import lru_cache
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.documents import Entry, parse
-from talos_stacks.machineconfig.paths import MAIN, written
-from talos_stacks.machineconfig.redaction import IN_BUNDLE
-from talos_stacks.machineconfig.secret_detection import in_clear
-from talos_stacks.machinery.encryption import ENCRYPTION
+from talos_stacks.machineconfig.paths import MAIN, format_config_path
+from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
+from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets
+from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 
 _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
 """Decrypts data from before secretbox was used. No secrets.yaml has both keys, so a patch may set it as a secret."""
@@ -18,38 +18,42 @@ _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
 
 def check_machine_secrets(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a patch that sets a machine secret, because a node with different secrets cannot join the cluster."""
-    for path, key in IN_BUNDLE.items():
+    for path, key in MACHINE_SECRET_PATHS.items():
         for part, entry in (*node_patches.fields(*path), *_json_patch_entries(node_patches, path)):
             if entry.is_empty or (path[1] == "etcd" and not node_patches.node.is_controlplane):  # see worker-etcd
                 continue
             if path == _AESCBC_KEY and part.patch.is_secret:
                 continue
-            if part.document.kind == ENCRYPTION:  # this document lists keys, and a patch may add more
+            if part.document.kind == ENCRYPTION_KIND:  # this document lists keys, and a patch may add more
                 continue
-            place = written(part.document.place, entry.path) if part.document.kind else written(MAIN, path)
+            place = (
+                format_config_path(part.document.place, entry.path)
+                if part.document.kind
+                else format_config_path(MAIN, path)
+            )
             message = f"{place} is a machine secret, which the stack manages"
-            cure = f"remove it; to use your own, import a secrets.yaml that has {key} (secrets.importFrom)"
+            hint = f"remove it; to use your own, import a secrets.yaml that has {key} (secrets.importFrom)"
             if path == _AESCBC_KEY:
-                cure = 'remove the value; to keep reading data encrypted with it, use {{ secret("...") | flow }}'
-            yield replace(node_patches.finding(part, entry, message, cure), value="")
+                hint = 'remove the value; to keep reading data encrypted with it, use {{ secret("...") | flow }}'
+            yield replace(node_patches.finding(part, entry, message, hint), value="")
 
 
 def check_plaintext_secrets(node_patches: NodePatches) -> Iterator[Finding]:
     """Warn when a patch has a plaintext value that looks like a secret, judging by its key, name or format."""
     for part in node_patches.parts:
         for entry in _plaintext_secrets(part.patch.text)[part.index]:
-            message = f"{written(part.document.place, entry.path)} contains a plaintext secret"
-            cure = (
+            message = f"{format_config_path(part.document.place, entry.path)} contains a plaintext secret"
+            hint = (
                 'this file is under version control, so use {{ secret("...") }} in a file ending in .j2'
                 " (inside a manifest, add | flow)"
             )
-            yield replace(node_patches.finding(part, entry, message, cure), value="")
+            yield replace(node_patches.finding(part, entry, message, hint), value="")
 
 
 @lru_cache(maxsize=8192)
 def _plaintext_secrets(text: str) -> tuple[tuple[Entry, ...], ...]:
     """Return the plaintext secrets in each document of a patch."""
-    return tuple(tuple(in_clear(document)) for document in parse(text))
+    return tuple(tuple(find_plaintext_secrets(document)) for document in parse(text))
 
 
 def _json_patch_entries(node_patches: NodePatches, path: tuple[str, ...]) -> Iterator[tuple[PatchPart, Entry]]:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from functools import lru_cache
 from typing import Any
 
-from talos_stacks.machinery.cel.lexer import ReadError, tokens
+from talos_stacks.machinery.cel.lexer import CelError, tokenize
 
 _PYTHON_TOKENS = {"&&": "and", "||": "or", "!": "~", "true": "True", "false": "False"}
 """The Python equivalents of CEL tokens. ``~`` has the same precedence as ``!``."""
@@ -43,7 +43,7 @@ Disk = Mapping[str, Any]
 """Disk attributes by name, including ``system_disk``. ``symlinks`` holds the known links, and there may be more."""
 
 
-def holds(expression: str, disk: Disk) -> bool | None:
+def evaluate_selector(expression: str, disk: Disk) -> bool | None:
     """Return whether a disk matches, or None if that is unknown."""
     tree = _parse(expression)
     try:
@@ -53,9 +53,9 @@ def holds(expression: str, disk: Disk) -> bool | None:
     return value if isinstance(value, bool) else None
 
 
-def fits(expression: str, disk: Disk) -> bool:
+def surely_matches(expression: str, disk: Disk) -> bool:
     """Return whether a disk certainly matches, or is the disk that the expression identifies."""
-    value, required = holds(expression, disk), meant(expression)
+    value, required = evaluate_selector(expression, disk), required_attributes(expression)
     is_identified = any(
         required.get(key) is not None and required.get(key) == disk.get(key) for key in (*IDENTIFYING, "symlinks")
     )
@@ -64,18 +64,18 @@ def fits(expression: str, disk: Disk) -> bool:
 
 def is_unique_selector(expression: str) -> bool:
     """Return whether the expression requires a specific serial number, ID, bus path or symlink."""
-    return holds(expression, {**dict.fromkeys(IDENTIFYING, _NO_DISK), "symlinks": ()}) is False
+    return evaluate_selector(expression, {**dict.fromkeys(IDENTIFYING, _NO_DISK), "symlinks": ()}) is False
 
 
 def mentions(expression: str, name: str) -> bool:
     """Return whether an expression uses an identifier."""
     try:
-        return ("name", name) in tokens(expression)
-    except ReadError:
+        return ("name", name) in tokenize(expression)
+    except CelError:
         return False
 
 
-def meant(expression: str) -> Disk:
+def required_attributes(expression: str) -> Disk:
     """Return the attributes that an expression compares with a string, which describe its intended disk."""
     attributes: dict[str, Any] = {}
     for node in ast.walk(_parse(expression) or ast.Constant(None)):
@@ -92,10 +92,11 @@ def _parse(expression: str) -> ast.expr | None:
     """Parse an expression as Python. Return None if it cannot be parsed."""
     try:
         words = [
-            _PYTHON_TOKENS.get(text, text.rstrip("uU") if kind == "uint" else text) for kind, text in tokens(expression)
+            _PYTHON_TOKENS.get(text, text.rstrip("uU") if kind == "uint" else text)
+            for kind, text in tokenize(expression)
         ]
         return ast.parse(" ".join(words), mode="eval").body
-    except (ReadError, SyntaxError, ValueError, RecursionError, MemoryError):
+    except (CelError, SyntaxError, ValueError, RecursionError, MemoryError):
         return None
 
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import Final
-from talos_stacks.machineconfig.paths import MAIN, Path, written
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path
 from talos_stacks.machinery.values import get
 
 _CONTROL_PLANE_PODS = tuple(
@@ -13,7 +13,7 @@ _CONTROL_PLANE_PODS = tuple(
 _REQUIRED_KEYS: tuple[Path, ...] = (("metadata", "name"), ("spec", "containers"))
 
 
-def check_static_pod_fields(final: Final) -> Iterator[Finding]:
+def check_static_pod_fields(final: FinalConfig) -> Iterator[Finding]:
     """Reject a static pod that lacks a name, containers or images, because the kubelet then rejects all static pods."""
     for title, path, pod in (
         *final.all_at("machine", "pods", "*"),
@@ -24,11 +24,11 @@ def check_static_pod_fields(final: Final) -> Iterator[Finding]:
         for index, container in enumerate(containers if isinstance(containers, list) else ()):
             missing += [("spec", "containers", index, key) for key in ("name", "image") if not get(container, key)]
         for place in missing:
-            message = f"a static pod has no {written(MAIN, place)}, so the kubelet rejects all static pods"
+            message = f"a static pod has no {format_config_path(MAIN, place)}, so the kubelet rejects all static pods"
             yield final.finding(message, "add it, or remove the pod", title=title, path=path)
 
 
-def check_static_pod_names(final: Final) -> Iterator[Finding]:
+def check_static_pod_names(final: FinalConfig) -> Iterator[Finding]:
     """Reject a static pod named like another one or like a control plane pod, because only one of them runs."""
     first_by_name: dict[tuple[str, str], tuple[str, Path]] = dict.fromkeys(
         _CONTROL_PLANE_PODS if final.node.is_controlplane else (), ("", ())
@@ -41,6 +41,6 @@ def check_static_pod_names(final: Final) -> Iterator[Finding]:
         name = str(fields.get("namespace", "default")), str(fields.get("name", ""))
         other, other_path = first_by_name.setdefault(name, (title, place))
         if name[1] and (other, other_path) != (title, place):  # the static-pod check reports a missing name
-            first = f"at {final.place_of(other_path, other)}" if other else "by Talos"
+            first = f"at {final.source_of(other_path, other)}" if other else "by Talos"
             message = f"static pod {'/'.join(name)} is already defined {first}, and the kubelet runs only one"
             yield final.finding(message, "use another name", title=title, path=place)

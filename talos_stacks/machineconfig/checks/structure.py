@@ -4,17 +4,17 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import lru_cache
 
-from talos_stacks.findings import Finding, Path, nearest, written
+from talos_stacks.findings import Finding, Path, format_path, nearest
 from talos_stacks.machineconfig.checks.collisions import CONFLICTING_FIELDS
 from talos_stacks.machineconfig.checks.contract_format import REPLACEMENT_ADVICE
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
-from talos_stacks.machineconfig.checks.typed import struct_of, typed, without_deletions, without_directives
+from talos_stacks.machineconfig.checks.typed import struct_of, typed_entries, without_deletions, without_directives
 from talos_stacks.machineconfig.deletes import DELETE, PATCH
 from talos_stacks.machineconfig.documents import parse
-from talos_stacks.machineconfig.placeholder import holds_placeholder
+from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.contract import release_of
-from talos_stacks.machinery.decode import Reading, decode
-from talos_stacks.machinery.fields import field_of
+from talos_stacks.machinery.decode import DecodeState, decode
+from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.machinery.problems import Problem
 from talos_stacks.machinery.structure import DOCUMENTS, ListOf, MapOf, Release, Scalar, Struct, Type
 
@@ -41,10 +41,10 @@ def check_document_kinds(node_patches: NodePatches) -> Iterator[Finding]:
         struct = DOCUMENTS.get(kind.text)
         if struct is None:
             suggestion = _nearest_kind(kind.text)
-            cure = f'did you mean "{suggestion}"?' if suggestion else "see the Talos configuration reference"
-            yield node_patches.finding(part, kind, f"unknown document kind {part.shown(kind)}", cure)
+            hint = f'did you mean "{suggestion}"?' if suggestion else "see the Talos configuration reference"
+            yield node_patches.finding(part, kind, f"unknown document kind {part.format_value(kind)}", hint)
         elif version.text != "v1alpha1":
-            message = f"unsupported apiVersion {part.shown(version)} for {part.title}"
+            message = f"unsupported apiVersion {part.format_value(version)} for {part.title}"
             yield node_patches.finding(part, version, message, "use apiVersion: v1alpha1")
         elif release < struct.since and kind.text != "HostnameConfig":  # host-name has a more specific message
             since, running = f"{struct.since[0]}.{struct.since[1]}", node_patches.topology.talos_of(node_patches.node)
@@ -56,19 +56,19 @@ def check_document_kinds(node_patches: NodePatches) -> Iterator[Finding]:
 def _equivalent_fields(part: PatchPart) -> tuple[str, ...]:
     """Return the v1alpha1 fields for a document's keys, or else all the fields that its kind replaces."""
     kind = part.document.kind
-    by_key = [field_of(kind, tuple(map(str, key.path))) for key in part.document.root.keys]
+    by_key = [v1alpha1_field_of(kind, tuple(map(str, key.path))) for key in part.document.root.keys]
     replaced = [field for field, advice in REPLACEMENT_ADVICE.items() if kind in advice]
     replaced += [field for other, field in CONFLICTING_FIELDS if other == kind]
     replaced += [_EQUIVALENT_FIELDS[kind]] if kind in _EQUIVALENT_FIELDS else []
-    return tuple(dict.fromkeys(written(field) for field in (*filter(None, by_key),) or replaced))
+    return tuple(dict.fromkeys(format_path(field) for field in (*filter(None, by_key),) or replaced))
 
 
 def check_unknown_keys(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a key that the node's Talos release does not support."""
     for part, problem, is_unknown in _decode_problems(node_patches):
         if is_unknown:
-            cure = _nesting_hint(part, problem.path) or _spelling_hint(struct_of(part.document), problem.path)
-            yield _finding(node_patches, part, problem, cure or "remove it")
+            hint = _nesting_hint(part, problem.path) or _spelling_hint(struct_of(part.document), problem.path)
+            yield _finding(node_patches, part, problem, hint or "remove it")
 
 
 def check_patch_directives(node_patches: NodePatches) -> Iterator[Finding]:
@@ -76,7 +76,7 @@ def check_patch_directives(node_patches: NodePatches) -> Iterator[Finding]:
     for part in node_patches.parts:
         for entry in part.document.root.walk() if PATCH in part.patch.text else ():
             if entry.path[-1:] == (PATCH,) and entry.text != DELETE:
-                message = f"unknown directive {PATCH}: {part.shown(entry) or 'a map or a list'}"
+                message = f"unknown directive {PATCH}: {part.format_value(entry) or 'a map or a list'}"
                 yield node_patches.finding(
                     part, entry, message, "use $patch: delete to delete, or remove $patch to merge"
                 )
@@ -90,17 +90,17 @@ def check_value_types(node_patches: NodePatches) -> Iterator[Finding]:
             yield replace(finding, message=f"{finding.message}, not {finding.value}") if finding.value else finding
 
 
-def _finding(node_patches: NodePatches, part: PatchPart, problem: Problem, cure: str) -> Finding:
+def _finding(node_patches: NodePatches, part: PatchPart, problem: Problem, hint: str) -> Finding:
     entry = next((child for child in part.document.root.walk() if child.path == problem.path), None)
-    finding = node_patches.finding(part, entry, problem.message, cure)
-    return replace(finding, place=replace(finding.place, line=part.patch.line(problem.line), path=problem.path))
+    finding = node_patches.finding(part, entry, problem.message, hint)
+    return replace(finding, location=replace(finding.location, line=part.patch.line(problem.line), path=problem.path))
 
 
 def _is_secret_placeholder(part: PatchPart, problem: Problem) -> bool:
     """Return whether a value is a secret placeholder, whose real format is not known yet."""
-    for entry, kind, _ in typed(part.document):
+    for entry, kind, _ in typed_entries(part.document):
         if entry.path == problem.path:
-            return holds_placeholder(entry.text) and isinstance(kind, Scalar)
+            return has_placeholder(entry.text) and isinstance(kind, Scalar)
     return False
 
 
@@ -119,15 +119,15 @@ def _decode_document(text: str, index: int, release: Release) -> tuple[tuple[Pro
     if struct is None:
         return ()
     retained, whole = without_deletions(document.root.node), without_directives(document.root.node)
-    reading = key_reading = Reading(release)
+    reading = key_reading = DecodeState(release)
     if retained is not None:
         decode(struct, retained, (), reading)
     if retained is not whole:  # keys inside deleted sections must be valid too
-        key_reading = Reading(release)
+        key_reading = DecodeState(release)
         decode(struct, whole, (), key_reading)
     # The kind-and-version check reports an apiVersion without a kind.
-    unknown = (problem for problem in key_reading.unknown if problem.path != ("apiVersion",))
-    return (*((problem, False) for problem in reading.wrong), *((problem, True) for problem in unknown))
+    unknown = (problem for problem in key_reading.unknown_keys if problem.path != ("apiVersion",))
+    return (*((problem, False) for problem in reading.type_errors), *((problem, True) for problem in unknown))
 
 
 def _nearest_kind(name: str) -> str:

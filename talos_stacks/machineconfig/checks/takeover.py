@@ -2,23 +2,23 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.compatibility import etcd_fault
+from talos_stacks.compatibility import kubeadm_etcd_error
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machineconfig.checks.configuration import Final
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
 
 
-def check_etcd_version(final: Final) -> Iterator[Finding]:
+def check_etcd_version(final: FinalConfig) -> Iterator[Finding]:
     """Reject a migration unless Talos's etcd has the same minor version as kubeadm's etcd, or the next one."""
     topology, talos = final.topology, final.topology.talos_of(final.node)
     if topology.kubeadm is None or not final.node.is_controlplane or final.find("cluster", "etcd", "image"):
         return
-    if problem := etcd_fault(talos, topology.versions.kubernetes):
+    if problem := kubeadm_etcd_error(talos, topology.versions.kubernetes):
         yield Finding.at(topology.place_of_talos(final.node), talos, *problem)
 
 
-def check_etcd_backup(final: Final) -> Iterator[Finding]:
+def check_etcd_backup(final: FinalConfig) -> Iterator[Finding]:
     """Reject a kubeadm migration that has no backup location for an etcd snapshot."""
     if final.topology.kubeadm and final.topology.backup is None:
         message = "is missing, and without an etcd snapshot a failed migration cannot be recovered"
-        cure = "add it as `talos-stacks etcd key` shows, or waive this check if you take your own snapshots"
-        yield Finding.at(("backup",), NOTHING, message, cure)
+        hint = "add it as `talos-stacks etcd key` shows, or waive this check if you take your own snapshots"
+        yield Finding.at(("backup",), NOTHING, message, hint)

@@ -13,9 +13,9 @@ from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from pathlib import Path
 
-from talos_stacks.findings import Finding, path_of
-from talos_stacks.machineconfig.checks.configuration import Final
-from talos_stacks.machineconfig.placeholder import put_in
+from talos_stacks.findings import Finding, parse_path
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.placeholder import substitute_secrets
 from talos_stacks.machinery.problems import Problem
 from talos_stacks.topology.platforms import PLATFORMS
 
@@ -31,7 +31,7 @@ _PLACE = re.compile(r"(?:machine|cluster)\.[\w.\[\]-]*")
 _VERSION = re.compile(r"v(\d+)\.(\d+)\.\d+")
 
 
-def check_with_talosctl(finals: Iterable[Final]) -> Iterator[Finding]:
+def check_with_talosctl(finals: Iterable[FinalConfig]) -> Iterator[Finding]:
     """Reject a config that fails talosctl validate, if talosctl is on PATH and is not older than the cluster."""
     program = shutil.which("talosctl")
     finals = tuple(finals)
@@ -48,17 +48,17 @@ def check_with_talosctl(finals: Iterable[Final]) -> Iterator[Finding]:
         for problem in cache[mode, text]:
             match = _PLACE.search(problem)
             quoted = _QUOTED.findall(problem)
-            place = path_of(match[0]) if match else ()
-            yield final.refused(Problem(problem, path=place, value=quoted[0] if quoted else ""))
+            place = parse_path(match[0]) if match else ()
+            yield final.from_problem(Problem(problem, path=place, value=quoted[0] if quoted else ""))
 
 
-def _definite_problems(program: str, mode: str, final: Final) -> tuple[str, ...]:
+def _definite_problems(program: str, mode: str, final: FinalConfig) -> tuple[str, ...]:
     """Return the problems that remain with every sample value, since the format of the real secrets is unknown."""
     names = {name for patch in final.patches for name in patch.secrets}
     problems = _problems(program, mode, final.text)
     for sample in _SAMPLE_VALUES if names else ():
         if problems:
-            remaining = _problems(program, mode, put_in(final.text, dict.fromkeys(names, sample)))
+            remaining = _problems(program, mode, substitute_secrets(final.text, dict.fromkeys(names, sample)))
             problems = tuple(problem for problem in problems if problem in remaining)
     return problems
 
@@ -96,7 +96,7 @@ def _client_version(program: str) -> tuple[int, int]:
     return (int(match[1]), int(match[2])) if match else (0, 0)
 
 
-def _required_version(final: Final) -> tuple[int, int]:
+def _required_version(final: FinalConfig) -> tuple[int, int]:
     version = final.topology.talos_of(final.node)
     return version.major, version.minor
 

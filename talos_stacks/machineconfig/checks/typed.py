@@ -5,7 +5,7 @@ from copy import copy
 
 from talos_stacks.machineconfig.deletes import DELETE, PATCH
 from talos_stacks.machineconfig.documents import Document, Entry
-from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Anything, Field, ListOf, MapOf, Scalar, Struct, Type
+from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, AnyMap, Field, ListOf, MapOf, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNode, SequenceNode
 
 
@@ -16,7 +16,7 @@ def struct_of(document: Document) -> Struct | None:
     return V1ALPHA1 if document.is_main else DOCUMENTS.get(document.kind)
 
 
-def typed(document: Document) -> Iterator[tuple[Entry, Type, Field | None]]:
+def typed_entries(document: Document) -> Iterator[tuple[Entry, Type, Field | None]]:
     """Yield every value that has a Talos type, with that type and its field, in document order."""
     struct = struct_of(document)
     if struct is not None:
@@ -40,7 +40,7 @@ def _child_type(kind: Type, child: Entry, field: Field | None) -> tuple[Type | N
         return kind.item, field
     if isinstance(kind, MapOf) and isinstance(key, str) and key != PATCH:
         return kind.item, field
-    if isinstance(kind, Anything):
+    if isinstance(kind, AnyMap):
         return kind, field
     # An argument may have a list of values.
     return (kind, field) if isinstance(kind, Scalar) and isinstance(key, int) else (None, None)

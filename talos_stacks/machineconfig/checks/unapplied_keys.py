@@ -5,13 +5,13 @@ from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from talos_stacks.findings import Finding, Path, Place, join_names
+from talos_stacks.findings import Finding, Location, Path, join_names
 from talos_stacks.machineconfig.built_in import built_in_patches, patch_id
-from talos_stacks.machineconfig.checks.configuration import Final, made
+from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, Form, Setting, managed_fields
-from talos_stacks.machineconfig.checks.waivers import waived
-from talos_stacks.machineconfig.model import in_patches
-from talos_stacks.machineconfig.paths import MAIN, written
+from talos_stacks.machineconfig.checks.waivers import is_waived
+from talos_stacks.machineconfig.model import project_path
+from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machineconfig.templates.context import NodeFacts
 
@@ -29,7 +29,7 @@ class _Cause:
 
 
 def check_stack_keys(
-    finals: Iterable[Final], patch_errors: Sequence[Finding], config_errors: Sequence[Finding], sources: Sources
+    finals: Iterable[FinalConfig], patch_errors: Sequence[Finding], config_errors: Sequence[Finding], sources: Sources
 ) -> tuple[list[Finding], Mapping[Finding, Finding]]:
     """Verify the stack keys against the final configs.
 
@@ -44,7 +44,7 @@ def check_stack_keys(
     """
     by_node: dict[str, list[Finding]] = {}
     for error in (*patch_errors, *config_errors):
-        for name in error.place.nodes:
+        for name in error.location.nodes:
             by_node.setdefault(name, []).append(error)
     findings: list[Finding] = []
     replacements: dict[Finding, Finding] = {}
@@ -59,9 +59,9 @@ def check_stack_keys(
 class _NodeCheck:
     """The verification of one node. It regenerates configs only to explain a missing setting."""
 
-    def __init__(self, final: Final, errors: Sequence[Finding], sources: Sources) -> None:
+    def __init__(self, final: FinalConfig, errors: Sequence[Finding], sources: Sources) -> None:
         self._final, self._errors, self._sources = final, errors, sources
-        self._partial_configs: dict[int, Final | Finding] = {}
+        self._partial_configs: dict[int, FinalConfig | Finding] = {}
         self.replacements: dict[Finding, Finding] = {}
 
     def findings(self) -> list[Finding]:
@@ -80,8 +80,8 @@ class _NodeCheck:
         keys = list(dict.fromkeys(setting.key for setting in settings))
         title, path = self._locate(settings[0].forms[0])
         subject = f"stack key {keys[0]} does" if len(keys) == 1 else f"stack keys {join_names(keys)} do"
-        message = f"{subject} not reach {written(title, path)}: {cause.problem}"
-        place = Place(cause.file, None, path, title, (self._final.node.name,))
+        message = f"{subject} not reach {format_config_path(title, path)}: {cause.problem}"
+        place = Location(cause.file, None, path, title, (self._final.node.name,))
         return Finding(place, message, f"{cause.fix}, or waive this check", check=check)
 
     def _unreported_cause(self, setting: Setting) -> _Cause | None:
@@ -90,14 +90,14 @@ class _NodeCheck:
             return None
         topology = self._final.topology
         related = list(self._related_errors(setting))
-        if not all(waived(topology, error) for error in related):
+        if not all(is_waived(topology, error) for error in related):
             return None
         cause = self._cause(setting)
         if setting.is_implied and _IMPORTED_PATCH.search(cause.file):
             return None
         # A waiver for the same file and path already accepts this. An error in the file has to be fixed first.
         is_reported = any(
-            error.place.file == cause.file and (error in related or not waived(topology, error))
+            error.location.file == cause.file and (error in related or not is_waived(topology, error))
             for error in self._errors
         )
         return None if is_reported else cause
@@ -110,22 +110,22 @@ class _NodeCheck:
             return False
         for error in errors:
             message = f"{error.message} (stack key {setting.key}): {cause.problem}"
-            place = replace(error.place, file=cause.file, line=None)
-            self.replacements.setdefault(error, replace(error, place=place, message=message, cure=cause.fix))
+            place = replace(error.location, file=cause.file, line=None)
+            self.replacements.setdefault(error, replace(error, location=place, message=message, hint=cause.fix))
         return True
 
     @staticmethod
     def _has_no_culprit(error: Finding, setting: Setting) -> bool:
         """Return whether an error is located in no file, or in a built-in patch that only set a neighboring value."""
-        source = error.place.file.removeprefix(in_patches(""))
+        source = error.location.file.removeprefix(project_path(""))
         return not source or (source in built_in_patches() and source != setting.patch)
 
     def _related_errors(self, setting: Setting) -> Iterator[Finding]:
         places = [self._locate(form) for form in setting.forms] if self._errors else []
-        return (error for error in self._errors if any(_overlaps(error.place, *place) for place in places))
+        return (error for error in self._errors if any(_overlaps(error.location, *place) for place in places))
 
     def _locate(self, form: Form) -> tuple[str, Path]:
-        return self._final.place(form.path) if form.document == MAIN else (form.document, form.path)
+        return self._final.locate(form.path) if form.document == MAIN else (form.document, form.path)
 
     def _cause(self, setting: Setting) -> _Cause:
         patches = self._final.patches
@@ -135,37 +135,37 @@ class _NodeCheck:
             counts = range(count + 1, len(patches))
             index = count + bisect_left(counts, True, key=lambda number: not self._has_setting_after(number, setting))
             return _Cause(patches[index].file, "this patch changes or deletes it", "remove that from the patch")
-        fallback = _Cause(in_patches(setting.patch), "this patch does not set it", "restore the patch")
+        fallback = _Cause(project_path(setting.patch), "this patch does not set it", "restore the patch")
         return self._replacement(setting.patch) or fallback
 
     def _has_setting_after(self, count: int, setting: Setting) -> bool:
         """Return whether the config has a setting after the first ``count`` patches."""
         final = self._final
         if count not in self._partial_configs:
-            self._partial_configs[count] = made(final.topology, final.node, final.patches[:count])
+            self._partial_configs[count] = build_final_config(final.topology, final.node, final.patches[:count])
         partial = self._partial_configs[count]
-        return isinstance(partial, Final) and setting.is_in(partial.configuration)
+        return isinstance(partial, FinalConfig) and setting.is_in(partial.configuration)
 
     def _replacement(self, built_in: str) -> _Cause | None:
         """Return how the project disables, lacks or overrides a built-in patch, or None if the patch is intact."""
         sources, name = self._sources, patch_id(built_in)
         folder = built_in.rpartition("/")[0]
         if marker := sources.disabled_in(folder).get(name):
-            return _Cause(in_patches(marker), f"this file disables the built-in patch {built_in}", "delete this file")
+            return _Cause(project_path(marker), f"this file disables the built-in patch {built_in}", "delete this file")
         path, source = next((file for file in sources.files(folder) if patch_id(file[1]) == name), (None, built_in))
         original = built_in_patches().get(built_in)
         if path is None:
             fix = "run `talos-stacks update`" if original else "restore the file"
             return _Cause(
-                in_patches(source), "this patch is missing from the project's copies of the built-in patches", fix
+                project_path(source), "this patch is missing from the project's copies of the built-in patches", fix
             )
         if original is None or path == original or sources.text(path) == sources.text(original):
             return None
         fix = "delete this file to use the built-in patch" if sources.inherits else "run `talos-stacks update`"
-        return _Cause(in_patches(source), "this file replaces the built-in patch", f"add the setting to it, or {fix}")
+        return _Cause(project_path(source), "this file replaces the built-in patch", f"add the setting to it, or {fix}")
 
 
-def _overlaps(place: Place, title: str, path: Path) -> bool:
+def _overlaps(place: Location, title: str, path: Path) -> bool:
     """Return whether a finding is at, above or below a path. ``title`` can also be a document kind."""
     if title not in (place.document, place.document.partition("/")[0]) or (title == MAIN and not place.path):
         return False

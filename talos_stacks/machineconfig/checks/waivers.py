@@ -6,7 +6,7 @@ from talos_stacks.findings import Finding, nearest
 from talos_stacks.topology import Topology, Waiver
 
 
-def waived(topology: Topology, finding: Finding) -> bool:
+def is_waived(topology: Topology, finding: Finding) -> bool:
     """Return whether the stack file waives a finding. A finding without a check id cannot be waived."""
     return any(_covers(waiver, finding) for waiver in topology.waivers)
 
@@ -23,13 +23,13 @@ def check_waivers(
         path = ("waivers", index, "check")
         if waiver.check not in checks:
             suggestion = nearest(waiver.check, checks)
-            cure = f'did you mean "{suggestion}"?' if suggestion else "use the id in brackets at the end of the finding"
-            yield Finding.at(path, waiver.check, "is not a known check id", cure)
+            hint = f'did you mean "{suggestion}"?' if suggestion else "use the id in brackets at the end of the finding"
+            yield Finding.at(path, waiver.check, "is not a known check id", hint)
         elif waiver.check in completed and not any(_covers(waiver, finding) for finding in findings):
             scope = f" for {waiver.node}" if waiver.node else ""
             yield Finding.at(path, waiver.check, f"matches no finding{scope}", "remove the waiver")
 
 
 def _covers(waiver: Waiver, finding: Finding) -> bool:
-    in_scope = waiver.node is None or waiver.node in finding.place.nodes
+    in_scope = waiver.node is None or waiver.node in finding.location.nodes
     return bool(finding.check) and waiver.check == finding.check and in_scope

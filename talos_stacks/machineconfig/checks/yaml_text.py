@@ -4,12 +4,12 @@ import re
 from collections.abc import Iterator
 from functools import lru_cache
 
-from talos_stacks.findings import Finding, Place, written
+from talos_stacks.findings import Finding, Location, format_path
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.documents import parse
 from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.templates.context import HOSTNAME_DOCUMENT
+from talos_stacks.machineconfig.templates.context import HOSTNAME_DOCUMENT_CONTRACT
 from talos_stacks.machinery.errors import ConfigError
 
 _FRAGMENT_HINT = "write it as a strategic merge patch, such as machine: {install: {disk: /dev/vda}}"
@@ -47,7 +47,7 @@ def check_duplicate_keys(node_patches: NodePatches) -> Iterator[Finding]:
     for part in node_patches.parts:
         for entry, first in part.document.duplicate_keys:
             line = part.patch.line(first)
-            message = f"duplicate key {written(entry.path)}, first set on line {line}"
+            message = f"duplicate key {format_path(entry.path)}, first set on line {line}"
             yield node_patches.finding(part, entry, message, "remove one of them")
 
 
@@ -65,10 +65,10 @@ def check_json_patch(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a JSON patch from contract v1.12 on, because Talos cannot apply one to a multi-document config."""
     contract = node_patches.topology.versions.contract
     for part in node_patches.parts:
-        if _is_json_patch(part) and contract >= HOSTNAME_DOCUMENT:
+        if _is_json_patch(part) and contract >= HOSTNAME_DOCUMENT_CONTRACT:
             message = (
                 f"is a JSON patch, which Talos cannot apply to the multi-document configs of contract"
-                f" {HOSTNAME_DOCUMENT} and later (using {contract})"
+                f" {HOSTNAME_DOCUMENT_CONTRACT} and later (using {contract})"
             )
             yield node_patches.finding(part, None, message, _FRAGMENT_HINT)
 
@@ -93,8 +93,8 @@ def is_empty(text: str) -> bool:
         return False
 
 
-def _location(node_patches: NodePatches, patch: Patch, line: int | None) -> Place:
-    return Place(patch.file, patch.line(line), nodes=(node_patches.node.name,))
+def _location(node_patches: NodePatches, patch: Patch, line: int | None) -> Location:
+    return Location(patch.file, patch.line(line), nodes=(node_patches.node.name,))
 
 
 def _is_json_patch(part: PatchPart) -> bool:

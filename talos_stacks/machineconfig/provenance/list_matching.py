@@ -2,14 +2,14 @@
 
 from typing import Any
 
-from talos_stacks.machinery.merge import matches
+from talos_stacks.machinery.merge import is_same_item
 from talos_stacks.machinery.structure import ListOf, Type
 
 Pairs = list[tuple[int | None, int | None]]
 """For each entry of the resulting list, its index in the previous list and its index in the patch."""
 
 
-def pairs_of(kind: Type, before: list[Any], after: list[Any], patch: list[Any] | None) -> Pairs:
+def match_entries(kind: Type, before: list[Any], after: list[Any], patch: list[Any] | None) -> Pairs:
     """Pair each entry of ``after`` with its source. ``patch`` is the patch's list, or None if the patch has none."""
     pairs = _deletion_pairs(before, after) if patch is None else _merge_pairs(kind, before, patch)
     if len(pairs) != len(after):
@@ -28,7 +28,11 @@ def _merge_pairs(kind: Type, before: list[Any], patch: list[Any]) -> Pairs:
         if isinstance(kind, ListOf) and kind.key:
             keys = kind.key.split("|")
             match = next(
-                (position for position, other in enumerate(merged) if other and item and matches(keys, other, item)),
+                (
+                    position
+                    for position, other in enumerate(merged)
+                    if other and item and is_same_item(keys, other, item)
+                ),
                 None,
             )
         if match is None:

@@ -1,40 +1,40 @@
 """Look up the file and line that set a config field of a node in a plan."""
 
-from talos_stacks.findings import written
-from talos_stacks.machineconfig.generation import arguments, given
-from talos_stacks.machineconfig.paths import MAIN, find
+from talos_stacks.findings import format_path
+from talos_stacks.machineconfig.generation import argument_sources, generate_args
+from talos_stacks.machineconfig.paths import MAIN, find_path
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machineconfig.plan import Plan
-from talos_stacks.machineconfig.provenance.origins import Origins, origins
+from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
 from talos_stacks.machineconfig.provenance.trace import Origin
 from talos_stacks.machinery import ConfigError
 
 
-class Causes:
+class SourceLookup:
     """Finds the source of config fields. A node's origins are computed on its first lookup."""
 
     def __init__(self, plan: Plan, stack: str) -> None:
         self._plan, self._file = plan, f"Pulumi.{stack}.yaml"
         self._origins: dict[str, Origins | None] = {}
 
-    def of(self, name: str, place: str) -> str:
+    def source_of(self, name: str, place: str) -> str:
         """Return the file and line that last set or deleted a node's field, or a note that no file does."""
         if name not in self._origins:
             self._origins[name] = self._compute(name)
         node_origins = self._origins[name]
         if node_origins is None:
             return "machine configuration"
-        title, path = find(node_origins.documents, place) or (MAIN, tuple(place.split(".")))
+        title, path = find_path(node_origins.documents, place) or (MAIN, tuple(place.split(".")))
         return str(node_origins.origin(title, path) or "no file sets it")
 
     def _compute(self, name: str) -> Origins | None:
         plan, node = self._plan, self._plan.topology.node(name)
         files = {
-            path: Origin("", title=f"{self._file}, {written(keys[0])}")
-            for path, keys in given(plan.topology, node).items()
+            path: Origin("", title=f"{self._file}, {format_path(keys[0])}")
+            for path, keys in argument_sources(plan.topology, node).items()
         }
         try:
             patches = plan.patches[name]
-            return origins(arguments(plan.topology, node, patches, placeholder_bundle()), patches, files)
+            return trace_origins(generate_args(plan.topology, node, patches, placeholder_bundle()), patches, files)
         except ConfigError:  # generating the config can require a real secret, and the plan has only placeholders
             return None

@@ -7,11 +7,11 @@ from typing import Any
 
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import Path, leaves, title_of, value_at
-from talos_stacks.machineconfig.provenance.trace import MISSING, Cursor, History, Origin, Step, Steps, Trace
+from talos_stacks.machineconfig.provenance.trace import MISSING, Cursor, History, Origin, Trace, ValueEvent, ValueEvents
 from talos_stacks.machinery import GenerateArgs
-from talos_stacks.machinery.deletions import Deletion, take_deletions
-from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, top_value
-from talos_stacks.machinery.generate import base_of
+from talos_stacks.machinery.deletions import Deletion, extract_deletions
+from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, top_level_value
+from talos_stacks.machinery.generate import unpatched_documents
 from talos_stacks.machinery.patches import Patch as ParsedPatch
 from talos_stacks.machinery.patches import apply_patches, read_patch
 from talos_stacks.machinery.structure import is_named
@@ -27,13 +27,13 @@ class Origins:
 
     documents: Mapping[str, Any] = field(repr=False)
     """The config's values as Talos writes them, by document title."""
-    removed: tuple[tuple[str, Path, Steps], ...] = field(repr=False)
+    removed: tuple[tuple[str, Path, ValueEvents], ...] = field(repr=False)
     """The title, path and steps of each value that was deleted and not set again. The deletion is the last step."""
     base: Origin
     """The origin of values that no patch changed."""
     _histories: Mapping[str, History] = field(repr=False)
 
-    def steps(self, title: str, path: Path) -> Steps:
+    def steps(self, title: str, path: Path) -> ValueEvents:
         """Return the history of one scalar, empty map or empty list. The last step determines the value.
 
         Raises LookupError if the value does not exist.
@@ -46,7 +46,7 @@ class Origins:
             inside = isinstance(part, int) and part < len(history.items)
             history = history.items[int(part)] if inside else history.keys.get(str(part))
         # Talos writes some unset keys as an empty list.
-        return history.steps if history is not None and history.steps else (Step(self.base, value),)
+        return history.steps if history is not None and history.steps else (ValueEvent(self.base, value),)
 
     def origin(self, title: str, path: Path) -> Origin | None:
         """Return what set or deleted a value, or None. For a map or list, use its first value."""
@@ -59,14 +59,14 @@ class Origins:
             ]
             return deletions[-1][-1].origin if deletions else None
 
-    def all(self) -> Iterator[tuple[str, Path, Any, Steps]]:
+    def all(self) -> Iterator[tuple[str, Path, Any, ValueEvents]]:
         """Yield every value with its title, path and steps."""
         for title, values in self.documents.items():
             for path, value in leaves(values):
                 yield title, path, value, self.steps(title, path)
 
 
-def origins(args: GenerateArgs, patches: Sequence[Patch], given: Mapping[Path, Origin] = _NO_ORIGINS) -> Origins:
+def trace_origins(args: GenerateArgs, patches: Sequence[Patch], given: Mapping[Path, Origin] = _NO_ORIGINS) -> Origins:
     """Apply ``patches`` to the base config for ``args``, and record each step. The patches in ``args`` are ignored.
 
     ``given`` overrides the origin of base values at some paths of the main document. Raises ConfigError if Talos would
@@ -81,9 +81,9 @@ class _Replay:
     def __init__(self, args: GenerateArgs, given: Mapping[Path, Origin]) -> None:
         self._lenient, self._tolerant, self._release = args.lenient, args.tolerant, args.release
         self._base = Origin("", None, f"Talos defaults for {args.machine_type}, contract {args.contract}")
-        self._documents: list[Document] = base_of(args)
+        self._documents: list[Document] = unpatched_documents(args)
         self._histories: dict[_Id, History] = {}
-        self._removed: list[tuple[str, Path, Steps]] = []
+        self._removed: list[tuple[str, Path, ValueEvents]] = []
         self._patch: Patch | None = None
         for document in self._documents:
             self._follow(document.id, MISSING, Cursor())
@@ -94,7 +94,7 @@ class _Replay:
         for patch in patches:
             self._patch = patch
             self._apply(patch.text)
-        written = {document.title: document.written(self._release) for document in self._documents if document.kind}
+        written = {document.title: document.encode(self._release) for document in self._documents if document.kind}
         histories = {document.title: self._histories[document.id] for document in self._documents if document.kind}
         return Origins(
             {title_of(values): values for values in written.values()}, tuple(self._removed), self._base, histories
@@ -128,7 +128,7 @@ class _Replay:
         title = "/".join(filter(None, target))
         trace = Trace(self._release, self._origin, partial(self._remove, title), partial(self._earlier, title))
         if document is None:
-            trace.gone(self._histories.pop(target, History()), (), cursor.line)
+            trace.record_deletion(self._histories.pop(target, History()), (), cursor.line)
             return
         history = self._histories.setdefault(target, History())
         trace.follow(document.struct, history, before, document.values, cursor)
@@ -137,10 +137,10 @@ class _Replay:
         patch = self._patch
         return Origin(patch.source, patch.line(number), is_built_in=patch.is_built_in) if patch else self._base
 
-    def _remove(self, title: str, path: Path, steps: Steps) -> None:
+    def _remove(self, title: str, path: Path, steps: ValueEvents) -> None:
         self._removed.append((title, path, steps))
 
-    def _earlier(self, title: str, path: Path) -> Steps:
+    def _earlier(self, title: str, path: Path) -> ValueEvents:
         removal = next((entry for entry in self._removed if entry[:2] == (title, path)), None)
         # A list index is not an identity: a later entry at the same index may be unrelated.
         if removal is None or not all(isinstance(part, str) for part in path):
@@ -160,7 +160,7 @@ def _set_origin(history: History, path: Path, origin: Origin) -> None:
 def _roots(nodes: list[Node]) -> Iterator[tuple[_Id, MappingNode]]:
     """Yield the root node of each document in a patch, without its deletions."""
     for node in nodes:
-        _, emptied = take_deletions(node)
+        _, emptied = extract_deletions(node)
         if isinstance(node, MappingNode) and not emptied:
-            kind = top_value(node, "kind") or V1ALPHA1_KIND
-            yield (kind, top_value(node, "name") if is_named(kind) else ""), node
+            kind = top_level_value(node, "kind") or V1ALPHA1_KIND
+            yield (kind, top_level_value(node, "name") if is_named(kind) else ""), node

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.machineconfig.paths import Path
-from talos_stacks.machineconfig.provenance.list_matching import pairs_of
-from talos_stacks.machinery.structure import Anything, ListOf, MapOf, Release, Struct, Type
+from talos_stacks.machineconfig.provenance.list_matching import match_entries
+from talos_stacks.machinery.structure import AnyMap, ListOf, MapOf, Release, Struct, Type
 from talos_stacks.machinery.yaml.load import MappingNode, Node, ScalarNode, SequenceNode
 from talos_stacks.machinery.yaml.load import line as line_of
 
@@ -47,7 +47,7 @@ class Origin:
 
 
 @dataclass(frozen=True)
-class Step:
+class ValueEvent:
     """One event in a value's history: it was set, or deleted. For a deletion, ``value`` is the old value."""
 
     origin: Origin
@@ -55,18 +55,18 @@ class Step:
     deleted: bool = False
 
 
-Steps = tuple[Step, ...]
+ValueEvents = tuple[ValueEvent, ...]
 
 
 @dataclass
 class History:
     """The steps of one value, and the histories of its children if it is a map or list."""
 
-    steps: Steps = ()
+    steps: ValueEvents = ()
     keys: dict[str, "History"] = field(default_factory=dict)
     items: list["History"] = field(default_factory=list)
 
-    def all(self, path: Path) -> list[tuple[Path, Steps]]:
+    def all(self, path: Path) -> list[tuple[Path, ValueEvents]]:
         """Return the steps of every scalar and empty container at or below ``path``."""
         if not self.keys and not self.items:
             return [(path, self.steps)]
@@ -83,7 +83,7 @@ class Cursor:
     line: int | None = None
 
     @property
-    def there(self) -> bool:
+    def has_value(self) -> bool:
         """Whether the patch has a value at this position."""
         return self.value is not MISSING
 
@@ -110,8 +110,8 @@ class Trace:
     release: Release
     origin: Callable[[int | None], Origin]
     """Returns the origin for a line of the current patch."""
-    removed: Callable[[Path, Steps], None]
-    earlier: Callable[[Path], Steps]
+    removed: Callable[[Path, ValueEvents], None]
+    earlier: Callable[[Path], ValueEvents]
     """Returns the steps of a value that was previously deleted at a path."""
 
     def follow(self, kind: Type, history: History, before: Any, after: Any, position: Cursor, path: Path = ()) -> None:
@@ -127,17 +127,17 @@ class Trace:
             before is MISSING
             or before != after
             or type(before) is not type(after)
-            or (position.there and position.value == after)
+            or (position.has_value and position.value == after)
         ):
             earlier = () if before is not MISSING else self.earlier(path)
-            history.steps = (*earlier, *history.steps, Step(self.origin(position.line), after))
+            history.steps = (*earlier, *history.steps, ValueEvent(self.origin(position.line), after))
 
-    def gone(self, history: History, path: Path, line: int | None) -> None:
+    def record_deletion(self, history: History, path: Path, line: int | None) -> None:
         """Record that every value in a history was deleted."""
         origin = self.origin(line)
         for place, steps in history.all(path):
             if steps:
-                self.removed(place, (*steps, Step(origin, steps[-1].value, deleted=True)))
+                self.removed(place, (*steps, ValueEvent(origin, steps[-1].value, deleted=True)))
 
     def _map(
         self, kind: Type, history: History, before: Mapping[str, Any], after: Any, position: Cursor, path: Path
@@ -147,19 +147,19 @@ class Trace:
             histories[key] = history.keys.get(key) or History()
             inner, replaces = _child_type(kind, key, self.release)
             cursor = position.key(key)
-            if replaces and isinstance(inner, ListOf) and not inner.key and cursor.there:
+            if replaces and isinstance(inner, ListOf) and not inner.key and cursor.has_value:
                 inner = ListOf(inner.item, inner.item_optional, "", replaces=True)
             self.follow(inner, histories[key], before.get(key, MISSING), value, cursor, (*path, key))
         for key in history.keys.keys() - after.keys():
-            self.gone(history.keys[key], (*path, key), position.line)
+            self.record_deletion(history.keys[key], (*path, key), position.line)
         history.keys = histories
 
     def _list(
         self, kind: Type, history: History, before: list[Any], after: list[Any], position: Cursor, path: Path
     ) -> None:
         patch_items = position.value if isinstance(position.value, list) else None
-        pairs = pairs_of(kind, before, after, patch_items)
-        inner: Type = kind.item if isinstance(kind, ListOf) else Anything()
+        pairs = match_entries(kind, before, after, patch_items)
+        inner: Type = kind.item if isinstance(kind, ListOf) else AnyMap()
         histories = []
         for index, (old, new) in enumerate(pairs):
             entry = history.items[old] if old is not None and old < len(history.items) else History()
@@ -169,7 +169,7 @@ class Trace:
         surviving = {old for old, _ in pairs}
         for index, entry in enumerate(history.items):
             if index not in surviving:
-                self.gone(entry, (*path, index), position.line)
+                self.record_deletion(entry, (*path, index), position.line)
         history.items = histories
 
 
@@ -177,5 +177,5 @@ def _child_type(kind: Type, key: str, release: Release) -> tuple[Type, bool]:
     """Return the type at a key, and whether a patch replaces that value instead of merging into it."""
     if isinstance(kind, Struct):
         field = kind.at(release).get(key)
-        return (field.type, field.replaces) if field else (Anything(), False)
-    return (kind.item if isinstance(kind, MapOf) else Anything()), False
+        return (field.type, field.replaces) if field else (AnyMap(), False)
+    return (kind.item if isinstance(kind, MapOf) else AnyMap()), False

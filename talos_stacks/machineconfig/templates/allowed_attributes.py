@@ -36,7 +36,7 @@ CALLABLE = METHODS | frozenset(f"{_STRING_METHODS} get items keys values changed
 """Every method name that a template may call."""
 
 
-def names_of(kind: type) -> frozenset[str]:
+def allowed_names(kind: type) -> frozenset[str]:
     """Return the attributes of a class that a template may read. None of them starts with an underscore."""
     return _names_of(kind)
 

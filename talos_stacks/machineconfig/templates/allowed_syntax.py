@@ -8,9 +8,9 @@ from collections.abc import Iterable, Iterator
 
 from jinja2 import nodes
 
-from talos_stacks.findings import near
+from talos_stacks.findings import did_you_mean
 from talos_stacks.machineconfig.templates.allowed_attributes import CALLABLE
-from talos_stacks.machineconfig.templates.limits import RefusedError
+from talos_stacks.machineconfig.templates.limits import TemplateRejectedError
 
 FUNCTIONS = ("secret", "include", "range")
 EACH, SIZED, JOINED = "each item", "sized value", "joined text"
@@ -36,15 +36,15 @@ _FILTER_HINTS = {
 """The alternatives to filters that users know from other tools."""
 
 
-class ForbiddenSyntaxError(RefusedError):
+class ForbiddenSyntaxError(TemplateRejectedError):
     """A template uses syntax that is not allowed."""
 
-    def __init__(self, line: int, message: str, cure: str) -> None:
-        super().__init__(message, cure, always=True)
+    def __init__(self, line: int, message: str, hint: str) -> None:
+        super().__init__(message, hint, always=True)
         self.line = line
 
 
-def checked(template: nodes.Template) -> nodes.Template:
+def check_syntax(template: nodes.Template) -> nodes.Template:
     """Validate a template's syntax tree and add step counting to it. Raise ForbiddenSyntaxError if it is invalid."""
     pending: list[tuple[nodes.Node, int]] = [(template, 0)]
     visited: list[nodes.Node] = []
@@ -82,8 +82,8 @@ def _check_call(node: nodes.Call) -> None:
     known = name in (CALLABLE if isinstance(called, nodes.Getattr) else FUNCTIONS)
     if not known or node.dyn_args or node.dyn_kwargs:
         call = f"{name}(...)" if name else "this expression"
-        cure = f"available functions: {', '.join(FUNCTIONS)}; available methods: {', '.join(sorted(CALLABLE))}"
-        raise ForbiddenSyntaxError(node.lineno, f"{call} cannot be called in a template", cure)
+        hint = f"available functions: {', '.join(FUNCTIONS)}; available methods: {', '.join(sorted(CALLABLE))}"
+        raise ForbiddenSyntaxError(node.lineno, f"{call} cannot be called in a template", hint)
 
 
 def _check_name(node: nodes.Filter | nodes.Test) -> None:
@@ -91,9 +91,9 @@ def _check_name(node: nodes.Filter | nodes.Test) -> None:
     known = environment.filters if isinstance(node, nodes.Filter) else environment.tests  # type: ignore[union-attr]
     if node.name not in known:
         names = sorted(name for name in known if " " not in name)
-        suggestion = "" if node.name in _FILTER_HINTS else near(node.name, names)
-        cure = _FILTER_HINTS.get(node.name) or f"available {kind}s: {', '.join(names)}"
-        raise ForbiddenSyntaxError(node.lineno, f"unknown {kind} {node.name}{suggestion}", cure)
+        suggestion = "" if node.name in _FILTER_HINTS else did_you_mean(node.name, names)
+        hint = _FILTER_HINTS.get(node.name) or f"available {kind}s: {', '.join(names)}"
+        raise ForbiddenSyntaxError(node.lineno, f"unknown {kind} {node.name}{suggestion}", hint)
 
 
 def _tag_name(node: nodes.Node) -> str:

@@ -8,16 +8,16 @@ from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
 from talos_stacks.machineconfig.ingress import Ingress
-from talos_stacks.machineconfig.links import documents, interfaces, options_of, ports_of
+from talos_stacks.machineconfig.links import as_documents, as_interfaces, bond_members, bond_settings
 from talos_stacks.machineconfig.schematic import Schematic, installer
-from talos_stacks.machinery.base_in_documents import ANONYMOUS
+from talos_stacks.machinery.base_multidoc import ANONYMOUS_AUTH
 from talos_stacks.topology import Contract, Disk, Link, LocalVolume, Node, Site, SizedDisk, Topology
-from talos_stacks.topology.ip_families import is_beside
+from talos_stacks.topology.ip_families import is_on_link
 from talos_stacks.topology.link import vlan_name
 
-HOSTNAME_DOCUMENT = Contract(1, 12)
+HOSTNAME_DOCUMENT_CONTRACT = Contract(1, 12)
 """The first contract with a multi-document config, in which the hostname has its own document."""
-DOCUMENTS = Contract(1, 14)
+DOCUMENTS_CONTRACT = Contract(1, 14)
 """The first contract in which most settings are documents rather than fields of ``machine`` or ``cluster``."""
 
 _DISK_TYPE_CEL = {
@@ -54,12 +54,12 @@ class NodeFacts:
     @property
     def hostname_is_a_document(self) -> bool:
         """Whether the hostname is set in a HostnameConfig document rather than in machine.network."""
-        return self.topology.versions.contract >= HOSTNAME_DOCUMENT
+        return self.topology.versions.contract >= HOSTNAME_DOCUMENT_CONTRACT
 
     @property
     def in_documents(self) -> bool:
         """Whether the contract uses documents, such as KubeletConfig, in place of v1alpha1 fields."""
-        return self.topology.versions.contract >= DOCUMENTS
+        return self.topology.versions.contract >= DOCUMENTS_CONTRACT
 
     @property
     def site(self) -> Site:
@@ -90,9 +90,9 @@ class NodeFacts:
     @property
     def gateways(self) -> tuple[IPv4Address | IPv6Address, ...]:
         """The default gateways that are on-link for the node's networks."""
-        networks = [network for address in self.node.addresses if (network := self.topology.home_of(address))]
+        networks = [network for address in self.node.addresses if (network := self.topology.subnet_of(address))]
         return tuple(
-            gateway for gateway in self.site.gateways if any(is_beside(gateway, network) for network in networks)
+            gateway for gateway in self.site.gateways if any(is_on_link(gateway, network) for network in networks)
         )
 
     @property
@@ -116,24 +116,24 @@ class NodeFacts:
     def bond_options(self) -> dict[str, object]:
         """The options of the node's bond under Talos's names. They include the members only in the document format."""
         bond = self.link.bond if self.link else None
-        return options_of(bond, self.ports if self.in_documents else None) if bond else {}
+        return bond_settings(bond, self.ports if self.in_documents else None) if bond else {}
 
     @property
     def ports(self) -> list[dict[str, str]]:
         """A generated name and a CEL selector for each member of the node's bond."""
         bond = self.link.bond if self.link else None
-        return ports_of(bond) if bond else []
+        return bond_members(bond) if bond else []
 
     @property
     def other_interfaces(self) -> list[dict[str, Any]]:
         """The node's additional links as machine.network.interfaces entries. Empty in the document format."""
-        return [] if self.in_documents else interfaces(self.node)
+        return [] if self.in_documents else as_interfaces(self.node)
 
     @property
     def other_links(self) -> list[dict[str, Any]]:
         """The documents for the node's additional links. Empty in the v1alpha1 format."""
         primary = self.topology.interface_of(self.node)
-        return [*documents(self.node, primary)] if self.in_documents else []
+        return [*as_documents(self.node, primary)] if self.in_documents else []
 
     @property
     def addressed_link(self) -> str:
@@ -272,7 +272,7 @@ class NodeFacts:
         if oidc.groups_claim:
             mappings["groups"] = {"claim": oidc.groups_claim, "prefix": oidc.groups_prefix or ""}
         issuer = {"url": oidc.issuer, "audiences": [oidc.client_id]}
-        return {"anonymous": ANONYMOUS, "jwt": [{"issuer": issuer, "claimMappings": mappings}]}
+        return {"anonymous": ANONYMOUS_AUTH, "jwt": [{"issuer": issuer, "claimMappings": mappings}]}
 
     @property
     def system_disk(self) -> str | None:

@@ -8,7 +8,7 @@ from functools import cached_property
 from ipaddress import ip_network
 from typing import Any
 
-from talos_stacks.findings import Finding, Place
+from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.ingress import Ingress, Subnets
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.topology import Link, Waiver
@@ -110,5 +110,5 @@ def deprecation_warnings(used: Iterable[DeprecatedVariable], file: str, template
     warnings = []
     for variable in sorted(used, key=lambda variable: variable.name):
         line = next((number for number, text in enumerate(template.split("\n"), 1) if variable.name in text), None)
-        warnings.append(Finding(Place(file, line), f"{variable.name} is deprecated", f"use {variable.successor}"))
+        warnings.append(Finding(Location(file, line), f"{variable.name} is deprecated", f"use {variable.successor}"))
     return tuple(warnings)

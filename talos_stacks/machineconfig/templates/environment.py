@@ -10,7 +10,7 @@ from jinja2.ext import Extension
 from jinja2.lexer import Token, TokenStream
 
 from talos_stacks.machineconfig.templates.allowed_syntax import ForbiddenSyntaxError
-from talos_stacks.machineconfig.templates.limits import LONGEST, RefusedError, joined
+from talos_stacks.machineconfig.templates.limits import MAX_TEMPLATE_LENGTH, TemplateRejectedError, join_output
 from talos_stacks.machineconfig.templates.sandbox import Sandbox
 from talos_stacks.machineconfig.templates.undefined import NAMES, UnknownNameError
 
@@ -22,16 +22,16 @@ _MAX_LINE_LENGTH = 400
 """How many characters of a line are searched for the failing expression."""
 
 
-class TemplateFaultError(Exception):
+class TemplateRenderError(Exception):
     """An error in a template, with its line number.
 
     ``always`` means that the error occurs for every node, so the file need not be rendered again.
     """
 
-    def __init__(self, line: int | None, message: str, cure: str, *, always: bool = False) -> None:
+    def __init__(self, line: int | None, message: str, hint: str, *, always: bool = False) -> None:
         """``line`` starts at 1. It is None if the error is not at a specific line."""
         super().__init__(message)
-        self.line, self.message, self.cure, self.always = line, message, cure, always
+        self.line, self.message, self.hint, self.always = line, message, hint, always
 
 
 class _LineNumbers(Extension):
@@ -54,39 +54,39 @@ def render(source: str, name: str, values: dict[str, object]) -> tuple[str, tupl
     """
     template = _template(source, name)
     try:
-        numbered = joined(template.root_render_func(template.new_context(values)))
+        numbered = join_output(template.root_render_func(template.new_context(values)))
     except Exception as error:  # a template can raise anything
         raise _to_template_error(error, _failing_line(template, name, error.__traceback__), source) from None
     return _without_numbers(numbered)
 
 
 def _template(source: str, name: str) -> Template:
-    if len(source) > LONGEST:
-        message = f"is longer than the template limit of {LONGEST} characters"
-        cure = "move long text to files and include them, or split the template into several patches"
-        raise TemplateFaultError(None, message, cure, always=True)
+    if len(source) > MAX_TEMPLATE_LENGTH:
+        message = f"is longer than the template limit of {MAX_TEMPLATE_LENGTH} characters"
+        hint = "move long text to files and include them, or split the template into several patches"
+        raise TemplateRenderError(None, message, hint, always=True)
     try:
         return _compile(source, name)
     except ForbiddenSyntaxError as error:
-        raise TemplateFaultError(error.line, error.message or "", error.cure, always=True) from None
+        raise TemplateRenderError(error.line, error.message or "", error.hint, always=True) from None
     except TemplateSyntaxError as error:
-        raise TemplateFaultError(error.lineno, error.message or "", _SYNTAX_HINT, always=True) from None
+        raise TemplateRenderError(error.lineno, error.message or "", _SYNTAX_HINT, always=True) from None
     except Exception as error:  # Jinja itself crashes on some input, which must never end in a traceback
         message = f"is not a valid template ({type(error).__name__})"
-        raise TemplateFaultError(None, message, "fix the template", always=True) from None
+        raise TemplateRenderError(None, message, "fix the template", always=True) from None
 
 
-def _to_template_error(error: Exception, line: int | None, source: str) -> TemplateFaultError:
+def _to_template_error(error: Exception, line: int | None, source: str) -> TemplateRenderError:
     text = source.split("\n")[line - 1][:_MAX_LINE_LENGTH] if line else ""
     expressions = _expressions(text)
-    if isinstance(error, RefusedError):
-        return TemplateFaultError(line, f"{expressions}{error.message}", error.cure, always=error.always)
+    if isinstance(error, TemplateRejectedError):
+        return TemplateRenderError(line, f"{expressions}{error.message}", error.hint, always=error.always)
     if isinstance(error, UnknownNameError):
-        return TemplateFaultError(line, *error.describe(text))
+        return TemplateRenderError(line, *error.describe(text))
     if isinstance(error, TemplateError):
-        return TemplateFaultError(line, str(error.message), f"available names: {', '.join(NAMES)}")
+        return TemplateRenderError(line, str(error.message), f"available names: {', '.join(NAMES)}")
     # The error's message may quote a value, which may be a secret, so show only the error's type.
-    return TemplateFaultError(line, f"{expressions}fails ({type(error).__name__})", "fix the template")
+    return TemplateRenderError(line, f"{expressions}fails ({type(error).__name__})", "fix the template")
 
 
 @lru_cache(maxsize=1024)

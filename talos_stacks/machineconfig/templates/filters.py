@@ -14,9 +14,14 @@ from jinja2.runtime import Undefined
 from jinja2.tests import TESTS as JINJA_TESTS
 from jinja2.utils import _PassArg
 
-from talos_stacks.machineconfig.placeholder import quoted_once_more
+from talos_stacks.machineconfig.placeholder import increment_quote_depth
 from talos_stacks.machineconfig.templates.allowed_syntax import EACH, JOINED, SIZED
-from talos_stacks.machineconfig.templates.limits import Bounded, RefusedError, check_sum, in_order
+from talos_stacks.machineconfig.templates.limits import (
+    MeteredContext,
+    TemplateRejectedError,
+    check_arithmetic,
+    in_order,
+)
 
 _STANDARD_FILTERS = """abs capitalize count d default first float int items last length list lower map max min reject
     rejectattr reverse select selectattr title trim unique upper"""
@@ -35,7 +40,7 @@ _COMPARISONS = 20
 """An upper bound on how often sorting reads each item, for the largest possible list."""
 
 
-def writable(value: object) -> object:
+def require_scalar(value: object) -> object:
     """Return a value for output in ``{{ }}``. Only values with one obvious text form are allowed."""
     if type(value) is str:
         return value
@@ -46,19 +51,19 @@ def writable(value: object) -> object:
     if isinstance(value, int | float):  # these inherit object.__str__, so the test below would reject them
         return value
     if value is None:
-        raise RefusedError("has no value", "guard it with {% if %}, or set the value in the stack file")
+        raise TemplateRejectedError("has no value", "guard it with {% if %}, or set the value in the stack file")
     if isinstance(value, list | tuple | set | frozenset | Mapping):
-        raise RefusedError("is a list or a map", "use | flow, or loop over it")
+        raise TemplateRejectedError("is a list or a map", "use | flow, or loop over it")
     if callable(value) or hasattr(type(value), "model_fields") or type(value).__str__ is object.__str__:
-        raise RefusedError("has no text form", "use one of its attributes")
+        raise TemplateRejectedError("has no text form", "use one of its attributes")
     return value
 
 
 @pass_context
-def written(context: Bounded, value: object) -> object:
+def finalize_output(context: MeteredContext, value: object) -> object:
     """Return a value for output in ``{{ }}``, and charge for its size."""
-    shown = writable(value)
-    context.spend(shown, reads=False)
+    shown = require_scalar(value)
+    context.charge(shown, reads=False)
     return shown
 
 
@@ -66,7 +71,7 @@ def flow(value: object) -> str:
     """Format a value as flow-style YAML (JSON, with every string quoted). Use it for lists, maps and free text."""
     if isinstance(value, Undefined):
         str(value)  # raises
-    return quoted_once_more(_AS_JSON.encode(_plain(value)))
+    return increment_quote_depth(_AS_JSON.encode(_plain(value)))
 
 
 def _plain(value: Any) -> object:
@@ -76,50 +81,50 @@ def _plain(value: Any) -> object:
         return [_plain(item) for item in in_order(value)]
     if value is None or (isinstance(value, bool | int | float | str) and not isinstance(value, Enum)):
         return value
-    return str(writable(value))
+    return str(require_scalar(value))
 
 
 @pass_context
-def _each(context: Bounded, value: Any, weight: int) -> Any:
-    return context.each(value, weight)
+def _each(context: MeteredContext, value: Any, weight: int) -> Any:
+    return context.loop_items(value, weight)
 
 
 @pass_context
-def _sized(context: Bounded, value: Any) -> Any:
-    context.spend(value)
+def _sized(context: MeteredContext, value: Any) -> Any:
+    context.charge(value)
     return value
 
 
 @pass_context
-def _joined(context: Bounded, values: Iterable[object]) -> str:
-    texts = [str(writable(value)) for value in values]
-    context.spend(*texts, reads=False)
+def _joined(context: MeteredContext, values: Iterable[object]) -> str:
+    texts = [str(require_scalar(value)) for value in values]
+    context.charge(*texts, reads=False)
     return "".join(texts)
 
 
 @pass_context
-def _join(context: Bounded, value: Iterable[object], d: str = "", attribute: str | int | None = None) -> str:
+def _join(context: MeteredContext, value: Iterable[object], d: str = "", attribute: str | int | None = None) -> str:
     get = make_attrgetter(context.environment, attribute) if attribute is not None else None
-    texts = [str(writable(get(item) if get else item)) for item in value]
-    context.spend(*texts, steps=len(texts) * len(str(d)), reads=False)
+    texts = [str(require_scalar(get(item) if get else item)) for item in value]
+    context.charge(*texts, steps=len(texts) * len(str(d)), reads=False)
     return str(d).join(texts)
 
 
 @pass_context
-def _replace(context: Bounded, s: object, old: str, new: str, count: int = -1) -> str:
-    text = str(writable(s))
-    context.spend(steps=text.count(str(old)) * len(str(new)))
+def _replace(context: MeteredContext, s: object, old: str, new: str, count: int = -1) -> str:
+    text = str(require_scalar(s))
+    context.charge(steps=text.count(str(old)) * len(str(new)))
     return text.replace(str(old), str(new), count)
 
 
 @pass_context
-def _indent(context: Bounded, s: object, width: int | str = 4, first: bool = False, blank: bool = False) -> str:
+def _indent(context: MeteredContext, s: object, width: int | str = 4, first: bool = False, blank: bool = False) -> str:
     """Prefix each line with spaces or a string. ``first`` and ``blank`` include the first line and blank lines."""
     space = " " * min(width, _MAX_INDENT + 1) if isinstance(width, int) else str(width)
     if len(space) > _MAX_INDENT:
-        raise RefusedError("indents too far", f"indent by at most {_MAX_INDENT}")
-    lines = str(writable(s)).splitlines() or [""]
-    context.spend(steps=len(lines) * (1 + len(space)))
+        raise TemplateRejectedError("indents too far", f"indent by at most {_MAX_INDENT}")
+    lines = str(require_scalar(s)).splitlines() or [""]
+    context.charge(steps=len(lines) * (1 + len(space)))
     start = space if first else ""
     return start + "\n".join(
         line if index == 0 or not (line or blank) else space + line for index, line in enumerate(lines)
@@ -129,7 +134,7 @@ def _indent(context: Bounded, s: object, width: int | str = 4, first: bool = Fal
 def _round(value: float, precision: int = 0, method: str = "common") -> float:
     """Round a number to ``precision`` digits: to the nearest (common), up (ceil) or down (floor)."""
     if abs(precision) > _MAX_PRECISION:
-        raise RefusedError("rounds to too many digits", f"use at most {_MAX_PRECISION}")
+        raise TemplateRejectedError("rounds to too many digits", f"use at most {_MAX_PRECISION}")
     rounding: dict[str, Callable[[float], float]] = {"ceil": math.ceil, "floor": math.floor}
     if method == "common":
         return round(value, precision)
@@ -137,21 +142,21 @@ def _round(value: float, precision: int = 0, method: str = "common") -> float:
 
 
 @pass_context
-def _sum(context: Bounded, value: Iterable[Any], attribute: str | int | None = None, start: float = 0) -> float:
+def _sum(context: MeteredContext, value: Iterable[Any], attribute: str | int | None = None, start: float = 0) -> float:
     get = make_attrgetter(context.environment, attribute) if attribute is not None else None
     total = start
     for item in value:
         number = get(item) if get else item
-        check_sum("*", number, 1)
-        total += number if isinstance(number, int | float) else writable(None)  # type: ignore[operator]
+        check_arithmetic("*", number, 1)
+        total += number if isinstance(number, int | float) else require_scalar(None)  # type: ignore[operator]
     return total
 
 
 def _string(value: object) -> str:
-    return str(writable(value))
+    return str(require_scalar(value))
 
 
-_LEADING_ARGUMENTS: dict[_PassArg | None, Callable[[Bounded], tuple[object, ...]]] = {
+_LEADING_ARGUMENTS: dict[_PassArg | None, Callable[[MeteredContext], tuple[object, ...]]] = {
     None: lambda context: (),
     _PassArg.context: lambda context: (context,),
     _PassArg.eval_context: lambda context: (context.eval_ctx,),
@@ -165,15 +170,15 @@ def _counted(name: str, function: Callable[..., Any], passes: int = 1) -> Callab
     before = _LEADING_ARGUMENTS[_PassArg.from_obj(function)]
 
     @pass_context
-    def call(context: Bounded, value: Any = None, *arguments: Any, **kwargs: Any) -> Any:
+    def call(context: MeteredContext, value: Any = None, *arguments: Any, **kwargs: Any) -> Any:
         reads = name not in _SECRET_SAFE and (name not in _SECRET_SAFE_ON_LISTS or isinstance(value, str))
-        context.spend(*[value] * passes, *arguments, *kwargs.values(), reads=reads)
+        context.charge(*[value] * passes, *arguments, *kwargs.values(), reads=reads)
         if isinstance(value, set | frozenset):
             value = list(in_order(value))
         result = function(*before(context), value, *arguments, **kwargs)
         if isinstance(result, Iterator):
-            return context.each(result)
-        context.spend(result, reads=False)
+            return context.loop_items(result)
+        context.charge(result, reads=False)
         return result
 
     return call

@@ -7,13 +7,13 @@ from typing import Any
 from jinja2 import TemplateError
 from jinja2.runtime import Context, Undefined
 
-from talos_stacks.machineconfig.placeholder import holds_placeholder
+from talos_stacks.machineconfig.placeholder import has_placeholder
 
-LARGEST = 4 * 2**20
+MAX_OUTPUT_LENGTH = 4 * 2**20
 """The maximum length of a rendered file, in characters. No node accepts a larger config."""
-LONGEST = 128 * 2**10
+MAX_TEMPLATE_LENGTH = 128 * 2**10
 """The maximum length of a template, in characters. Compiling a template is much slower than reading a file."""
-STEPS = 1_000_000
+MAX_STEPS = 1_000_000
 """The maximum number of evaluation steps in one rendering, which takes under a second."""
 _MAX_INTEGER_BITS = 10_000
 _CHARACTERS_PER_STEP = 64
@@ -21,28 +21,28 @@ _UNCHANGED_HINT = "store it in the form that you need, and output it unchanged: 
 _NESTED = (list, tuple, set, frozenset)
 
 
-class RefusedError(TemplateError):
+class TemplateRejectedError(TemplateError):
     """A template produced a value that is not allowed, or included a file that it may not.
 
     ``always`` means that the error does not depend on the values, so other nodes need not be tried.
     """
 
-    def __init__(self, message: str, cure: str, *, always: bool = False) -> None:
+    def __init__(self, message: str, hint: str, *, always: bool = False) -> None:
         """``message`` is shown after the failing expression."""
         super().__init__(message)
-        self.cure, self.always = cure, always
+        self.hint, self.always = hint, always
 
 
-class Bounded(Context):
+class MeteredContext(Context):
     """The context of one rendering, which tracks the remaining steps."""
 
     def __init__(self, *arguments: Any, **kwargs: Any) -> None:
         super().__init__(*arguments, **kwargs)
-        self._remaining = STEPS
+        self._remaining = MAX_STEPS
         self.holds_secrets = False
         """Whether the template has referenced a secret."""
 
-    def spend(self, *values: object, steps: int = 0, reads: bool = True) -> None:
+    def charge(self, *values: object, steps: int = 0, reads: bool = True) -> None:
         """Charge ``steps``, plus the cost of reading ``values`` recursively. Raise RefusedError at the limit.
 
         ``reads`` means that the result depends on the values' content, which is an error if one contains a secret.
@@ -54,8 +54,8 @@ class Bounded(Context):
             self._remaining -= 1
             if isinstance(value, str):
                 self._remaining -= len(value) // _CHARACTERS_PER_STEP
-                if self.holds_secrets and reads and holds_placeholder(value):
-                    raise looks_into_a_secret()
+                if self.holds_secrets and reads and has_placeholder(value):
+                    raise secret_access_error()
             elif isinstance(value, range):
                 self._remaining -= len(value)
             elif isinstance(value, Mapping):
@@ -65,15 +65,15 @@ class Bounded(Context):
         if pending or self._remaining < 0:
             raise _too_many_steps()
 
-    def each(self, value: Any, weight: int = 1) -> Any:
+    def loop_items(self, value: Any, weight: int = 1) -> Any:
         """Return a loop's items, charging ``weight`` steps for each. Sets are sorted."""
         if isinstance(value, Undefined):
             return value  # raises on first use, with its name in the error
         if isinstance(value, str):
-            self.spend(value)
+            self.charge(value)
         weight = max(weight, 1)
         items = list(islice(in_order(value), self._remaining // weight + 1))
-        self.spend(steps=1 + len(items) * weight)
+        self.charge(steps=1 + len(items) * weight)
         return items
 
 
@@ -82,39 +82,41 @@ def in_order(value: Any) -> Iterator[Any]:
     return iter(sorted(value, key=str) if isinstance(value, set | frozenset) else value)
 
 
-def joined(pieces: Iterable[str]) -> str:
+def join_output(pieces: Iterable[str]) -> str:
     """Join the pieces of a rendering, enforcing the output limit."""
     collected: list[str] = []
     size = 0
     for piece in pieces:
         size += len(piece)
-        if size > LARGEST:
-            raise too_large()
+        if size > MAX_OUTPUT_LENGTH:
+            raise output_too_large()
         collected.append(piece)
     return "".join(collected)
 
 
-def check_sum(operator: str, left: Any, right: Any) -> None:
+def check_arithmetic(operator: str, left: Any, right: Any) -> None:
     """Reject % formatting, and arithmetic whose result would be unreasonably large."""
     if operator == "%" and isinstance(left, str):
-        raise RefusedError("uses % formatting", "concatenate the parts with ~")
+        raise TemplateRejectedError("uses % formatting", "concatenate the parts with ~")
     if _is_too_large(operator, left, right):
-        raise too_large()
+        raise output_too_large()
 
 
-def too_large() -> RefusedError:
+def output_too_large() -> TemplateRejectedError:
     """Return the error for output that exceeds the size limit."""
-    return RefusedError(f"produces more than the patch limit of {LARGEST} characters", "make it smaller")
+    return TemplateRejectedError(
+        f"produces more than the patch limit of {MAX_OUTPUT_LENGTH} characters", "make it smaller"
+    )
 
 
-def looks_into_a_secret() -> RefusedError:
+def secret_access_error() -> TemplateRejectedError:
     """Return the error for an operation that depends on a secret's content."""
-    return RefusedError("inspects or modifies the value of a secret", _UNCHANGED_HINT)
+    return TemplateRejectedError("inspects or modifies the value of a secret", _UNCHANGED_HINT)
 
 
-def _too_many_steps() -> RefusedError:
-    cure = "shorten its loops and strings, or put computed values under data in the stack file"
-    return RefusedError(f"takes more than the template limit of {STEPS} steps", cure, always=True)
+def _too_many_steps() -> TemplateRejectedError:
+    hint = "shorten its loops and strings, or put computed values under data in the stack file"
+    return TemplateRejectedError(f"takes more than the template limit of {MAX_STEPS} steps", hint, always=True)
 
 
 def _is_too_large(operator: str, left: Any, right: Any) -> bool:
@@ -124,4 +126,4 @@ def _is_too_large(operator: str, left: Any, right: Any) -> bool:
     if operator != "*":
         return False
     text, times = (left, right) if isinstance(right, int) else (right, left)
-    return isinstance(text, str | list | tuple) and isinstance(times, int) and len(text) * times > LARGEST
+    return isinstance(text, str | list | tuple) and isinstance(times, int) and len(text) * times > MAX_OUTPUT_LENGTH

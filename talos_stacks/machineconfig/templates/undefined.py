@@ -7,8 +7,8 @@ from functools import partial
 from jinja2 import StrictUndefined, UndefinedError
 from jinja2.utils import missing
 
-from talos_stacks.findings import near
-from talos_stacks.machineconfig.templates.allowed_attributes import names_of
+from talos_stacks.findings import did_you_mean
+from talos_stacks.machineconfig.templates.allowed_attributes import allowed_names
 from talos_stacks.topology import Node, Topology
 
 NAMES = ("node", "cluster", "facts", "secret", "include")
@@ -27,10 +27,12 @@ class UnknownNameError(UndefinedError):
     def describe(self, line: str) -> tuple[str, str]:
         """Return the message and the hint. ``line`` is the text of the template line that failed."""
         if self.owner is missing:
-            return f"{self.name} is not defined{near(self.name, NAMES)}", f"available names: {', '.join(NAMES)}"
+            return f"{self.name} is not defined{did_you_mean(self.name, NAMES)}", f"available names: {', '.join(NAMES)}"
         expression = _owner_expression(line, self.name) or _owner_label(self.owner)
         members = sorted(set(_members(self.owner)))
-        return f"{expression} has no {self.name}{near(self.name, members)}", _hint(expression, self.name, members)
+        return f"{expression} has no {self.name}{did_you_mean(self.name, members)}", _hint(
+            expression, self.name, members
+        )
 
 
 class ExplainedUndefined(StrictUndefined):
@@ -74,4 +76,4 @@ def _hint(expression: str, name: str, members: list[str]) -> str:
 def _members(value: object) -> Iterable[str]:
     if isinstance(value, Mapping):
         return map(str, value)
-    return names_of(type(value))
+    return allowed_names(type(value))

@@ -6,8 +6,8 @@ Types are inferred during parsing. The expression is never evaluated.
 import re
 
 from talos_stacks.machinery.cel.declarations import DISK, LINK, MEMBER, OOM_RANKING, OOM_TRIGGER, VOLUME, Context
-from talos_stacks.machinery.cel.lexer import ReadError, tokens
-from talos_stacks.machinery.cel.types import BOOL, DYN, NULL, Type, Types, names_of, shown
+from talos_stacks.machinery.cel.lexer import CelError, tokenize
+from talos_stacks.machinery.cel.types import BOOL, DYN, NULL, Type, TypeInference, format_type, variables_of
 from talos_stacks.machinery.structure.notation import NEWEST, Release
 
 __all__ = ["DISK", "LINK", "MEMBER", "OOM_RANKING", "OOM_TRIGGER", "VOLUME", "Context", "expression_problem"]
@@ -32,10 +32,10 @@ def expression_problem(text: str, context: Context, release: Release = NEWEST) -
     """Return why Talos would reject an expression, or an empty string."""
     try:
         result = _Parser(text, context, release).parse()
-    except (ReadError, ValueError) as error:
+    except (CelError, ValueError) as error:
         return f"{error} in: {text.strip()}"
     if result != (context.result,):
-        return f"the expression must return {context.result}, not {shown(result)}: {text.strip()}"
+        return f"the expression must return {context.result}, not {format_type(result)}: {text.strip()}"
     return ""
 
 
@@ -47,19 +47,19 @@ class _Parser:
     """A recursive descent parser for one expression. Each parsing method returns the type of what it parsed."""
 
     def __init__(self, text: str, context: Context, release: Release) -> None:
-        self._tokens = tokens(text)
+        self._tokens = tokenize(text)
         self._position = 0
         self._depth = 0
         self._optional = context.optional
-        self._names = dict(names_of(context))
+        self._names = dict(variables_of(context))
         self._macros = _MACROS | _OPTIONAL_MACROS if context.optional else _MACROS
-        self._types = Types(context, release)
+        self._types = TypeInference(context, release)
 
     def parse(self) -> Type:
         result = self._conditional()
         if self._peek()[1]:
-            raise ReadError(f'unexpected "{self._peek()[1]}"')
-        return self._types.of(result)
+            raise CelError(f'unexpected "{self._peek()[1]}"')
+        return self._types.resolve(result)
 
     def _peek(self, ahead: int = 0) -> tuple[str, str]:
         return self._tokens[min(self._position + ahead, len(self._tokens) - 1)]
@@ -78,12 +78,12 @@ class _Parser:
 
     def _expect(self, symbol: str) -> None:
         if not self._accept(symbol):
-            raise ReadError(f'expected "{symbol}" before {_describe_token(self._peek()[1])}')
+            raise CelError(f'expected "{symbol}" before {_describe_token(self._peek()[1])}')
 
     def _conditional(self) -> Type:
         self._depth += 1
         if self._depth > _MAX_DEPTH:
-            raise ReadError("the expression is nested too deeply")
+            raise CelError("the expression is nested too deeply")
         result = self._binary(0)
         if self._accept("?"):
             first = self._binary(0)
@@ -129,17 +129,17 @@ class _Parser:
         if not self._accept("?"):
             return False
         if not self._optional:
-            raise ReadError("optional syntax (?) is not supported here")
+            raise CelError("optional syntax (?) is not supported here")
         return True
 
     def _field(self, target: Type) -> Type:
         optional = self._accept_optional()
         kind, name = self._next()
         if kind != "name" or name in ("in", "true", "false", "null"):
-            raise ReadError(f'expected a field name after ".", not "{name}"')
+            raise CelError(f'expected a field name after ".", not "{name}"')
         if not optional and self._accept("("):
             return self._method(target, name)
-        result = self._types.member(target, name)
+        result = self._types.field_type(target, name)
         return result if not optional or result[0] == "optional" else ("optional", result)
 
     def _method(self, target: Type, name: str) -> Type:
@@ -159,11 +159,13 @@ class _Parser:
     def _macro(self, target: Type, name: str) -> Type:
         kind, local = self._next()
         if kind != "name" or local in _RESERVED:
-            raise ReadError(f"the first argument of {name}() must be a variable name, not {local}")
+            raise CelError(f"the first argument of {name}() must be a variable name, not {local}")
         self._expect(",")
         shadowed = self._names.get(local)
         is_optional = name in _OPTIONAL_MACROS
-        self._names[local] = self._types.call(".value", (target,)) if is_optional else self._types.item(target)
+        self._names[local] = (
+            self._types.call(".value", (target,)) if is_optional else self._types.iteration_type(target)
+        )
         arguments = self._arguments(")")
         if shadowed is None:
             del self._names[local]
@@ -173,7 +175,7 @@ class _Parser:
             return arguments[0] if name == "optFlatMap" else ("optional", arguments[0])
         if name != "map" or len(arguments) > 1:
             self._types.call("!", arguments[:1])
-        results = {"map": ("list", arguments[-1]), "filter": ("list", self._types.item(target))}
+        results = {"map": ("list", arguments[-1]), "filter": ("list", self._types.iteration_type(target))}
         return results.get(name, BOOL)
 
     def _arguments(self, end: str) -> list[Type]:
@@ -205,10 +207,10 @@ class _Parser:
             self._expect(")")
             return result
         if text == "[":
-            return ("list", self._types.joined(self._arguments("]")))
+            return ("list", self._types.common_type(self._arguments("]")))
         if text == "{":
             return self._map()
-        raise ReadError(f"unexpected {_describe_token(text)}")
+        raise CelError(f"unexpected {_describe_token(text)}")
 
     def _number(self, kind: str, text: str, sign: str = "") -> Type:
         if kind == "float":
@@ -216,7 +218,7 @@ class _Parser:
         number = int(f"{sign}{text.lower().rstrip('u')}", 16 if text.lower().startswith("0x") else 10)
         low, high = (0, 1 << 64) if kind == "uint" else (-(1 << 63), 1 << 63)
         if not low <= number < high:
-            raise ReadError(f"{text} is too large")
+            raise CelError(f"{text} is too large")
         return (kind,)
 
     def _map(self) -> Type:
@@ -231,13 +233,13 @@ class _Parser:
             if not self._accept(","):
                 self._expect("}")
                 break
-        return ("map", self._types.joined(keys), self._types.joined(values))
+        return ("map", self._types.common_type(keys), self._types.common_type(values))
 
     def _name(self, name: str) -> Type:
         if name in _LITERALS:
             return _LITERALS[name]
         if name in _RESERVED:
-            raise ReadError(f'"{name}" is a reserved word')
+            raise CelError(f'"{name}" is a reserved word')
         if name == "optional" and self._optional and self._accept("."):
             name = f"optional.{self._next()[1]}"
             self._expect("(")
@@ -252,7 +254,7 @@ class _Parser:
             return self._names[name]
         if name in _TYPES:
             return ("type", DYN)
-        raise ReadError(f'unknown identifier "{name}"')
+        raise CelError(f'unknown identifier "{name}"')
 
     def _has(self) -> Type:
         """Parse the argument of ``has()``, which must end with a field selection."""
@@ -262,5 +264,5 @@ class _Parser:
         while argument and argument[0][1] == "(" and argument[-1][1] == ")":
             argument = argument[1:-1]
         if len(argument) < 3 or argument[-1][0] != "name" or argument[-2][1] not in (".", "?"):
-            raise ReadError("has() requires a field, as in has(disk.serial)")
+            raise CelError("has() requires a field, as in has(disk.serial)")
         return BOOL

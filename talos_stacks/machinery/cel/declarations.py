@@ -57,7 +57,7 @@ MESSAGES = {
     "address": {},
 }
 # The release that added a field.
-LATER: dict[tuple[str, str], Release] = {
+FIELD_SINCE: dict[tuple[str, str], Release] = {
     ("link", "vrf_master"): (1, 13, 0),
     ("link", "veth"): (1, 14, 0),
     ("disk", "firmware_version"): (1, 14, 0),

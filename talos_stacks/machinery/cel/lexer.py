@@ -20,11 +20,11 @@ _RAW = re.compile(r"[bB]?[rR]")
 _ESCAPE = re.compile(r"""\\(?:[abfnrtv"'`?\\]|[xX][0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|[0-3][0-7]{2})""")
 
 
-class ReadError(Exception):
+class CelError(Exception):
     """A syntax or name error in a CEL expression."""
 
 
-def tokens(text: str) -> list[tuple[str, str]]:
+def tokenize(text: str) -> list[tuple[str, str]]:
     """Return the kind and text of each token, followed by an end token. Raises ReadError for invalid input."""
     result: list[tuple[str, str]] = []
     position, end = 0, len(text.rstrip())
@@ -33,9 +33,9 @@ def tokens(text: str) -> list[tuple[str, str]]:
         if match is None and _COMMENT.fullmatch(text, position):
             break
         if match is None:
-            raise ReadError(f'invalid token "{text[position:].strip()[:10]}"')
+            raise CelError(f'invalid token "{text[position:].strip()[:10]}"')
         if match.lastgroup == "text" and not _has_valid_escapes(match["text"]):
-            raise ReadError(f'invalid escape sequence in "{match["text"][:10]}"')
+            raise CelError(f'invalid escape sequence in "{match["text"][:10]}"')
         result.append((str(match.lastgroup), match[str(match.lastgroup)]))
         position = match.end()
     return [*result, ("end", "")]

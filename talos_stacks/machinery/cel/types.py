@@ -10,7 +10,7 @@ from functools import cache, lru_cache
 from itertools import count
 from typing import TypeAlias, Union
 
-from talos_stacks.machinery.cel.declarations import LATER, MESSAGES, Context
+from talos_stacks.machinery.cel.declarations import FIELD_SINCE, MESSAGES, Context
 from talos_stacks.machinery.structure.notation import OLDEST, Release
 
 Type: TypeAlias = tuple[Union[str, "Type"], ...]
@@ -23,7 +23,7 @@ _TOKEN = re.compile(r"\w+|[(),]")
 
 
 @lru_cache(maxsize=1024)
-def read_type(text: str) -> Type:
+def parse_type(text: str) -> Type:
     """Parse a type such as ``map(int, list(A))``."""
     parsed, _ = _parse(_TOKEN.findall(text), 0)
     return parsed
@@ -40,24 +40,26 @@ def _parse(tokens: list[str], position: int) -> tuple[Type, int]:
     return (name, *parts), position
 
 
-def shown(kind: Type) -> str:
+def format_type(kind: Type) -> str:
     """Format a type for messages."""
     if _is_type_variable(kind):
         return "dyn"
-    inner = ", ".join(map(shown, _parameters(kind)))
+    inner = ", ".join(map(format_type, _parameters(kind)))
     return f"{kind[0]}({inner})" if inner else str(kind[0])
 
 
 @cache
-def names_of(context: Context) -> dict[str, Type]:
+def variables_of(context: Context) -> dict[str, Type]:
     """Return the variables of a context with their types."""
-    return {name: read_type(kind) for group in context.names for kind, names in group.items() for name in names.split()}
+    return {
+        name: parse_type(kind) for group in context.names for kind, names in group.items() for name in names.split()
+    }
 
 
 @cache
 def fields_of(message: str) -> dict[str, Type]:
     """Return the fields of a message with their types."""
-    return {name: read_type(kind) for kind, names in MESSAGES[message].items() for name in names.split()}
+    return {name: parse_type(kind) for kind, names in MESSAGES[message].items() for name in names.split()}
 
 
 @cache
@@ -78,7 +80,7 @@ def _signature(text: str) -> Overload:
     return tuple(_parameters(arguments)), _parse(rest, 0)[0]
 
 
-class Types:
+class TypeInference:
     """The type inference state for one expression."""
 
     def __init__(self, context: Context, release: Release) -> None:
@@ -87,15 +89,15 @@ class Types:
         self._bindings: dict[Type, Type] = {}
         self._numbers = count()
 
-    def unknown(self) -> Type:
+    def new_variable(self) -> Type:
         """Return a new type variable."""
         return (str(next(self._numbers)),)
 
-    def of(self, kind: Type) -> Type:
+    def resolve(self, kind: Type) -> Type:
         """Return a type with all inferred type variables substituted."""
         if kind in self._bindings:
-            return self.of(self._bindings[kind])
-        return (kind[0], *(self.of(part) for part in kind[1:] if not isinstance(part, str)))
+            return self.resolve(self._bindings[kind])
+        return (kind[0], *(self.resolve(part) for part in kind[1:] if not isinstance(part, str)))
 
     def call(self, name: str, arguments: Sequence[Type]) -> Type:
         """Return the result type of an operator or function. Raises ValueError if no overload matches."""
@@ -107,24 +109,26 @@ class Types:
             saved_bindings = dict(self._bindings)
             type_parameters: dict[str, Type] = {}
             if len(parameters) == len(arguments) and all(
-                self.fits(argument, self._instantiate(kind, type_parameters))
+                self.unify(argument, self._instantiate(kind, type_parameters))
                 for kind, argument in zip(parameters, arguments, strict=True)
             ):
-                candidate = self.of(self._instantiate(result, type_parameters))
+                candidate = self.resolve(self._instantiate(result, type_parameters))
                 result_type = candidate if result_type in (None, candidate) else DYN
             else:
                 self._bindings = saved_bindings
         if result_type is None:
-            raise ValueError(_no_overload_message(name, [shown(self.of(argument)) for argument in arguments]))
+            raise ValueError(
+                _no_overload_message(name, [format_type(self.resolve(argument)) for argument in arguments])
+            )
         return result_type
 
     def _instantiate(self, kind: Type, type_parameters: dict[str, Type]) -> Type:
         name = kind[0]
         if isinstance(name, str) and len(name) == 1 and name.isupper():
-            return type_parameters.setdefault(name, self.unknown())
+            return type_parameters.setdefault(name, self.new_variable())
         return (name, *(self._instantiate(part, type_parameters) for part in kind[1:] if not isinstance(part, str)))
 
-    def fits(self, left: Type, right: Type) -> bool:
+    def unify(self, left: Type, right: Type) -> bool:
         """Return whether two types are compatible, and bind their type variables accordingly."""
         left, right = self._bindings.get(left, left), self._bindings.get(right, right)
         if left == right:
@@ -139,43 +143,43 @@ class Types:
             return {left[0], right[0]} <= _NULLABLE
         if left[0] != right[0] or len(left) != len(right):
             return False
-        return left[0] == "type" or all(map(self.fits, _parameters(left), _parameters(right)))
+        return left[0] == "type" or all(map(self.unify, _parameters(left), _parameters(right)))
 
-    def joined(self, kinds: Sequence[Type]) -> Type:
+    def common_type(self, kinds: Sequence[Type]) -> Type:
         """Return the common type of the elements of a list or map literal."""
-        common = self.unknown() if not kinds else kinds[0]
+        common = self.new_variable() if not kinds else kinds[0]
         for kind in kinds[1:]:
             common = (
                 (common if common[0] == "dyn" else kind if kind[0] == "dyn" else common)
-                if self.fits(common, kind)
+                if self.unify(common, kind)
                 else DYN
             )
-        return self.of(common)
+        return self.resolve(common)
 
-    def member(self, target: Type, name: str) -> Type:
+    def field_type(self, target: Type, name: str) -> Type:
         """Return the type of a field. Raises ValueError if the field does not exist."""
-        target = self.of(target)
+        target = self.resolve(target)
         if target[0] == "optional":
-            inner = self.member(next(_parameters(target)), name)
+            inner = self.field_type(next(_parameters(target)), name)
             return inner if inner[0] == "optional" else ("optional", inner)
         if isinstance(target[0], str) and target[0] in MESSAGES:
-            if name not in fields_of(target[0]) or self._release < LATER.get((target[0], name), OLDEST):
+            if name not in fields_of(target[0]) or self._release < FIELD_SINCE.get((target[0], name), OLDEST):
                 raise ValueError(f"{target[0]} has no field {name}")
             return fields_of(target[0])[name]
         if target[0] == "map":
             return list(_parameters(target))[1]
         if target[0] == "dyn" or _is_type_variable(target):
             return DYN
-        raise ValueError(f"{shown(target)} has no field {name}")
+        raise ValueError(f"{format_type(target)} has no field {name}")
 
-    def item(self, target: Type) -> Type:
+    def iteration_type(self, target: Type) -> Type:
         """Return the type of a macro's iteration variable. Raises ValueError if the target is not iterable."""
-        target = self.of(target)
+        target = self.resolve(target)
         if target[0] in ("list", "map"):
             return next(_parameters(target))
         if target[0] == "dyn" or _is_type_variable(target):
             return DYN
-        raise ValueError(f"{shown(target)} is not iterable")
+        raise ValueError(f"{format_type(target)} is not iterable")
 
 
 def _is_type_variable(kind: Type) -> bool:

@@ -3,7 +3,7 @@
 from talos_stacks.machinery.checks.names import is_dns_name
 from talos_stacks.machinery.checks.problems import Problems, Values, is_subnet_filter
 from talos_stacks.machinery.generate import host_problem
-from talos_stacks.machinery.urls import go_url
+from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.values import get
 
 _ETCD = ("cluster", "etcd")
@@ -109,7 +109,7 @@ def _check_discovery(cluster: Values, problems: Problems) -> None:
         return
     endpoint = service.get("endpoint") or "https://discovery.talos.dev/"
     try:
-        url = go_url(endpoint)
+        url = parse_go_url(endpoint)
     except ValueError as error:
         problems.error("cluster.discovery.registries.service.endpoint", f"must be {error}")
     else:

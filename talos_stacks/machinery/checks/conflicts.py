@@ -47,7 +47,7 @@ _MUST_BE_EMPTY = {
 }
 
 
-def rivals(kind: str) -> tuple[tuple[str, ...], ...]:
+def conflicting_fields(kind: str) -> tuple[tuple[str, ...], ...]:
     """Return the v1alpha1 fields that conflict with a document kind."""
     fields = f"{_MUST_BE_ABSENT.get(kind, '')} {_MUST_BE_EMPTY.get(kind, '')}".split()
     return tuple(tuple(field.split(".")) for field in fields)

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable
 from talos_stacks.machinery.checks.names import key_problem
 from talos_stacks.machinery.checks.problems import Problems, Values
 from talos_stacks.machinery.checks.runtimespec import check_runtime_spec
-from talos_stacks.machinery.go_formats import bytes_of
-from talos_stacks.machinery.urls import go_url
+from talos_stacks.machinery.go_formats import parse_byte_size
+from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.values import get
 
 _NAME_LENGTH = 63
@@ -22,7 +22,7 @@ _IMAGE = re.compile(
 )
 
 
-def container(values: Values, problems: Problems) -> None:
+def check_container(values: Values, problems: Problems) -> None:
     """Check a ContainerConfig."""
     name = values.get("name", "")
     if not re.fullmatch(f"[a-z0-9-]{{1,{_NAME_LENGTH}}}", name):
@@ -32,11 +32,11 @@ def container(values: Values, problems: Problems) -> None:
         if "=" not in variable:
             problems.error(f"environment[{index}]", "must be written as KEY=value")
     _check_mounts(values.get("mounts", ()), problems)
-    _check_security(values.get("security") or {}, problems.under("security"))
+    _check_security(values.get("security") or {}, problems.nested("security"))
     if (mode := get(values, "network", "mode") or "none") not in ("none", "host"):
         problems.error("network.mode", "must be none or host", value=mode)
-    _check_limits(get(values, "resources", "limits") or {}, problems.under("resources.limits"))
-    _check_dependencies(values.get("dependsOn") or {}, name, problems.under("dependsOn"))
+    _check_limits(get(values, "resources", "limits") or {}, problems.nested("resources.limits"))
+    _check_dependencies(values.get("dependsOn") or {}, name, problems.nested("dependsOn"))
     for key, number in (values.get("runAs") or {}).items():
         if number < 0:
             problems.error(f"runAs.{key}", "must not be negative")
@@ -52,7 +52,7 @@ def _check_image(image: str, problems: Problems) -> None:
 
 def _is_host(name: str) -> bool:
     try:
-        return go_url(f"//{name}").host == name
+        return parse_go_url(f"//{name}").host == name
     except ValueError:
         return False
 
@@ -60,12 +60,12 @@ def _is_host(name: str) -> bool:
 def _check_mounts(mounts: Iterable[Values], problems: Problems) -> None:
     targets = set()
     for index, mount in enumerate(mounts):
-        mount_problems = problems.under(f"mounts[{index}]")
+        mount_problems = problems.nested(f"mounts[{index}]")
         if len(mount) != 1:
             mount_problems.error("", f"set exactly one of {', '.join(_MOUNTS)}")
             continue
         ((kind, spec),) = mount.items()
-        _check_mount(kind, spec, mount_problems.under(kind))
+        _check_mount(kind, spec, mount_problems.nested(kind))
         target = spec.get("destination", "")
         if target in targets:
             mount_problems.error("", "is the destination of two mounts", value=target)
@@ -101,7 +101,7 @@ def _check_security(spec: Values, problems: Problems) -> None:
 
 def _check_limits(limits: Values, problems: Problems) -> None:
     try:
-        bytes_of(limits.get("memory") or "0")
+        parse_byte_size(limits.get("memory") or "0")
     except ValueError:
         problems.error("memory", "must be a size such as 512MiB")
     cpu = re.fullmatch("([0-9]+)m", limits.get("cpu") or "1m")
@@ -121,7 +121,7 @@ def _check_dependencies(spec: Values, name: str, problems: Problems) -> None:
             problems.error("containers:", "must name another container", value=other)
 
 
-def customization(values: Values, problems: Problems) -> None:
+def check_cri_customization(values: Values, problems: Problems) -> None:
     """Check a CRICustomizationConfig."""
     name = values.get("name", "")
     if problem := key_problem(name):
@@ -130,13 +130,13 @@ def customization(values: Values, problems: Problems) -> None:
         problems.error("name", "is reserved by Talos", value=name)
 
 
-def runtime_spec(values: Values, problems: Problems) -> None:
+def check_base_runtime_spec(values: Values, problems: Problems) -> None:
     """Check a CRIBaseRuntimeSpecConfig."""
-    check_runtime_spec(values.get("overrides"), problems.under("overrides"))
+    check_runtime_spec(values.get("overrides"), problems.nested("overrides"))
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "ContainerConfig": container,
-    "CRICustomizationConfig": customization,
-    "CRIBaseRuntimeSpecConfig": runtime_spec,
+    "ContainerConfig": check_container,
+    "CRICustomizationConfig": check_cri_customization,
+    "CRIBaseRuntimeSpecConfig": check_base_runtime_spec,
 }

@@ -31,7 +31,7 @@ def check_network(network: Values, worker: bool, problems: Problems) -> None:
     members = _collect_members(devices, problems)
     for index, device in devices.items():
         title = device.get("interface") or f"interfaces[{index}]"
-        device_problems = problems.under(f"machine.network {title}", (*_INTERFACES, index))
+        device_problems = problems.nested(f"machine.network {title}", (*_INTERFACES, index))
         vips = [path for path, part in _interface_and_vlans(device) if "vip" in part]
         if worker and vips:
             device_problems.error("", "a VIP is allowed only on control plane nodes", *vips[0], "vip", "ip")
@@ -75,12 +75,12 @@ def _check_device(device: Values, members: dict[str, str], problems: Problems) -
     if device.get("deviceSelector") == {}:
         problems.error("deviceSelector", "is empty")
     if device.get("bond") is not None:
-        check_bond(device["bond"], problems.under("bond"))
+        check_bond(device["bond"], problems.nested("bond"))
     if device.get("wireguard") is not None:
-        _check_wireguard(device["wireguard"], problems.under("wireguard"))
+        _check_wireguard(device["wireguard"], problems.nested("wireguard"))
     for index, vlan in enumerate(device.get("vlans", ())):
         number = (vlan or {}).get("vlanId", 0)
-        _check_addresses(vlan or {}, problems.under(f"vlan {number}", ("vlans", index)))
+        _check_addresses(vlan or {}, problems.nested(f"vlan {number}", ("vlans", index)))
     if device.get("interface", "") in members and any(device.get(key) for key in ("dhcp", "cidr", "addresses", "vip")):
         problems.error("", "a member of a bond or bridge must not have its own addresses", "addresses")
     _check_addresses(device, problems)
@@ -89,7 +89,7 @@ def _check_device(device: Values, members: dict[str, str], problems: Problems) -
     if device.get("vip") is not None and not is_address(device["vip"].get("ip", "")):
         problems.error("vip.ip", "is not a valid IP address", value=device["vip"].get("ip", ""))
     for index, route in enumerate(device.get("routes", ())):
-        _check_route(route or {}, problems.under(f"routes[{index}]"))
+        _check_route(route or {}, problems.nested(f"routes[{index}]"))
 
 
 def _check_addresses(part: Values, problems: Problems) -> None:

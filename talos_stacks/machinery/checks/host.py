@@ -5,7 +5,7 @@ from collections.abc import Callable
 from posixpath import normpath
 
 from talos_stacks.machinery.cel.checker import DISK
-from talos_stacks.machinery.checks.problems import Problems, Values, check_match, needs
+from talos_stacks.machinery.checks.problems import Problems, Values, check_match, require_fields
 from talos_stacks.machinery.values import get
 
 _MANAGED_FILES = re.compile(
@@ -14,7 +14,7 @@ _MANAGED_FILES = re.compile(
 )
 
 
-def file(values: Values, problems: Problems) -> None:
+def check_etc_file(values: Values, problems: Problems) -> None:
     """Check an EtcFileConfig."""
     name = values.get("name", "")
     if not name or name.startswith((".", "/")) or normpath(name).startswith("../") or normpath(name) == "..":
@@ -23,13 +23,13 @@ def file(values: Values, problems: Problems) -> None:
         problems.error("name", f"{name} is reserved by Talos")
 
 
-def parameters(values: Values, problems: Problems) -> None:
+def check_kernel_parameters(values: Values, problems: Problems) -> None:
     """Check a SysctlConfig or a SysfsConfig."""
     if "" in values.get("params", {}):
         problems.error("params:", "a key is empty")
 
 
-def installation(values: Values, problems: Problems) -> None:
+def check_unattended_install(values: Values, problems: Problems) -> None:
     """Check an UnattendedInstallConfig."""
     if not get(values, "installer", "image"):
         problems.warn("installer.image", "is missing; only Image Factory boot images can install without it")
@@ -38,9 +38,9 @@ def installation(values: Values, problems: Problems) -> None:
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "EtcFileConfig": file,
-    "KernelModuleConfig": needs("name"),
-    "SysctlConfig": parameters,
-    "SysfsConfig": parameters,
-    "UnattendedInstallConfig": installation,
+    "EtcFileConfig": check_etc_file,
+    "KernelModuleConfig": require_fields("name"),
+    "SysctlConfig": check_kernel_parameters,
+    "SysfsConfig": check_kernel_parameters,
+    "UnattendedInstallConfig": check_unattended_install,
 }

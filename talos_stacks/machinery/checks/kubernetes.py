@@ -1,4 +1,4 @@
-"""Validate the Kubernetes documents that replace parts of ``machine`` and ``cluster`` in Talos 1.14."""
+"""Validate the Kubernetes documents that replace parts of ``machine`` and ``check_kube_cluster`` in Talos 1.14."""
 
 from collections.abc import Callable
 from ipaddress import ip_network
@@ -6,9 +6,9 @@ from ipaddress import ip_network
 from talos_stacks.machinery.checks import names
 from talos_stacks.machinery.checks.cluster import check_resources
 from talos_stacks.machinery.checks.machine import check_kubelet_fields, check_node_subnets
-from talos_stacks.machinery.checks.problems import Problems, Values, needs
+from talos_stacks.machinery.checks.problems import Problems, Values, require_fields
 from talos_stacks.machinery.generate import host_problem
-from talos_stacks.machinery.urls import go_url
+from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.values import get
 
 # Subnet limits in bits: minimum host bits, maximum host bits for services, and maximum node bits for pods.
@@ -26,38 +26,38 @@ def _check_name(values: Values, problems: Problems) -> None:
         problems.error("name", "must be a DNS subdomain name: lowercase letters, digits, - and .", value=name)
 
 
-def external_manifest(values: Values, problems: Problems) -> None:
+def check_external_manifest(values: Values, problems: Problems) -> None:
     """Check a KubeExternalManifestConfig."""
     _check_name(values, problems)
-    if go_url(values.get("url", "")).scheme not in ("http", "https"):
+    if parse_go_url(values.get("url", "")).scheme not in ("http", "https"):
         problems.error("url", "must be an http or https URL")
 
 
-def static_pod(values: Values, problems: Problems) -> None:
+def check_static_pod(values: Values, problems: Problems) -> None:
     """Check a KubeStaticPodConfig."""
     _check_name(values, problems)
-    needs("pod")(values, problems)
+    require_fields("pod")(values, problems)
 
 
-def component(values: Values, problems: Problems) -> None:
+def check_component(values: Values, problems: Problems) -> None:
     """Check the image and resources of a control plane component, unless it is disabled."""
     if values.get("enabled") is not False:
-        needs("image")(values, problems)
+        require_fields("image")(values, problems)
         check_resources("resources", values.get("resources"), problems)
 
 
-def api_server(values: Values, problems: Problems) -> None:
+def check_api_server(values: Values, problems: Problems) -> None:
     """Check a KubeAPIServerConfig."""
-    component(values, problems)
+    check_component(values, problems)
     for argument in sorted(values.get("extraArgs", {})):
         for prefixes, kind in ((_AUTHENTICATION, "KubeAuthenticationConfig"), (_AUTHORIZATION, "KubeAuthorizerConfig")):
             if argument.startswith(prefixes):
                 problems.error("extraArgs:", f"{argument} must be configured in a {kind} document")
 
 
-def proxy(values: Values, problems: Problems) -> None:
+def check_proxy(values: Values, problems: Problems) -> None:
     """Check a KubeProxyConfig."""
-    component(values, problems)
+    check_component(values, problems)
     if values.get("enabled") is False:
         return
     mode = values.get("mode", "nftables")
@@ -69,25 +69,25 @@ def proxy(values: Values, problems: Problems) -> None:
         problems.warn("extraArgs", "may have no effect; use config")
 
 
-def flannel(values: Values, problems: Problems) -> None:
+def check_flannel(values: Values, problems: Problems) -> None:
     """Check a KubeFlannelCNIConfig."""
-    needs("backendType")(values, problems)
+    require_fields("backendType")(values, problems)
     check_resources("resources", values.get("resources"), problems)
 
 
-def kubelet(values: Values, problems: Problems) -> None:
+def check_kubelet(values: Values, problems: Problems) -> None:
     """Check a KubeletConfig."""
-    needs("image")(values, problems)
+    require_fields("image")(values, problems)
     check_kubelet_fields("config", values.get("config"), problems)
 
 
-def kube_prism(values: Values, problems: Problems) -> None:
+def check_kube_prism(values: Values, problems: Problems) -> None:
     """Check a KubePrismConfig."""
     if not 1 <= values.get("port", 0) <= _MAX_PORT:
         problems.error("port", f"must be from 1 to {_MAX_PORT}")
 
 
-def node(values: Values, problems: Problems) -> None:
+def check_node(values: Values, problems: Problems) -> None:
     """Check a KubeNodeConfig."""
     check_node_subnets("nodeIP.validSubnets", get(values, "nodeIP", "validSubnets"), problems)
     names.check_labels("labels", values.get("labels", {}), problems)
@@ -95,7 +95,7 @@ def node(values: Values, problems: Problems) -> None:
     names.check_taints("taints", values.get("taints", {}), problems)
 
 
-def network(values: Values, problems: Problems) -> None:
+def check_kube_network(values: Values, problems: Problems) -> None:
     """Check a KubeNetworkConfig."""
     masks = {4: values.get("nodeCIDRMaskSizeIPv4", 24), 6: values.get("nodeCIDRMaskSizeIPv6", 64)}
     for version, maximum in ((4, 32), (6, 128)):
@@ -129,36 +129,36 @@ def _subnet_problem(text: str, masks: dict[int, int]) -> str:
     return ""
 
 
-def cluster(values: Values, problems: Problems) -> None:
+def check_kube_cluster(values: Values, problems: Problems) -> None:
     """Check a KubeClusterConfig."""
-    needs("clusterName")(values, problems)
+    require_fields("clusterName")(values, problems)
     if problem := host_problem(values.get("endpoint", "")):
         problems.error("endpoint", f"is invalid: {problem}")
 
 
-def discovery_service(values: Values, problems: Problems) -> None:
+def check_discovery_service(values: Values, problems: Problems) -> None:
     """Check a DiscoveryServiceConfig."""
-    needs("name")(values, problems)
-    url = go_url(values.get("endpoint", ""))
+    require_fields("name")(values, problems)
+    url = parse_go_url(values.get("endpoint", ""))
     if url.scheme not in ("http", "https", "grpc") or not url.hostname:
         problems.error("endpoint", "must be an http, https or grpc URL with a host")
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "DiscoveryServiceConfig": discovery_service,
-    "KubeAPIServerConfig": api_server,
-    "KubeAdmissionControlConfig": needs("name"),
-    "KubeClusterConfig": cluster,
-    "KubeControllerManagerConfig": component,
-    "KubeEtcdEncryptionConfig": needs("config"),
-    "KubeExternalManifestConfig": external_manifest,
-    "KubeFlannelCNIConfig": flannel,
+    "DiscoveryServiceConfig": check_discovery_service,
+    "KubeAPIServerConfig": check_api_server,
+    "KubeAdmissionControlConfig": require_fields("name"),
+    "KubeClusterConfig": check_kube_cluster,
+    "KubeControllerManagerConfig": check_component,
+    "KubeEtcdEncryptionConfig": require_fields("config"),
+    "KubeExternalManifestConfig": check_external_manifest,
+    "KubeFlannelCNIConfig": check_flannel,
     "KubeInlineManifestConfig": _check_name,
-    "KubeNetworkConfig": network,
-    "KubeNodeConfig": node,
-    "KubePrismConfig": kube_prism,
-    "KubeProxyConfig": proxy,
-    "KubeSchedulerConfig": component,
-    "KubeStaticPodConfig": static_pod,
-    "KubeletConfig": kubelet,
+    "KubeNetworkConfig": check_kube_network,
+    "KubeNodeConfig": check_node,
+    "KubePrismConfig": check_kube_prism,
+    "KubeProxyConfig": check_proxy,
+    "KubeSchedulerConfig": check_component,
+    "KubeStaticPodConfig": check_static_pod,
+    "KubeletConfig": check_kubelet,
 }

@@ -16,7 +16,7 @@ _LINK_NAME_LENGTH = 15
 _RESERVED_TABLES = ("unspec", "default", "main", "local")
 
 
-def link(values: Values, problems: Problems) -> None:
+def check_link(values: Values, problems: Problems) -> None:
     """Check the fields that all link documents share: name, addresses and routes."""
     if not values.get("name"):
         problems.error("name", "is missing")
@@ -30,7 +30,7 @@ def link(values: Values, problems: Problems) -> None:
                 problems.error(f"routes[{index}].{key}", "must not be the unspecified address; omit it instead")
 
 
-def bond(values: Values, problems: Problems) -> None:
+def check_bond_config(values: Values, problems: Problems) -> None:
     """Check a BondConfig."""
     if not values.get("links"):
         problems.error("links", "is empty")
@@ -40,26 +40,26 @@ def bond(values: Values, problems: Problems) -> None:
         for key in ("miimon", "updelay", "downdelay"):
             if key not in values:
                 problems.warn(key, "is not set for an 802.3ad bond")
-    link(values, problems)
+    check_link(values, problems)
 
 
-def vlan(values: Values, problems: Problems) -> None:
+def check_vlan(values: Values, problems: Problems) -> None:
     """Check a VLANConfig."""
     if not 1 <= values.get("vlanID", 0) <= 4094:
         problems.error("vlanID", "must be from 1 to 4094")
     if not values.get("parent"):
         problems.error("parent", "is missing; set it to the parent link")
-    link(values, problems)
+    check_link(values, problems)
 
 
-def vrf(values: Values, problems: Problems) -> None:
+def check_vrf(values: Values, problems: Problems) -> None:
     """Check a VRFConfig."""
     if (table := values.get("table", "unspec")) in _RESERVED_TABLES:
         problems.error("table", f"{table} is reserved")
-    link(values, problems)
+    check_link(values, problems)
 
 
-def wireguard(values: Values, problems: Problems) -> None:
+def check_wireguard(values: Values, problems: Problems) -> None:
     """Check a WireguardConfig."""
     if not is_wireguard_key(values.get("privateKey", "")):
         problems.error("privateKey", "must be 32 bytes encoded in base64")
@@ -69,14 +69,14 @@ def wireguard(values: Values, problems: Problems) -> None:
         for key in ("publicKey", "presharedKey"):
             if (peer.get(key) or key == "publicKey") and not is_wireguard_key(peer.get(key, "")):
                 problems.error(f"peers[{index}].{key}", "must be 32 bytes encoded in base64")
-        check_not_negative(peer, problems.under(f"peers[{index}]"), "persistentKeepaliveInterval")
-    link(values, problems)
+        check_not_negative(peer, problems.nested(f"peers[{index}]"), "persistentKeepaliveInterval")
+    check_link(values, problems)
 
 
-def veth(values: Values, problems: Problems) -> None:
+def check_veth(values: Values, problems: Problems) -> None:
     """Check both ends of a VethConfig."""
-    for end, end_problems in ((values, problems), (values.get("peer") or {}, problems.under("peer"))):
-        link(end, end_problems)
+    for end, end_problems in ((values, problems), (values.get("peer") or {}, problems.nested("peer"))):
+        check_link(end, end_problems)
         if (name := end.get("name", "")) and not _is_link_name(name):
             end_problems.error("name", "must have at most 15 bytes and no space, colon, slash or control character")
 
@@ -86,7 +86,7 @@ def _is_link_name(name: str) -> bool:
     return is_short and name not in (".", "..") and name.isprintable() and not re.search("[ /:]", name)
 
 
-def alias(values: Values, problems: Problems) -> None:
+def check_alias(values: Values, problems: Problems) -> None:
     """Check a LinkAliasConfig."""
     name = values.get("name", "")
     prefix, percent, suffix = name.partition("%")
@@ -97,21 +97,21 @@ def alias(values: Values, problems: Problems) -> None:
     check_match(get(values, "selector", "match"), "selector.match", LINK, problems)
 
 
-def ethernet(values: Values, problems: Problems) -> None:
+def check_ethernet(values: Values, problems: Problems) -> None:
     """Check an EthernetConfig."""
     if not values.get("name"):
         problems.error("name", "is missing")
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "LinkConfig": link,
-    "DummyLinkConfig": link,
-    "BridgeConfig": link,
-    "BondConfig": bond,
-    "VLANConfig": vlan,
-    "VRFConfig": vrf,
-    "WireguardConfig": wireguard,
-    "VethConfig": veth,
-    "LinkAliasConfig": alias,
-    "EthernetConfig": ethernet,
+    "LinkConfig": check_link,
+    "DummyLinkConfig": check_link,
+    "BridgeConfig": check_link,
+    "BondConfig": check_bond_config,
+    "VLANConfig": check_vlan,
+    "VRFConfig": check_vrf,
+    "WireguardConfig": check_wireguard,
+    "VethConfig": check_veth,
+    "LinkAliasConfig": check_alias,
+    "EthernetConfig": check_ethernet,
 }

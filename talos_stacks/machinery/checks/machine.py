@@ -7,7 +7,7 @@ from talos_stacks.machinery.checks.problems import Problems, Values, is_subnet_f
 from talos_stacks.machinery.checks.runtimespec import check_runtime_spec
 from talos_stacks.machinery.checks.trust import check_roles
 from talos_stacks.machinery.structure import Release
-from talos_stacks.machinery.urls import go_url
+from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.values import get
 
 _TYPES = {"init": "init", "controlplane": "controlplane", "worker": "worker", "join": "worker", "": "worker"}
@@ -40,7 +40,7 @@ def check_machine(machine: Values, mode: str, release: Release, problems: Proble
     _check_encryption(machine, problems)
     _check_logging(machine, problems)
     _check_extensions(machine, problems)
-    overrides = problems.under("machine.baseRuntimeSpecOverrides")
+    overrides = problems.nested("machine.baseRuntimeSpecOverrides")
     check_runtime_spec(machine.get("baseRuntimeSpecOverrides"), overrides)
     names.check_labels("machine.nodeLabels", machine.get("nodeLabels", {}), problems)
     names.check_annotations("machine.nodeAnnotations", machine.get("nodeAnnotations", {}), problems)
@@ -134,7 +134,7 @@ def _check_encryption(machine: Values, problems: Problems) -> None:
     for partition in ("ephemeral", "state"):
         encryption = get(machine, "systemDiskEncryption", partition)
         if encryption is not None:
-            check_keys(encryption.get("keys", []), problems.under(f"machine.systemDiskEncryption.{partition}"))
+            check_keys(encryption.get("keys", []), problems.nested(f"machine.systemDiskEncryption.{partition}"))
 
 
 def check_keys(keys: list[Any], problems: Problems) -> None:
@@ -157,7 +157,7 @@ def _check_logging(machine: Values, problems: Problems) -> None:
         if "endpoint" not in destination:
             problems.error(location, "has no endpoint")
         else:
-            url = go_url(destination["endpoint"])
+            url = parse_go_url(destination["endpoint"])
             if not url.host:
                 problems.error(f"{location}.endpoint", "has no host")
             if url.scheme not in ("tcp", "udp"):

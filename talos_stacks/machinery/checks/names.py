@@ -7,7 +7,7 @@ from talos_stacks.machinery.checks.problems import Problems
 _SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 _NAME = re.compile(r"([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]")
 _DNS = re.compile(r"[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62}(\.[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62})*[._]?")
-EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
+TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 """The valid taint effects."""
 _RESERVED = ("talos.dev/owned-labels", "talos.dev/owned-annotations", "talos.dev/owned-taints")
 _ANNOTATIONS_LIMIT = 256 * 1024
@@ -64,8 +64,10 @@ def check_taints(location: str, taints: dict[str, str], problems: Problems) -> N
         effect = effect if colon else value
         if problem := key_problem(key):
             problems.error(f"{location}:", problem, value=key)
-        elif effect not in EFFECTS:
-            problems.error(f"{location}: the effect", f"of {key} must be one of {', '.join(EFFECTS)}", value=effect)
+        elif effect not in TAINT_EFFECTS:
+            problems.error(
+                f"{location}: the effect", f"of {key} must be one of {', '.join(TAINT_EFFECTS)}", value=effect
+            )
         elif colon and (problem := value_problem(value)):
             problems.error(f"{location}:", problem, value=value)
 

@@ -11,7 +11,7 @@ from talos_stacks.machinery.checks.problems import (
     is_subnet_filter,
 )
 from talos_stacks.machinery.structure import Release
-from talos_stacks.machinery.urls import go_url
+from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.values import get
 
 _KUBESPAN_MINIMUM_MTU = 1280
@@ -20,7 +20,7 @@ _RESOLVERS_VALIDATED_SINCE: Release = (1, 14, 0)
 _RESERVED_PRIORITIES = (0, 32500, 32766, 32767)
 
 
-def hostname(values: Values, problems: Problems) -> None:
+def check_hostname(values: Values, problems: Problems) -> None:
     """Check a HostnameConfig."""
     auto, name = values.get("auto"), values.get("hostname", "")
     # Some releases treat `auto: off` without a hostname as an empty document, and reject it.
@@ -39,7 +39,7 @@ def hostname(values: Values, problems: Problems) -> None:
             problems.error("hostname", "must have 1 to 63 characters before the first dot", value=first)
 
 
-def virtual_address(values: Values, problems: Problems) -> None:
+def check_vip(values: Values, problems: Problems) -> None:
     """Check a Layer2VIPConfig, or the fields that an HCloudVIPConfig shares with it."""
     if not is_address(values.get("name", ""), zone=True):
         problems.error("name", "must be the virtual IP address")
@@ -47,14 +47,14 @@ def virtual_address(values: Values, problems: Problems) -> None:
         problems.error("link", "is missing; set it to the name of a link")
 
 
-def hcloud_address(values: Values, problems: Problems) -> None:
+def check_hcloud_vip(values: Values, problems: Problems) -> None:
     """Check an HCloudVIPConfig."""
-    virtual_address(values, problems)
+    check_vip(values, problems)
     if not values.get("apiToken"):
         problems.error("apiToken", "is missing")
 
 
-def static_host(values: Values, problems: Problems) -> None:
+def check_static_host(values: Values, problems: Problems) -> None:
     """Check a StaticHostConfig."""
     if not is_address(values.get("name", ""), zone=True):
         problems.error("name", "must be an IP address")
@@ -62,7 +62,7 @@ def static_host(values: Values, problems: Problems) -> None:
         problems.error("hostnames", "is empty")
 
 
-def time_sync(values: Values, problems: Problems) -> None:
+def check_time_sync(values: Values, problems: Problems) -> None:
     """Check a TimeSyncConfig."""
     check_not_negative(values, problems, "bootTimeout")
     if "ntp" in values and "ptp" in values:
@@ -72,7 +72,7 @@ def time_sync(values: Values, problems: Problems) -> None:
             problems.error("ntp.servers:", "is an IP address, but NTS requires hostnames", value=server)
 
 
-def resolver(values: Values, problems: Problems) -> None:
+def check_resolver(values: Values, problems: Problems) -> None:
     """Check a ResolverConfig."""
     if problems.release < _RESOLVERS_VALIDATED_SINCE:
         return
@@ -94,7 +94,7 @@ def resolver(values: Values, problems: Problems) -> None:
         )
 
 
-def dhcp(values: Values, problems: Problems) -> None:
+def check_dhcp(values: Values, problems: Problems) -> None:
     """Check a DHCPv4Config or DHCPv6Config."""
     if not values.get("name"):
         problems.error("name", "is missing")
@@ -103,7 +103,7 @@ def dhcp(values: Values, problems: Problems) -> None:
         problems.error("", "duidRaw and clientIdentifier: duid must be set together", "clientIdentifier")
 
 
-def kubespan(values: Values, problems: Problems) -> None:
+def check_kubespan_config(values: Values, problems: Problems) -> None:
     """Check a KubeSpanConfig."""
     if values.get("mtu", _KUBESPAN_MINIMUM_MTU) < _KUBESPAN_MINIMUM_MTU:
         problems.error("mtu", f"must be at least {_KUBESPAN_MINIMUM_MTU}")
@@ -112,7 +112,7 @@ def kubespan(values: Values, problems: Problems) -> None:
             problems.error("filters.endpoints:", "is not a valid subnet", value=subnet)
 
 
-def rule(values: Values, problems: Problems) -> None:
+def check_network_rule(values: Values, problems: Problems) -> None:
     """Check a NetworkRuleConfig. Like Talos, report only the first problem."""
     ports = (values.get("portSelector") or {}).get("ports", [])
     if not values.get("name"):
@@ -140,13 +140,13 @@ def _parse_port_range(port: int | str) -> tuple[int, int]:
     return int(low), int(high or low)
 
 
-def blackhole(values: Values, problems: Problems) -> None:
+def check_blackhole(values: Values, problems: Problems) -> None:
     """Check a BlackholeRouteConfig."""
     if not is_prefix(values.get("name", "")):
         problems.error("name", "must be a subnet")
 
 
-def routing_rule(values: Values, problems: Problems) -> None:
+def check_routing_rule(values: Values, problems: Problems) -> None:
     """Check a RoutingRuleConfig."""
     name = values.get("name", "")
     if not (name.isdecimal() and int(name) < 2**32):
@@ -160,15 +160,15 @@ def routing_rule(values: Values, problems: Problems) -> None:
         problems.error("fwMask", "requires fwMark")
 
 
-def tcp_probe(values: Values, problems: Problems) -> None:
+def check_tcp_probe(values: Values, problems: Problems) -> None:
     """Check a TCPProbeConfig."""
     _check_probe(values, "endpoint", problems)
 
 
-def http_probe(values: Values, problems: Problems) -> None:
+def check_http_probe(values: Values, problems: Problems) -> None:
     """Check an HTTPProbeConfig."""
     _check_probe(values, "url", problems)
-    url = go_url(values.get("url", ""))
+    url = parse_go_url(values.get("url", ""))
     if url.text and (url.scheme not in ("http", "https") or not url.hostname):
         problems.error("url", "must be an http or https URL with a host")
 
@@ -181,18 +181,18 @@ def _check_probe(values: Values, target: str, problems: Problems) -> None:
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "HostnameConfig": hostname,
-    "Layer2VIPConfig": virtual_address,
-    "HCloudVIPConfig": hcloud_address,
-    "StaticHostConfig": static_host,
-    "TimeSyncConfig": time_sync,
-    "ResolverConfig": resolver,
-    "DHCPv4Config": dhcp,
-    "DHCPv6Config": dhcp,
-    "KubeSpanConfig": kubespan,
-    "NetworkRuleConfig": rule,
-    "BlackholeRouteConfig": blackhole,
-    "RoutingRuleConfig": routing_rule,
-    "TCPProbeConfig": tcp_probe,
-    "HTTPProbeConfig": http_probe,
+    "HostnameConfig": check_hostname,
+    "Layer2VIPConfig": check_vip,
+    "HCloudVIPConfig": check_hcloud_vip,
+    "StaticHostConfig": check_static_host,
+    "TimeSyncConfig": check_time_sync,
+    "ResolverConfig": check_resolver,
+    "DHCPv4Config": check_dhcp,
+    "DHCPv6Config": check_dhcp,
+    "KubeSpanConfig": check_kubespan_config,
+    "NetworkRuleConfig": check_network_rule,
+    "BlackholeRouteConfig": check_blackhole,
+    "RoutingRuleConfig": check_routing_rule,
+    "TCPProbeConfig": check_tcp_probe,
+    "HTTPProbeConfig": check_http_probe,
 }

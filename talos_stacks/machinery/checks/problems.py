@@ -6,9 +6,9 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_interface
 from typing import Any
 
-from talos_stacks.findings import Path, path_of
+from talos_stacks.findings import Path, parse_path
 from talos_stacks.machinery.cel.checker import Context, expression_problem
-from talos_stacks.machinery.go_formats import duration
+from talos_stacks.machinery.go_formats import parse_go_duration
 from talos_stacks.machinery.problems import Problem
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.values import get
@@ -40,15 +40,15 @@ class Problems:
         """Record a warning, with which Talos still accepts the config."""
         self.warnings.append(self._problem(location, message, path, value))
 
-    def under(self, title: str, path: Path | None = None) -> "Problems":
+    def nested(self, title: str, path: Path | None = None) -> "Problems":
         """Return a collector for a nested section. It adds to the same lists and prefixes messages with ``title``.
 
         If ``path`` is omitted, the title is parsed as the path.
         """
-        at = (*self.at, *(path_of(title) if path is None else path))
+        at = (*self.at, *(parse_path(title) if path is None else path))
         return Problems(self.release, self.errors, self.warnings, f"{self.prefix}{title}: ", self.document, at)
 
-    def of(self, document: str) -> "Problems":
+    def for_document(self, document: str) -> "Problems":
         """Return a collector for another document. It adds to the same lists."""
         return Problems(self.release, self.errors, self.warnings, f"{document}: ", document)
 
@@ -56,11 +56,14 @@ class Problems:
         quoted = "" if value is None else f'"{value}"'
         text = self.prefix + " ".join(filter(None, (location, quoted, message)))
         return Problem(
-            text, (*self.at, *(path or path_of(location.partition(":")[0]))), document=self.document, value=value or ""
+            text,
+            (*self.at, *(path or parse_path(location.partition(":")[0]))),
+            document=self.document,
+            value=value or "",
         )
 
 
-def needs(*locations: str) -> Callable[[Values, Problems], None]:
+def require_fields(*locations: str) -> Callable[[Values, Problems], None]:
     """Return a check that the given fields are set, such as "name" or "issuer.issuerURL"."""
 
     def check(values: Values, problems: Problems) -> None:
@@ -80,7 +83,7 @@ def check_not_negative(values: Values, problems: Problems, *keys: str) -> None:
 
 def check_at_least(values: Values, problems: Problems, key: str, seconds: int) -> None:
     """Reject a duration that is set and shorter than ``seconds``."""
-    if (text := values.get(key)) and (duration(text) or 0) < seconds * 10**9:
+    if (text := values.get(key)) and (parse_go_duration(text) or 0) < seconds * 10**9:
         problems.error(key, f"must be at least {seconds}s")
 
 

@@ -7,7 +7,7 @@ from itertools import chain, combinations
 from talos_stacks.machinery.checks.problems import Problems, Values, check_not_negative
 
 
-def bgp(values: Values, problems: Problems) -> None:
+def check_bgp(values: Values, problems: Problems) -> None:
     """Check a BGPInstanceConfig."""
     for key in ("name", "localASN"):
         if not values.get(key):
@@ -19,7 +19,7 @@ def bgp(values: Values, problems: Problems) -> None:
         problems.warn("neighbors", "is empty")
     peers = [neighbor.get("address") or neighbor.get("link", "") for neighbor in neighbors]
     for index, neighbor in enumerate(neighbors):
-        neighbor_problems = problems.under(f"neighbors[{index}]")
+        neighbor_problems = problems.nested(f"neighbors[{index}]")
         if bool(neighbor.get("address")) == bool(neighbor.get("link")):
             neighbor_problems.error("", "set either address or link")
         elif peers[index] in peers[:index]:
@@ -34,7 +34,7 @@ def _check_bfd(bfd: Values | None, in_vrf: bool, problems: Problems) -> None:
         return
     if in_vrf:
         problems.error("bfd", "cannot be used in a VRF")
-    check_not_negative(bfd, problems.under("bfd"), "transmitInterval", "receiveInterval")
+    check_not_negative(bfd, problems.nested("bfd"), "transmitInterval", "receiveInterval")
 
 
 def _check_imports(routes: Sequence[Values], name: str, problems: Problems) -> None:
@@ -63,4 +63,4 @@ def _is_subnet(prefix: str) -> bool:
         return False
 
 
-CHECKS: dict[str, Callable[[Values, Problems], None]] = {"BGPInstanceConfig": bgp}
+CHECKS: dict[str, Callable[[Values, Problems], None]] = {"BGPInstanceConfig": check_bgp}

@@ -4,19 +4,19 @@ from collections.abc import Iterator
 from math import isfinite
 from typing import Any
 
-from talos_stacks.findings import Path, written
+from talos_stacks.findings import Path, format_path
 from talos_stacks.machinery.checks.problems import Problems
-from talos_stacks.machinery.structure import STRUCTS, Anything, ListOf, MapOf, Scalar, Struct, Type
-from talos_stacks.machinery.values import GeneralMap
+from talos_stacks.machinery.structure import STRUCTS, AnyMap, ListOf, MapOf, Scalar, Struct, Type
+from talos_stacks.machinery.values import NonStringKeyMap
 
 _SPEC = STRUCTS["specs.Spec"]
-_ANYTHING = Anything()
+_ANYTHING = AnyMap()
 
 
 def check_runtime_spec(overrides: Any, problems: Problems) -> None:
     """Reject values that JSON cannot represent, and values whose type differs from the OCI runtime spec."""
     for path, expected in _type_errors(overrides, _SPEC, ()):
-        problems.error(written(path), f"must be {expected}", *path)
+        problems.error(format_path(path), f"must be {expected}", *path)
 
 
 def _type_errors(value: Any, kind: Type, path: Path) -> Iterator[tuple[Path, str]]:
@@ -40,11 +40,11 @@ def _type_of(key: str, kind: Type) -> Type:
 
 def _expected_type(value: Any, kind: Type) -> str:
     """Describe the expected type, or return an empty string if the value is valid."""
-    if isinstance(value, GeneralMap):
+    if isinstance(value, NonStringKeyMap):
         return "a map with string keys"
     if isinstance(value, float) and not isfinite(value):
         return "a finite number"
-    if value is None or isinstance(kind, Anything):
+    if value is None or isinstance(kind, AnyMap):
         return ""
     if isinstance(kind, ListOf):
         return "" if isinstance(value, list) else "a list"

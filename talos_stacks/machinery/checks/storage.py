@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from talos_stacks.machinery.cel.checker import MEMBER
 from talos_stacks.machinery.checks.problems import Problems, Values, check_match
-from talos_stacks.machinery.checks.volumes import size_of
+from talos_stacks.machinery.checks.volumes import absolute_size
 from talos_stacks.machinery.values import get
 
 _LVM_NAME_LENGTH = 63
@@ -24,19 +24,19 @@ def _check_members(values: Values, problems: Problems) -> None:
     check_match(match, "provisioning.volumeSelector.match", MEMBER, problems)
 
 
-def volume_group(values: Values, problems: Problems) -> None:
+def check_volume_group(values: Values, problems: Problems) -> None:
     """Check an LVMVolumeGroupConfig."""
     _check_name(values, _LVM_NAME_LENGTH, problems)
     _check_members(values, problems)
 
 
-def array(values: Values, problems: Problems) -> None:
+def check_raid_array(values: Values, problems: Problems) -> None:
     """Check a RAIDArrayConfig."""
     _check_name(values, _ARRAY_NAME_LENGTH, problems)
     _check_members(values, problems)
 
 
-def logical_volume(values: Values, problems: Problems) -> None:
+def check_logical_volume(values: Values, problems: Problems) -> None:
     """Check an LVMLogicalVolumeConfig."""
     _check_name(values, _LVM_NAME_LENGTH, problems)
     kind = values.get("type", "linear")
@@ -52,12 +52,12 @@ def logical_volume(values: Values, problems: Problems) -> None:
     low, high = spec.get("minSize", ""), spec.get("maxSize", "")
     if high.startswith("-"):
         problems.error("provisioning.maxSize", "must not be negative")
-    elif high and "%" not in high and size_of(low) > size_of(high):
+    elif high and "%" not in high and absolute_size(low) > absolute_size(high):
         problems.error("provisioning.minSize", "is greater than maxSize")
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "LVMVolumeGroupConfig": volume_group,
-    "LVMLogicalVolumeConfig": logical_volume,
-    "RAIDArrayConfig": array,
+    "LVMVolumeGroupConfig": check_volume_group,
+    "LVMLogicalVolumeConfig": check_logical_volume,
+    "RAIDArrayConfig": check_raid_array,
 }

@@ -7,7 +7,7 @@ from talos_stacks.machinery.cel.checker import OOM_RANKING, OOM_TRIGGER, express
 from talos_stacks.machinery.checks.problems import Problems, Values, check_at_least, check_not_negative, has_port
 from talos_stacks.machinery.pem import blocks_problem, certificate_problem, key_problem
 from talos_stacks.machinery.structure import Release
-from talos_stacks.machinery.urls import go_url
+from talos_stacks.machinery.urls import parse_go_url
 
 _PATTERN_WARNINGS_SINCE: Release = (1, 13, 4)
 # From this release, Talos checks only the PEM encoding of a client certificate and key, and does not parse them.
@@ -21,25 +21,25 @@ def _require_name(values: Values, problems: Problems) -> None:
         problems.error("name", "is missing")
 
 
-def registry_mirror(values: Values, problems: Problems) -> None:
+def check_registry_mirror(values: Values, problems: Problems) -> None:
     """Check a RegistryMirrorConfig."""
     _require_name(values, problems)
     for index, endpoint in enumerate(values.get("endpoints", ())):
         url = endpoint.get("url", "")
         if not url:
             problems.error(f"endpoints[{index}].url", "is missing")
-        elif go_url(url).scheme not in ("http", "https"):
+        elif parse_go_url(url).scheme not in ("http", "https"):
             problems.error(f"endpoints[{index}].url", "must be an http or https URL")
 
 
-def registry_auth(values: Values, problems: Problems) -> None:
+def check_registry_auth(values: Values, problems: Problems) -> None:
     """Check a RegistryAuthConfig."""
     _require_name(values, problems)
     if sum(bool(values.get(key)) for key in ("username", "identityToken", "auth")) > 1:
         problems.error("", "use only one of username with password, auth, identityToken", "auth")
 
 
-def registry_tls(values: Values, problems: Problems) -> None:
+def check_registry_tls(values: Values, problems: Problems) -> None:
     """Check a RegistryTLSConfig."""
     _require_name(values, problems)
     if values.get("ca") and (problem := certificate_problem(values["ca"])):
@@ -54,7 +54,7 @@ def registry_tls(values: Values, problems: Problems) -> None:
             problems.error("clientIdentity.key", problem)
 
 
-def extension_service(values: Values, problems: Problems) -> None:
+def check_extension_service(values: Values, problems: Problems) -> None:
     """Check an ExtensionServiceConfig."""
     files = values.get("configFiles", [])
     _require_name(values, problems)
@@ -66,31 +66,31 @@ def extension_service(values: Values, problems: Problems) -> None:
                 problems.error(f"configFiles[{index}].{key}", "is missing")
 
 
-def environment(values: Values, problems: Problems) -> None:
+def check_environment(values: Values, problems: Problems) -> None:
     """Check an EnvironmentConfig."""
     for name in values.get("variables", {}):
         if not re.fullmatch("[A-Za-z_][A-Za-z0-9_]*", name):
             problems.error("", "is not a valid environment variable name", "variables", name, value=name)
 
 
-def event_sink(values: Values, problems: Problems) -> None:
+def check_event_sink(values: Values, problems: Problems) -> None:
     """Check an EventSinkConfig."""
     if not has_port(values.get("endpoint", "")):
         problems.error("endpoint", "must have the form host:port")
 
 
-def kmsg_log(values: Values, problems: Problems) -> None:
+def check_kmsg_log(values: Values, problems: Problems) -> None:
     """Check a KmsgLogConfig."""
     _require_name(values, problems)
     if not values.get("url"):
         problems.error("url", "is missing")
         return
-    url = go_url(values["url"])
+    url = parse_go_url(values["url"])
     if url.scheme not in ("tcp", "udp") or url.path not in ("", "/") or not url.port:
         problems.error("url", "must be tcp or udp, with a port and without a path")
 
 
-def out_of_memory(values: Values, problems: Problems) -> None:
+def check_oom(values: Values, problems: Problems) -> None:
     """Check an OOMConfig."""
     for key, context in (("triggerExpression", OOM_TRIGGER), ("cgroupRankingExpression", OOM_RANKING)):
         if values.get(key) and (problem := expression_problem(values[key], context, problems.release)):
@@ -98,27 +98,27 @@ def out_of_memory(values: Values, problems: Problems) -> None:
     check_not_negative(values, problems, "sampleInterval")
 
 
-def watchdog(values: Values, problems: Problems) -> None:
+def check_watchdog(values: Values, problems: Problems) -> None:
     """Check a WatchdogTimerConfig."""
     if not values.get("device"):
         problems.error("device", "is missing")
     check_at_least(values, problems, "timeout", _WATCHDOG_MINIMUM)
 
 
-def siderolink(values: Values, problems: Problems) -> None:
+def check_siderolink(values: Values, problems: Problems) -> None:
     """Check a SideroLinkConfig."""
     if not values.get("apiUrl"):
         problems.error("apiUrl", "is missing")
         return
-    url = go_url(values["apiUrl"])
+    url = parse_go_url(values["apiUrl"])
     if url.scheme not in ("https", "grpc") or url.path not in ("", "/"):
         problems.error("apiUrl", "must be https or grpc and have no path")
 
 
-def image_verification(values: Values, problems: Problems) -> None:
+def check_image_verification(values: Values, problems: Problems) -> None:
     """Check an ImageVerificationConfig."""
     for index, rule in enumerate(values.get("rules", ())):
-        _check_image_rule(rule, problems.under(f"rules[{index}]"))
+        _check_image_rule(rule, problems.nested(f"rules[{index}]"))
 
 
 def _check_image_rule(rule: Values, problems: Problems) -> None:
@@ -162,15 +162,15 @@ def _matches_nothing(pattern: str) -> bool:
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "RegistryMirrorConfig": registry_mirror,
-    "RegistryAuthConfig": registry_auth,
-    "RegistryTLSConfig": registry_tls,
-    "ExtensionServiceConfig": extension_service,
-    "EnvironmentConfig": environment,
-    "EventSinkConfig": event_sink,
-    "KmsgLogConfig": kmsg_log,
-    "OOMConfig": out_of_memory,
-    "WatchdogTimerConfig": watchdog,
-    "SideroLinkConfig": siderolink,
-    "ImageVerificationConfig": image_verification,
+    "RegistryMirrorConfig": check_registry_mirror,
+    "RegistryAuthConfig": check_registry_auth,
+    "RegistryTLSConfig": check_registry_tls,
+    "ExtensionServiceConfig": check_extension_service,
+    "EnvironmentConfig": check_environment,
+    "EventSinkConfig": check_event_sink,
+    "KmsgLogConfig": check_kmsg_log,
+    "OOMConfig": check_oom,
+    "WatchdogTimerConfig": check_watchdog,
+    "SideroLinkConfig": check_siderolink,
+    "ImageVerificationConfig": check_image_verification,
 }

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from talos_stacks.machinery.cel.checker import DISK, VOLUME
 from talos_stacks.machinery.checks.machine import check_keys
 from talos_stacks.machinery.checks.problems import Problems, Values, check_at_least, check_match, check_not_negative
-from talos_stacks.machinery.go_formats import bytes_of
+from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.values import get
 
@@ -30,9 +30,9 @@ def _check_name(values: Values, problems: Problems, limited: bool = True) -> Non
         problems.error("name", "may contain only letters, digits and hyphens")
 
 
-def size_of(text: str) -> int:
+def absolute_size(text: str) -> int:
     """Return the absolute value of a size in bytes, or 0 for an empty string."""
-    return bytes_of(text.removeprefix("-")) if text else 0
+    return parse_byte_size(text.removeprefix("-")) if text else 0
 
 
 def _check_provisioning(values: Values, problems: Problems, required: bool = True, sizes: bool = True) -> None:
@@ -46,7 +46,7 @@ def _check_provisioning(values: Values, problems: Problems, required: bool = Tru
             problems.error("provisioning:", "minSize, maxSize and grow do not apply to a whole disk")
         return
     if low and high and "%" not in high and not high.startswith("-"):
-        if size_of(low) > size_of(high):
+        if absolute_size(low) > absolute_size(high):
             problems.error("provisioning.minSize", "is greater than maxSize")
     elif required and not low and not high:
         problems.error("provisioning.minSize", "or maxSize is missing; set at least one of them")
@@ -64,7 +64,7 @@ def _check_encryption(values: Values, problems: Problems) -> None:
         return
     if spec.get("provider") != "luks2":
         problems.error("encryption.provider", "must be luks2")
-    check_keys(spec.get("keys", []), problems.under("encryption"))
+    check_keys(spec.get("keys", []), problems.nested("encryption"))
     for key in spec.get("keys", ()):
         options = (key.get("tpm") or {}).get("options") or {}
         for pcr in options.get("pcrs", ()):
@@ -83,22 +83,22 @@ def _check_filesystem(values: Values, problems: Problems) -> None:
                 problems.error(f"filesystem.{key}", "is valid only for xfs")
 
 
-def trim(values: Values, problems: Problems) -> None:
+def check_trim(values: Values, problems: Problems) -> None:
     """Check a FilesystemTrimConfig, or the trim section of a volume."""
     check_not_negative(values, problems, "interval")
 
 
-def scrub(values: Values, problems: Problems) -> None:
+def check_scrub(values: Values, problems: Problems) -> None:
     """Check a FilesystemScrubConfig, or the scrub section of a volume."""
     check_at_least(values, problems, "interval", _SCRUB_MINIMUM)
 
 
 def _check_trim_and_scrub(values: Values, problems: Problems) -> None:
-    trim(values.get("trim") or {}, problems.under("trim"))
-    scrub(values.get("scrub") or {}, problems.under("scrub"))
+    check_trim(values.get("trim") or {}, problems.nested("trim"))
+    check_scrub(values.get("scrub") or {}, problems.nested("scrub"))
 
 
-def user_volume(values: Values, problems: Problems) -> None:
+def check_user_volume(values: Values, problems: Problems) -> None:
     """Check a UserVolumeConfig."""
     _check_name(values, problems)
     kind = values.get("volumeType", "partition")
@@ -126,14 +126,14 @@ def _check_directory(values: Values, problems: Problems) -> None:
             problems.error(part, "does not apply to a directory")
 
 
-def whole_volume(values: Values, problems: Problems) -> None:
+def check_raw_volume(values: Values, problems: Problems) -> None:
     """Check a RawVolumeConfig or a SwapVolumeConfig."""
     _check_name(values, problems)
     _check_provisioning(values, problems)
     _check_encryption(values, problems)
 
 
-def system_volume(values: Values, problems: Problems) -> None:
+def check_system_volume(values: Values, problems: Problems) -> None:
     """Check a VolumeConfig."""
     name = values.get("name", "")
     valid = _SYSTEM_VOLUMES + (_MOVABLE_VOLUMES if problems.release >= _MOVABLE_SINCE else ())
@@ -157,7 +157,7 @@ def system_volume(values: Values, problems: Problems) -> None:
     _check_trim_and_scrub(values, problems)
 
 
-def existing_volume(values: Values, problems: Problems) -> None:
+def check_existing_volume(values: Values, problems: Problems) -> None:
     """Check an ExistingVolumeConfig."""
     _check_name(values, problems, limited=False)
     match = get(values, "discovery", "volumeSelector", "match")
@@ -165,7 +165,7 @@ def existing_volume(values: Values, problems: Problems) -> None:
     _check_trim_and_scrub(values, problems)
 
 
-def external_volume(values: Values, problems: Problems) -> None:
+def check_external_volume(values: Values, problems: Problems) -> None:
     """Check an ExternalVolumeConfig."""
     _check_name(values, problems)
     kind = values.get("filesystemType", "none")
@@ -175,20 +175,20 @@ def external_volume(values: Values, problems: Problems) -> None:
         problems.error("mount.virtiofs.tag", "is missing")
 
 
-def zswap(values: Values, problems: Problems) -> None:
+def check_zswap(values: Values, problems: Problems) -> None:
     """Check a ZswapConfig."""
     if not 0 <= values.get("maxPoolPercent", 0) <= 100:
         problems.error("maxPoolPercent", "must be from 0 to 100")
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
-    "VolumeConfig": system_volume,
-    "UserVolumeConfig": user_volume,
-    "RawVolumeConfig": whole_volume,
-    "SwapVolumeConfig": whole_volume,
-    "ExistingVolumeConfig": existing_volume,
-    "ExternalVolumeConfig": external_volume,
-    "ZswapConfig": zswap,
-    "FilesystemTrimConfig": trim,
-    "FilesystemScrubConfig": scrub,
+    "VolumeConfig": check_system_volume,
+    "UserVolumeConfig": check_user_volume,
+    "RawVolumeConfig": check_raw_volume,
+    "SwapVolumeConfig": check_raw_volume,
+    "ExistingVolumeConfig": check_existing_volume,
+    "ExternalVolumeConfig": check_external_volume,
+    "ZswapConfig": check_zswap,
+    "FilesystemTrimConfig": check_trim,
+    "FilesystemScrubConfig": check_scrub,
 }

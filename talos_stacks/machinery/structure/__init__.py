@@ -10,7 +10,7 @@ from pkgutil import get_data
 from typing import Any
 
 from talos_stacks.machinery.structure.notation import (
-    Anything,
+    AnyMap,
     Field,
     ListOf,
     MapOf,

@@ -41,7 +41,7 @@ class Scalar:
 
 
 @dataclass(frozen=True)
-class Anything:
+class AnyMap:
     """A free-form map, which Talos passes through unchanged."""
 
 
@@ -89,17 +89,17 @@ class Struct:
     _by_release: dict[Release, dict[str, "Field"]] = field(default_factory=dict, repr=False)
 
 
-Type: TypeAlias = Scalar | Anything | ListOf | MapOf | Struct
+Type: TypeAlias = Scalar | AnyMap | ListOf | MapOf | Struct
 
 
 @dataclass(frozen=True)
 class Field:
-    """A struct field. ``optional``, ``written`` and ``replaces`` are the flags ``?``, ``!`` and ``=``."""
+    """A struct field. ``optional``, ``always_written`` and ``replaces`` are the flags ``?``, ``!`` and ``=``."""
 
     name: str
     type: Type
     optional: bool = False
-    written: bool = False
+    always_written: bool = False
     replaces: bool = False
     since: Release = OLDEST
     until: Release = NEWEST
@@ -125,7 +125,10 @@ def read_tables(tables: Mapping[Minor, Table]) -> dict[str, Struct]:
                 structs[name] = Struct(name.removeprefix(_DOCUMENT), name.startswith(_DOCUMENT), since)
     for name, struct in structs.items():
         if struct.document:
-            struct.fields = [Field("apiVersion", Scalar("string")), Field("kind", Scalar("string"), written=True)]
+            struct.fields = [
+                Field("apiVersion", Scalar("string")),
+                Field("kind", Scalar("string"), always_written=True),
+            ]
         by_minor = {minor: table[name] for minor, table in tables.items() if name in table}
         struct.fields.extend(_combine_fields(by_minor, structs))
     return structs
@@ -172,7 +175,7 @@ def _parse_type(notation: str, structs: dict[str, Struct]) -> Type:
     if match := _MAP.match(notation):
         return MapOf(_parse_type(match["item"], structs), bool(match["optional"]), bool(match["overrides"]))
     if notation == "any":
-        return Anything()
+        return AnyMap()
     return Scalar(notation) if is_scalar(notation) else structs[notation]
 
 

@@ -7,9 +7,9 @@ from typing import Any
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from talos_stacks.machinery.errors import ConfigError, NotYamlError
+from talos_stacks.machinery.errors import ConfigError, YamlSyntaxError
 from talos_stacks.machinery.problems import Problem
-from talos_stacks.machinery.yaml.limits import MOST_DEPTH, check_depth, check_size, line
+from talos_stacks.machinery.yaml.limits import MAX_DEPTH, check_depth, check_size, line
 from talos_stacks.machinery.yaml.resolve import PLAIN, STRING
 
 _ALIAS = "alias"
@@ -100,9 +100,9 @@ def _check_scalars(node: Node, text: str) -> None:
     if isinstance(node, ScalarNode):
         start, end = node.start_mark.index, node.end_mark.index
         if node.style == '"' and _SLASH.search(text[start:end]):
-            raise NotYamlError("found unknown escape character", line(node))
+            raise YamlSyntaxError("found unknown escape character", line(node))
         if node.tag != PLAIN and not node.value and not node.style and text[end : end + 1] == ",":
-            raise NotYamlError("missing space after the tag", line(node))
+            raise YamlSyntaxError("missing space after the tag", line(node))
     elif not alias_of(node):
         for part in node.value:
             for child in part if isinstance(part, tuple) else (part,):
@@ -142,7 +142,7 @@ def _next(loader: Any) -> Any:
 
 
 def _compose_node(loader: Any, event: Any, anchors: dict[str, Node], depth: int) -> Node:
-    if depth > MOST_DEPTH:
+    if depth > MAX_DEPTH:
         raise ConfigError(Problem("the document is nested too deeply", line=event.start_mark.line + 1))
     if isinstance(event, yaml.AliasEvent):
         return _resolve_alias(event, anchors)
@@ -168,7 +168,7 @@ def _compose_node(loader: Any, event: Any, anchors: dict[str, Node], depth: int)
 
 def _resolve_alias(event: Any, anchors: dict[str, Node]) -> Node:
     if event.anchor not in anchors:
-        raise NotYamlError("found undefined alias", event.start_mark.line + 1)
+        raise YamlSyntaxError("found undefined alias", event.start_mark.line + 1)
     node = copy(anchors[event.anchor])
     setattr(node, _ALIAS, event.anchor)
     return node
@@ -179,7 +179,7 @@ def alias_of(node: Node) -> str:
     return str(getattr(node, _ALIAS, ""))
 
 
-def _syntax_error(error: yaml.YAMLError | UnicodeEncodeError) -> NotYamlError:
+def _syntax_error(error: yaml.YAMLError | UnicodeEncodeError) -> YamlSyntaxError:
     mark = getattr(error, "problem_mark", None) or getattr(error, "context_mark", None)
     message = getattr(error, "problem", None) or getattr(error, "reason", None) or "it cannot be parsed"
-    return NotYamlError(message, None if mark is None else mark.line + 1)
+    return YamlSyntaxError(message, None if mark is None else mark.line + 1)

@@ -11,7 +11,7 @@ from functools import lru_cache
 from math import isfinite
 from typing import Any
 
-from talos_stacks.machinery.timestamps import timestamp
+from talos_stacks.machinery.timestamps import normalize_timestamp
 
 _MAX_CACHED_LENGTH = 60  # characters
 _EXPONENT_THRESHOLD = 6  # floats from 1e6 upward are written with an exponent
@@ -90,7 +90,7 @@ def _format_document(value: Any) -> str:
     elif isinstance(value, list) and value:
         _write_sequence(value, "", lines)
     else:
-        lines.append(scalar(value, ""))
+        lines.append(format_scalar(value, ""))
     return "\n".join(lines) + "\n"
 
 
@@ -98,7 +98,7 @@ def _write_mapping(value: dict[str, Any], indent: str, lines: list[str], inner: 
     """Write a map. ``inner`` is the indentation of its children, by default four spaces more than ``indent``."""
     inner = inner or indent + "    "
     for key, item in value.items():
-        name = scalar(key, "")
+        name = format_scalar(key, "")
         if isinstance(item, dict) and item:
             lines.append(f"{indent}{name}:")
             _write_mapping(item, inner, lines)
@@ -106,7 +106,7 @@ def _write_mapping(value: dict[str, Any], indent: str, lines: list[str], inner: 
             lines.append(f"{indent}{name}:")
             _write_sequence(item, inner, lines)
         else:
-            lines.append(f"{indent}{name}: {scalar(item, inner)}")
+            lines.append(f"{indent}{name}: {format_scalar(item, inner)}")
 
 
 def _write_sequence(value: list[Any], indent: str, lines: list[str]) -> None:
@@ -119,10 +119,10 @@ def _write_sequence(value: list[Any], indent: str, lines: list[str]) -> None:
                 _write_sequence(item, indent + "  ", lines)
             lines[start] = f"{indent}- {lines[start][len(indent) + 2 :]}"
         else:
-            lines.append(f"{indent}- {scalar(item, indent + '  ')}")
+            lines.append(f"{indent}- {format_scalar(item, indent + '  ')}")
 
 
-def scalar(value: Any, indent: str) -> str:
+def format_scalar(value: Any, indent: str) -> str:
     """Format a scalar. A multi-line string becomes a block indented by ``indent``."""
     if isinstance(value, Verbatim):
         return str(value)
@@ -212,7 +212,7 @@ def _is_number(value: str) -> bool:
             return True
     if _FLOAT.fullmatch(digits):
         return isfinite(float(digits))
-    return bool(timestamp(digits) or _BASE_60.fullmatch(value))
+    return bool(normalize_timestamp(digits) or _BASE_60.fullmatch(value))
 
 
 def _double_quote(value: str) -> str:

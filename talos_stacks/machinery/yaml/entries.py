@@ -7,7 +7,7 @@ from functools import cached_property
 from talos_stacks.findings import Path
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import Problem
-from talos_stacks.machinery.yaml.indentation import indentation_fault
+from talos_stacks.machinery.yaml.indentation import indentation_error
 from talos_stacks.machinery.yaml.load import (
     MappingNode,
     Node,
@@ -49,7 +49,7 @@ class Entry:
         return tuple(Entry((*self.path, i), line(item), item) for i, item in enumerate(self.node.value))
 
     @property
-    def given(self) -> tuple["Entry", ...]:
+    def retained_items(self) -> tuple["Entry", ...]:
         """The entries of a list, except those with a ``$patch`` directive."""
         return tuple(item for item in self.items if item.get(PATCH) is None)
 
@@ -90,10 +90,10 @@ class Entry:
             entry = entry._by_key.get(name) if entry else None
         return entry
 
-    def listed(self, *path: str) -> tuple["Entry", ...]:
-        """Return the ``given`` entries of the list at a relative path, or none if there is no such list."""
+    def items_at(self, *path: str) -> tuple["Entry", ...]:
+        """Return the ``retained_items`` entries of the list at a relative path, or none if there is no such list."""
         entry = self.get(*path)
-        return entry.given if entry else ()
+        return entry.retained_items if entry else ()
 
     def walk(self) -> Iterator["Entry"]:
         """Yield this entry and all of its descendants, in document order."""
@@ -102,7 +102,7 @@ class Entry:
             yield from child.walk()
 
 
-def roots(text: str) -> tuple[Entry, ...]:
+def parse_entries(text: str) -> tuple[Entry, ...]:
     """Return the root entry of each non-empty document. Raises ConfigError with one problem for invalid YAML."""
     try:
         nodes = compose(text)
@@ -116,7 +116,7 @@ def roots(text: str) -> tuple[Entry, ...]:
 def _explain_syntax_error(problem: Problem, text: str) -> Problem:
     last = text.rstrip().count("\n") + 1  # for truncated input, the parser reports the line after the last one
     error_line = None if problem.line is None else min(problem.line, last)
-    return Problem(indentation_fault(text, error_line) or problem.message, line=error_line)
+    return Problem(indentation_error(text, error_line) or problem.message, line=error_line)
 
 
 def _key(node: Node) -> str:

@@ -4,7 +4,7 @@ _TAB = "the line is indented with a tab, but YAML allows only spaces"
 _MISALIGNED = "the indentation does not match the lines above"
 
 
-def indentation_fault(text: str, line: int | None) -> str | None:
+def indentation_error(text: str, line: int | None) -> str | None:
     """Describe the indentation error on a line (starting at 1), or return None if the indentation is fine."""
     rows = text.split("\n")
     if line is None or line > len(rows):

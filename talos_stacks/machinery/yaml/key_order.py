@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from functools import cmp_to_key, lru_cache
 
 from talos_stacks.machinery.yaml.emit import Verbatim
-from talos_stacks.machinery.yaml.resolve import implied
+from talos_stacks.machinery.yaml.resolve import resolve_plain
 
 # The order of keys of different types.
 _RANKS = {"bool": 0, "int": 1, "float": 2, "null": 3, "str": 4, "timestamp": 5}
@@ -30,7 +30,7 @@ def _compare_keys(left: str, right: str) -> int:
 
 
 def _number(key: str) -> tuple[str, float | None]:
-    kind, value = implied(str(key)) if isinstance(key, Verbatim) else ("str", key)
+    kind, value = resolve_plain(str(key)) if isinstance(key, Verbatim) else ("str", key)
     return kind, float(value) if kind in ("bool", "int", "float") else None
 
 

@@ -8,7 +8,7 @@ from yaml.nodes import Node, ScalarNode, SequenceNode
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import Problem
 
-MOST_DEPTH = 100
+MAX_DEPTH = 100
 # The maximum size of a document after its aliases are expanded.
 MAX_NODES = 100_000
 
@@ -21,12 +21,12 @@ def line(node: Node) -> int:
 def check_depth(document: Node) -> None:
     """Reject a document that is nested deeper than any real config. This also rejects recursive aliases."""
     level = [document]
-    for depth in range(MOST_DEPTH + 2):
+    for depth in range(MAX_DEPTH + 2):
         # A node that several aliases refer to is visited once per level.
         inner = {id(node.value): node for node in level if not isinstance(node, ScalarNode)}
         if not inner:
             return
-        if depth > MOST_DEPTH:
+        if depth > MAX_DEPTH:
             raise ConfigError(Problem("the document is nested too deeply", line=line(next(iter(inner.values())))))
         level = [child for node in inner.values() for child in _children(node)]
 

@@ -13,11 +13,11 @@ from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 from talos_stacks.findings import Path
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import Problem
-from talos_stacks.machinery.values import GeneralMap
+from talos_stacks.machinery.values import NonStringKeyMap
 from talos_stacks.machinery.yaml.composer import alias_of, compose
-from talos_stacks.machinery.yaml.emit import Verbatim, scalar
+from talos_stacks.machinery.yaml.emit import Verbatim, format_scalar
 from talos_stacks.machinery.yaml.limits import line
-from talos_stacks.machinery.yaml.resolve import PLAIN, STRING, is_null, meaning, plain, text_of
+from talos_stacks.machinery.yaml.resolve import PLAIN, STRING, is_null, resolve_scalar, scalar_value, text_of
 
 __all__ = [
     "PLAIN",
@@ -34,7 +34,7 @@ __all__ = [
     "line",
     "load",
     "map_of",
-    "plain",
+    "scalar_value",
     "text_of",
     "value_of",
 ]
@@ -66,16 +66,16 @@ def is_merge(key: Node) -> bool:
 
 
 def value_of(node: Node) -> Any:
-    """Convert a node to a plain Python value. A map with a non-string key becomes a ``GeneralMap``."""
+    """Convert a node to a plain Python value. A map with a non-string key becomes a ``NonStringKeyMap``."""
     if isinstance(node, ScalarNode):
-        return plain(node)
+        return scalar_value(node)
     if isinstance(node, SequenceNode):
         return [value_of(item) for item in node.value]
     if not isinstance(node, MappingNode):
         raise _node_error(node, "a node of an unknown kind")
     tags: set[str] = set()
     result = _convert_map(node, lambda key: _convert_key(key, tags))
-    return result if tags <= {"str"} else GeneralMap(result)
+    return result if tags <= {"str"} else NonStringKeyMap(result)
 
 
 def map_of(node: MappingNode) -> dict[str, Any]:
@@ -102,9 +102,9 @@ def _convert_map(node: MappingNode, name_of: Callable[[ScalarNode], str | None])
 
 
 def _convert_key(node: ScalarNode, tags: set[str]) -> str:
-    tag, value = meaning(node)
+    tag, value = resolve_scalar(node)
     tags.add(tag)
-    return value if isinstance(value, str) else Verbatim(scalar(value, ""))
+    return value if isinstance(value, str) else Verbatim(format_scalar(value, ""))
 
 
 def _merge_sources(node: Node | None) -> list[Node]:

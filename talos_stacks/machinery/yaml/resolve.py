@@ -9,7 +9,7 @@ from yaml.nodes import ScalarNode
 
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import Problem
-from talos_stacks.machinery.timestamps import timestamp
+from talos_stacks.machinery.timestamps import normalize_timestamp
 from talos_stacks.machinery.yaml.emit import Verbatim
 from talos_stacks.machinery.yaml.limits import line
 
@@ -34,36 +34,36 @@ def is_null(node: ScalarNode) -> bool:
     return node.tag in (PLAIN, _STANDARD + "null") and node.value in _NULL
 
 
-def plain(node: ScalarNode) -> Any:
+def scalar_value(node: ScalarNode) -> Any:
     """Resolve a scalar in a free-form map to None, a bool, an int, a float, a date (``Verbatim``) or a string.
 
     0o644, 0x1f, 0b11, 0644 (octal) and 1_000 are integers, and 08 is a float. YAML 1.1 booleans such as off and yes
     are strings. Raises ConfigError if the value does not match its tag.
     """
-    return meaning(node)[1]
+    return resolve_scalar(node)[1]
 
 
 def text_of(node: ScalarNode) -> str:
     """Return a scalar as a string, decoding ``!!binary``. Raises ConfigError if the value does not match its tag."""
     if node.tag in (PLAIN, STRING):
         return str(node.value)
-    tag, value = meaning(node)
+    tag, value = resolve_scalar(node)
     return str(value) if tag == "binary" else str(node.value)
 
 
-def meaning(node: ScalarNode) -> tuple[str, Any]:
+def resolve_scalar(node: ScalarNode) -> tuple[str, Any]:
     """Return a scalar's resolved tag (null, bool, int, float, timestamp, str, binary or a custom one) and value."""
     text: str = node.value
     if node.tag == STRING:
         return "str", text
     if node.tag == PLAIN:
-        return implied(text)
+        return resolve_plain(text)
     tag = node.tag.removeprefix(_STANDARD)
     if tag == "binary":
         return tag, _decode_binary(node)
     if tag not in ("null", "bool", "int", "float", "timestamp"):
         return tag, text
-    inferred, value = implied(text, dates=tag == "timestamp")
+    inferred, value = resolve_plain(text, dates=tag == "timestamp")
     if (tag, inferred) == ("float", "int") and abs(value) < 1 << 63:
         return "float", float(value)
     if inferred != tag:
@@ -71,7 +71,7 @@ def meaning(node: ScalarNode) -> tuple[str, Any]:
     return inferred, value
 
 
-def implied(text: str, *, dates: bool = True) -> tuple[str, Any]:
+def resolve_plain(text: str, *, dates: bool = True) -> tuple[str, Any]:
     """Infer the tag and the value of a plain scalar."""
     if text in _KEYWORDS:
         return _KEYWORDS[text]
@@ -79,7 +79,7 @@ def implied(text: str, *, dates: bool = True) -> tuple[str, Any]:
         return _parse_float(text)
     if text[0] not in "+-0123456789":
         return "str", text
-    if dates and (stamp := timestamp(text)):
+    if dates and (stamp := normalize_timestamp(text)):
         return "timestamp", Verbatim(stamp)
     digits = text.replace("_", "")
     if _INTEGER.fullmatch(digits) and (number := _parse_integer(digits)) is not None:

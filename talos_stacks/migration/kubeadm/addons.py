@@ -1,11 +1,11 @@
 """Convert the settings for kube-proxy, CoreDNS and the CNI. They already run, and Talos must leave them unchanged."""
 
-from talos_stacks.migration.kubeadm.cni import cni
-from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, Transcript
-from talos_stacks.migration.kubeadm.kube_proxy import kube_proxy
+from talos_stacks.migration.kubeadm.cni import convert_cni
+from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
+from talos_stacks.migration.kubeadm.kube_proxy import convert_kube_proxy
 from talos_stacks.migration.kubeadm.objects import COREFILE
-from talos_stacks.migration.kubeadm.source_cluster import Existing
-from talos_stacks.migration.yaml_writer import Noted
+from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
+from talos_stacks.migration.yaml_writer import Commented
 
 _COREFILE = """.:53 {
     errors
@@ -33,23 +33,23 @@ _COREFILE = """.:53 {
 """The Corefile from kubeadm's phase addons/dns. Before 1.32 it has no ``disable`` lines."""
 
 
-def addons(existing: Existing, out: Transcript) -> None:
+def convert_addons(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Disable Talos's own add-ons where the cluster already has them."""
     network = out.stack.setdefault("network", {})
-    network["cni"] = Noted("none", ("The existing CNI stays. Talos does not install another.",))
+    network["cni"] = Commented("none", ("The existing CNI stays. Talos does not install another.",))
     note = "kubeadm's kube-proxy, if any, stays unchanged. To let Talos manage it, delete its DaemonSet first."
-    network["kubeProxy"] = Noted(False, (note,))
-    cni(existing, out)
-    kube_proxy(existing, out)
+    network["kubeProxy"] = Commented(False, (note,))
+    convert_cni(existing, out)
+    convert_kube_proxy(existing, out)
     _convert_dns(existing, out)
 
 
-def _convert_dns(existing: Existing, out: Transcript) -> None:
+def _convert_dns(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Let Talos manage CoreDNS only if the Corefile is kubeadm's default, because a Kubernetes upgrade replaces it."""
-    config, corefile = existing.configuration, existing.one(COREFILE)
-    location = corefile.place() if corefile else config.place("dns")
+    config, corefile = existing.configuration, existing.first(COREFILE)
+    location = corefile.location() if corefile else config.location("dns")
     if not config.has_dns:
-        location = config.place("dns", "disabled")
+        location = config.location("dns", "disabled")
     elif corefile and _words(corefile.value["text"]) in _default_corefiles(config.dns_domain):
         out.change(
             location, "", "CoreDNS stays unchanged until you hand it over to Talos (docs/kubeadm.md, Afterwards)"

@@ -2,8 +2,8 @@
 
 from talos_stacks.compatibility import SUPPORT
 from talos_stacks.findings import NOTHING
-from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, Transcript
-from talos_stacks.migration.kubeadm.source_cluster import Existing
+from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
+from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.versions import Contract, Version, read_version
@@ -26,7 +26,7 @@ _DROPPED_FIELDS = {
 }
 
 
-def cluster(existing: Existing, talos: Version, out: Transcript) -> None:
+def convert_cluster(existing: SourceCluster, talos: Version, out: ConversionBuilder) -> None:
     """Convert the cluster-wide settings that have a key in the stack file."""
     config = existing.configuration
     out.stack["versions"] = {
@@ -35,56 +35,58 @@ def cluster(existing: Existing, talos: Version, out: Transcript) -> None:
         "contract": str(min(talos.contract, _NEWEST_CONTRACT)),
     }
     _convert_version(existing, talos, out)
-    endpoint(existing, out)
+    convert_endpoint(existing, out)
     _convert_networks(existing, out)
     _convert_cert_sans(existing, out)
     if config.image_repository != _REGISTRY:
         host, _, path = config.image_repository.partition("/")
         mirror = f"https://{host}/v2/{path}" if path else f"https://{host}"
         out.stack["network"]["registryMirrors"] = {_REGISTRY: [mirror]}
-        out.carry(config.place("imageRepository"), config.image_repository, "network.registryMirrors in the stack file")
+        out.carry(
+            config.location("imageRepository"), config.image_repository, "network.registryMirrors in the stack file"
+        )
     for field, why in _DROPPED_FIELDS.items():
         if config.has(*field):
-            out.change(config.place(*field), NOTHING, f"dropped because {why}")
+            out.change(config.location(*field), NOTHING, f"dropped because {why}")
 
 
-def api_servers(existing: Existing) -> dict[str, StaticPod]:
+def api_servers_by_tag(existing: SourceCluster) -> dict[str, StaticPod]:
     """Return one API server pod per image tag, keyed by tag."""
     return {pod.image.partition("@")[0].rpartition(":")[2]: pod for pod in existing.pods if pod.section == "apiServer"}
 
 
-def _convert_version(existing: Existing, talos: Version, out: Transcript) -> None:
+def _convert_version(existing: SourceCluster, talos: Version, out: ConversionBuilder) -> None:
     """Use the running version, because the ClusterConfiguration may have a label such as stable-1.33."""
     config = existing.configuration
-    location, text = config.place("kubernetesVersion"), config.kubernetes_version
-    running = api_servers(existing)
+    location, text = config.location("kubernetesVersion"), config.kubernetes_version
+    running = api_servers_by_tag(existing)
     if len(running) > 1:
         message = "are different API server versions"
-        cure = "finish the upgrade with `kubeadm upgrade` first"
-        out.refuse(next(iter(running.values())).place("image"), ", ".join(sorted(running)), message, cure)
+        hint = "finish the upgrade with `kubeadm upgrade` first"
+        out.reject(next(iter(running.values())).location("image"), ", ".join(sorted(running)), message, hint)
         return
     version = next(filter(None, map(read_version, [*running, text])), None)
     if version is None:
-        cure = "also pass the API server's manifest, whose image tag has the version"
-        out.refuse(location, text or NOTHING, "is not a version", cure)
+        hint = "also pass the API server's manifest, whose image tag has the version"
+        out.reject(location, text or NOTHING, "is not a version", hint)
         return
     support = SUPPORT.get(talos.contract)
     if support and not support.kubernetes_from <= version.contract <= support.kubernetes_to:
         supported = f"{support.kubernetes_from} to {support.kubernetes_to}"
         message = f"is not supported by Talos {talos}, which runs {supported}"
-        out.refuse(location, version, message, "upgrade with kubeadm first, or choose another version with --talos")
+        out.reject(location, version, message, "upgrade with kubeadm first, or choose another version with --talos")
     out.stack["versions"]["kubernetes"] = str(version)
     out.carry(location, version, "versions.kubernetes in the stack file")
 
 
-def endpoint(existing: Existing, out: Transcript) -> None:
+def convert_endpoint(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Convert ``controlPlaneEndpoint`` to a URL with an explicit port."""
     config = existing.configuration
-    location, text = config.place("controlPlaneEndpoint"), config.endpoint
+    location, text = config.location("controlPlaneEndpoint"), config.endpoint
     if not text:
         message = "is missing, so clients use a single control plane node that will be removed"
-        cure = "set it to a load balancer or DNS name, then renew the certificates and kubeconfigs"
-        out.refuse(location, NOTHING, message, cure)
+        hint = "set it to a load balancer or DNS name, then renew the certificates and kubeconfigs"
+        out.reject(location, NOTHING, message, hint)
         return
     host, colon, port = text.rpartition(":")
     if not colon or not port.isdecimal() or (text.count(":") > 1 and not host.endswith("]")):
@@ -94,35 +96,35 @@ def endpoint(existing: Existing, out: Transcript) -> None:
     out.carry(location, text, "endpoint in the stack file")
 
 
-def _api_server_port(existing: Existing) -> str:
+def _api_server_port(existing: SourceCluster) -> str:
     """Return the port that the API servers listen on."""
     addresses = (pod.address.rpartition(":")[2] for pod in existing.pods)
     return next(filter(None, addresses), _PORT)
 
 
-def _convert_networks(existing: Existing, out: Transcript) -> None:
+def _convert_networks(existing: SourceCluster, out: ConversionBuilder) -> None:
     config = existing.configuration
     network = out.stack.setdefault("network", {})
     for field, key, text in (
         ("podSubnet", "podSubnets", config.pod_subnet),
         ("serviceSubnet", "serviceSubnets", config.service_subnet),
     ):
-        location = config.place("networking", field)
+        location = config.location("networking", field)
         if text:
             network[key] = [subnet.strip() for subnet in text.split(",")]
             out.carry(location, text, f"network.{key} in the stack file")
         else:
             message = "is missing, but Talos needs it to allocate a pod CIDR to each Node"
-            cure = "set it to the CNI's pod network in the ClusterConfiguration and the controller manager's manifests"
-            out.refuse(location, NOTHING, message, cure)
+            hint = "set it to the CNI's pod network in the ClusterConfiguration and the controller manager's manifests"
+            out.reject(location, NOTHING, message, hint)
     network["dnsDomain"] = config.dns_domain
-    out.carry(config.place("networking", "dnsDomain"), config.dns_domain, "network.dnsDomain in the stack file")
+    out.carry(config.location("networking", "dnsDomain"), config.dns_domain, "network.dnsDomain in the stack file")
 
 
-def _convert_cert_sans(existing: Existing, out: Transcript) -> None:
+def _convert_cert_sans(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Keep kubeadm's SANs and add KubePrism's. Wildcards go into a patch, because the stack file rejects them."""
     config = existing.configuration
-    location = config.place("apiServer", "certSANs")
+    location = config.location("apiServer", "certSANs")
     names = dict.fromkeys([*_LOCAL, *config.cert_sans])
     wildcards = [name for name in names if name.startswith("*.")]
     out.stack.setdefault("apiServer", {})["certSANs"] = [name for name in names if name not in wildcards]

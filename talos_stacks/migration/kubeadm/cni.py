@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from typing import Any
 
-from talos_stacks.migration.kubeadm.conversion_report import Transcript
+from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.source_cluster import Existing
+from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 
 LISTS: Mapping[str, Mapping[str, str]] = {
     "/apis/apps/v1/daemonsets": {},
@@ -16,7 +16,7 @@ _CILIUM, _FLANNEL, _CALICO = "cilium", "kube-flannel-ds", "calico-node"
 _TARGET = "network.cniPorts in the stack file"
 
 
-def cni(existing: Existing, out: Transcript) -> None:
+def convert_cni(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Set ``network.cniPorts`` for a known CNI. Without that key, a stack opens Cilium's ports."""
     agents = {
         str((daemon_set.value.get("metadata") or {}).get("name")): daemon_set
@@ -24,16 +24,16 @@ def cni(existing: Existing, out: Transcript) -> None:
     }
     pools = existing.all("IPPool")
     if agent := agents.get(_CILIUM):
-        out.carry(agent.place(), "", "its ports are open by default, without network.cniPorts")
+        out.carry(agent.location(), "", "its ports are open by default, without network.cniPorts")
     elif agent := agents.get(_FLANNEL):
         out.stack["network"]["cniPorts"] = {"udp": [8472]}
-        out.carry(agent.place(), "", _TARGET)
+        out.carry(agent.location(), "", _TARGET)
     elif (agent := agents.get(_CALICO)) and pools:
         out.stack["network"]["cniPorts"] = _calico_ports(pools)
-        out.carry(agent.place(), "", f"{_TARGET}, derived from its IPPools")
+        out.carry(agent.location(), "", f"{_TARGET}, derived from its IPPools")
     elif agent:
         why = "pass its IPPools, which show whether it uses IPIP or VXLAN, or set network.cniPorts yourself"
-        out.change(agent.place(), "", why)
+        out.change(agent.location(), "", why)
 
 
 def _calico_ports(pools: list[Object]) -> dict[str, Any]:

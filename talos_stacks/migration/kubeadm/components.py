@@ -4,14 +4,14 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from talos_stacks.machinery.arguments import OWN
+from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
 from talos_stacks.machinery.contract import release_of
-from talos_stacks.machinery.strictness import LISTS_IN_ARGS
+from talos_stacks.machinery.strictness import ARG_LISTS_SINCE
 from talos_stacks.migration.kubeadm.configuration import SECTIONS, Argument, Variable, Volume
-from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, Transcript
-from talos_stacks.migration.kubeadm.effective_args import Running
+from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
+from talos_stacks.migration.kubeadm.effective_args import EffectiveSettings
 
-Special = Mapping[str, Callable[[tuple[Argument, ...]], object]]
+FlagHandlers = Mapping[str, Callable[[tuple[Argument, ...]], object]]
 """Handlers for the flags that cannot simply be copied, by flag name."""
 
 _COMMA_SEPARATED = frozenset(
@@ -29,15 +29,15 @@ _MOUNT_HINT = "add and mount the file in your own patch (machine.files, under /v
 
 
 @dataclass(frozen=True)
-class Carrier:
+class ComponentConverter:
     """Converts one component. ``replaced`` holds the paths of files that Talos provides itself."""
 
-    running: Running
-    out: Transcript
-    special: Special
+    running: EffectiveSettings
+    out: ConversionBuilder
+    special: FlagHandlers
     replaced: frozenset[str] = frozenset()
 
-    def carry(self) -> None:
+    def convert(self) -> None:
         """Convert every setting, and report those that Talos does not support."""
         for name, arguments in self.running.arguments.items():
             self.special.get(name, self._convert_argument)(arguments)
@@ -50,14 +50,14 @@ class Carrier:
     def _convert_argument(self, arguments: tuple[Argument, ...]) -> None:
         section, (first, *_) = self.running.section, arguments
         waiver = f"{section}.{first.name}"
-        if first.name in OWN[section]:  # the flags of all Talos releases, because an upgrade may follow
+        if first.name in MANAGED_ARGUMENTS[section]:  # the flags of all Talos releases, because an upgrade may follow
             message = f"overrides --{first.name}, which Talos sets itself, so {SECTIONS[section]} would not start"
-            cure = "remove the flag from the cluster first, or waive this to use Talos's value"
-            self.out.refuse(first.place, first.value, message, cure, waiver)
+            hint = "remove the flag from the cluster first, or waive this to use Talos's value"
+            self.out.reject(first.location, first.value, message, hint, waiver)
         elif first.name != "etcd-prefix" and any(argument.value.startswith("/") for argument in arguments):
-            self.out.refuse(first.place, first.value, MISSING_HOST_PATH, _MOUNT_HINT, waiver)
+            self.out.reject(first.location, first.value, MISSING_HOST_PATH, _MOUNT_HINT, waiver)
         else:
-            carry_argument(section, arguments, self.out)
+            convert_argument(section, arguments, self.out)
 
     def _convert_resources(self) -> None:
         """Convert resource requests and limits that were edited in the manifest."""
@@ -68,54 +68,56 @@ class Carrier:
             f"{kind} {name} {amount}" for kind, amounts in resources.items() for name, amount in amounts.items()
         )
         if section == "etcd":
-            self.out.change(self.running.place, summary, "dropped because etcd runs as a system service on Talos")
+            self.out.change(self.running.location, summary, "dropped because etcd runs as a system service on Talos")
             return
         self.out.patch(CONTROL_PLANES, ("cluster", section, "resources"), resources)
-        self.out.carry(self.running.place, summary, f"cluster.{section}.resources, manually edited in the manifest")
+        self.out.carry(self.running.location, summary, f"cluster.{section}.resources, manually edited in the manifest")
 
     def _convert_volume(self, volume: Volume) -> None:
         if any(f"{path}/".startswith(f"{volume.mount_path.rstrip('/')}/") for path in self.replaced):
-            self.out.change(volume.place, volume.host_path, "not mounted because Talos provides its own file")
+            self.out.change(volume.location, volume.host_path, "not mounted because Talos provides its own file")
             return
         message = f"is mounted as {volume.name} but does not exist on Talos"
         name = f"{self.running.section}.extraVolumes.{volume.name}"
-        self.out.refuse(volume.place, volume.host_path, message, _MOUNT_HINT, name)
+        self.out.reject(volume.location, volume.host_path, message, _MOUNT_HINT, name)
 
     def _convert_variable(self, variable: Variable) -> None:
         section, name = self.running.section, f"{self.running.section}.extraEnvs.{variable.name}"
         if variable.value is None:
-            cure = "set a literal value, or waive this to drop the variable"
-            self.out.refuse(variable.place, variable.name, "uses valueFrom, which Talos does not support", cure, name)
+            hint = "set a literal value, or waive this to drop the variable"
+            self.out.reject(
+                variable.location, variable.name, "uses valueFrom, which Talos does not support", hint, name
+            )
         elif section == "etcd":
-            cure = "remove it, or waive this to drop the variable"
+            hint = "remove it, or waive this to drop the variable"
             message = "is an environment variable, which cannot be set for etcd on Talos"
-            self.out.refuse(variable.place, variable.name, message, cure, name)
+            self.out.reject(variable.location, variable.name, message, hint, name)
         elif _PASSWORD.search(variable.value) or _SECRET.search(variable.name):
-            cure = 'set it with {{ secret("...") | flow }} in your own patch, then waive this'
+            hint = 'set it with {{ secret("...") | flow }} in your own patch, then waive this'
             message = "appears to contain a secret, which must not be written to a file"
-            self.out.refuse(variable.place, variable.name, message, cure, name)
+            self.out.reject(variable.location, variable.name, message, hint, name)
         else:
             self.out.patch(CONTROL_PLANES, ("cluster", section, "env", variable.name), variable.value)
-            self.out.carry(variable.place, variable.name, f"cluster.{section}.env")
+            self.out.carry(variable.location, variable.name, f"cluster.{section}.env")
 
 
-def carry_argument(section: str, arguments: tuple[Argument, ...], out: Transcript, *notes: str) -> None:
+def convert_argument(section: str, arguments: tuple[Argument, ...], out: ConversionBuilder, *notes: str) -> None:
     """Copy a flag to ``extraArgs``. A repeated flag becomes a list or a comma-separated value."""
     first, values = arguments[0], [argument.value for argument in arguments]
     value: str | list[str] = ",".join(values)
     if len(values) > 1 and first.name not in _COMMA_SEPARATED:
         value = values
-        if release_of(out.stack["versions"]["talos"]) < LISTS_IN_ARGS:
+        if release_of(out.stack["versions"]["talos"]) < ARG_LISTS_SINCE:
             message = f"are multiple values for --{first.name}, but this Talos version accepts only one"
-            cure = "choose Talos v1.13.6 or newer with --talos, or waive this to keep only the first value"
-            out.refuse(first.place, ", ".join(values), message, cure, f"{section}.{first.name}")
+            hint = "choose Talos v1.13.6 or newer with --talos, or waive this to keep only the first value"
+            out.reject(first.location, ", ".join(values), message, hint, f"{section}.{first.name}")
             value = values[0]
     out.patch(CONTROL_PLANES, ("cluster", section, "extraArgs", first.name), value, *notes)
-    edited = ", manually edited in the manifest" if first.by_hand else ""
-    out.carry(first.place, value, f"cluster.{section}.extraArgs.{first.name}{edited}")
+    edited = ", manually edited in the manifest" if first.is_manual_edit else ""
+    out.carry(first.location, value, f"cluster.{section}.extraArgs.{first.name}{edited}")
 
 
-def contradicts(argument: Argument, field: str, out: Transcript) -> None:
+def reject_conflicting_subnet(argument: Argument, field: str, out: ConversionBuilder) -> None:
     """Reject a subnet flag that differs from the ClusterConfiguration, which would split the cluster's network."""
     message = f"is the value of --{argument.name}, but {field} has a different subnet"
-    out.refuse(argument.place, argument.value, message, "set both to the subnet that the cluster uses")
+    out.reject(argument.location, argument.value, message, "set both to the subnet that the cluster uses")

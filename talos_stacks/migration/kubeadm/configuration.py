@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from talos_stacks.findings import Finding, FindingsError, Place, join_names, near, show
+from talos_stacks.findings import Finding, FindingsError, Location, did_you_mean, join_names, show
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.objects import Object
 
@@ -46,8 +46,8 @@ class Argument:
 
     name: str
     value: str
-    place: Place
-    by_hand: bool = False
+    location: Location
+    is_manual_edit: bool = False
     """Whether the value comes from a manual edit of the static pod manifest."""
 
 
@@ -58,7 +58,7 @@ class Volume:
     name: str
     host_path: str
     mount_path: str
-    place: Place
+    location: Location
 
 
 @dataclass(frozen=True)
@@ -67,7 +67,7 @@ class Variable:
 
     name: str
     value: str | None = field(repr=False)
-    place: Place
+    location: Location
 
 
 @dataclass(frozen=True)
@@ -87,9 +87,9 @@ class ClusterConfiguration:
         self._findings: list[Finding] = []
         version = str(document.value.get("apiVersion"))
         if version not in _VERSIONS:
-            cure = "convert it with `kubeadm config migrate`"
+            hint = "convert it with `kubeadm config migrate`"
             message = f"{show(version)} is not supported, only {join_names(_VERSIONS)} are"
-            raise FindingsError([Finding(document.place("apiVersion"), message, cure)])
+            raise FindingsError([Finding(document.location("apiVersion"), message, hint)])
         self.kubernetes_version = self.text("kubernetesVersion")
         self.cluster_name = self.text("clusterName") or "kubernetes"
         self.endpoint = self.text("controlPlaneEndpoint")
@@ -108,9 +108,9 @@ class ClusterConfiguration:
         if self._findings:
             raise FindingsError(self._findings)
 
-    def place(self, *path: str | int) -> Place:
+    def location(self, *path: str | int) -> Location:
         """Return the location of a value in the input."""
-        return self._document.place(*path)
+        return self._document.location(*path)
 
     def text(self, *path: str) -> str:
         """Return the string at a path, or "" if it is unset."""
@@ -135,7 +135,7 @@ class ClusterConfiguration:
         return kind()
 
     def _reject(self, path: tuple[str | int, ...], message: str) -> None:
-        self._findings.append(Finding(self.place(*path), message, "correct it, as kubeadm rejects it too"))
+        self._findings.append(Finding(self.location(*path), message, "correct it, as kubeadm rejects it too"))
 
     def _component(self, name: str) -> Component:
         path = ("etcd", "local") if name == "etcd" else (name,)
@@ -155,21 +155,21 @@ class ClusterConfiguration:
         raw = self.value(*path)
         if isinstance(raw, Mapping):
             for name, value in raw.items():
-                yield Argument(name, _flag_value(value), self.place(*path, name))
+                yield Argument(name, _flag_value(value), self.location(*path, name))
             return
         for _, entry in self._entries(path):
             yield Argument(
-                str(entry.get("name")), _flag_value(entry.get("value")), self.place(*path, str(entry.get("name")))
+                str(entry.get("name")), _flag_value(entry.get("value")), self.location(*path, str(entry.get("name")))
             )
 
     def _volumes(self, path: tuple[str, ...]) -> Iterator[Volume]:
         for location, entry in self._entries(path):
             yield Volume(str(entry.get("name")), str(entry.get("hostPath")), str(entry.get("mountPath")), location)
 
-    def _entries(self, path: tuple[str, ...]) -> Iterator[tuple[Place, Mapping[str, Any]]]:
+    def _entries(self, path: tuple[str, ...]) -> Iterator[tuple[Location, Mapping[str, Any]]]:
         for index, entry in enumerate(self._get(list, *path)):
             if isinstance(entry, Mapping) and entry.get("name"):
-                yield self.place(*path, index), entry
+                yield self.location(*path, index), entry
             else:
                 self._reject((*path, index), "has no name")
 
@@ -181,8 +181,8 @@ class ClusterConfiguration:
                 continue
             for key in raw or ():
                 if key not in known:
-                    message = f"{show(key)} is not a kubeadm field{near(str(key), known)}"
-                    yield Finding(self.place(*path, str(key)), message, "correct or remove it")
+                    message = f"{show(key)} is not a kubeadm field{did_you_mean(str(key), known)}"
+                    yield Finding(self.location(*path, str(key)), message, "correct or remove it")
 
 
 def _flag_value(value: object) -> str:

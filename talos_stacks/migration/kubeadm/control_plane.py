@@ -2,83 +2,90 @@
 
 from collections.abc import Mapping
 
-from talos_stacks.migration.kubeadm.components import Carrier, Special, carry_argument, contradicts
+from talos_stacks.migration.kubeadm.components import (
+    ComponentConverter,
+    FlagHandlers,
+    convert_argument,
+    reject_conflicting_subnet,
+)
 from talos_stacks.migration.kubeadm.configuration import Argument
-from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, NODES, Transcript
-from talos_stacks.migration.kubeadm.source_cluster import Existing
+from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, NODES, ConversionBuilder
+from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 
 _CLOUD_PATH = ("cluster", "externalCloudProvider", "enabled")
 _ETCD_DATA_DIR = "/var/lib/etcd"
 _SCHEDULER_FIELDS_SET_BY_TALOS = frozenset({"apiVersion", "kind", "clientConnection"})
 
 
-def control_plane(existing: Existing, out: Transcript) -> None:
+def convert_control_plane(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Convert all control plane components except the API server, and report any other static pods."""
     _convert_controller_manager(existing, out)
-    scheduler = existing.running("scheduler", out)
-    special: Special = {"config": lambda arguments: _convert_scheduler_config(existing, arguments[0], out)}
+    scheduler = existing.effective_settings("scheduler", out)
+    special: FlagHandlers = {"config": lambda arguments: _convert_scheduler_config(existing, arguments[0], out)}
     replaced = frozenset(argument.value for argument in scheduler.arguments.get("config", ()))
-    Carrier(scheduler, out, special, replaced).carry()
+    ComponentConverter(scheduler, out, special, replaced).convert()
     _convert_etcd(existing, out)
     for pod in existing.other_pods:
         why = "is removed with its machine; if it holds the endpoint's address, keep it until network.vip takes over"
-        out.change(pod.place("metadata", "name"), (pod.value.get("metadata") or {}).get("name"), why)
+        out.change(pod.location("metadata", "name"), (pod.value.get("metadata") or {}).get("name"), why)
 
 
-def external_cloud(argument: Argument, out: Transcript) -> None:
+def convert_cloud_provider(argument: Argument, out: ConversionBuilder) -> None:
     """Enable Talos's support for an external cloud provider. Reject an in-tree provider."""
     if not argument.value:
         return
     if argument.value != "external":
         message = "is an in-tree cloud provider, which Kubernetes no longer supports"
-        out.refuse(argument.place, argument.value, message, "migrate to the external cloud provider first")
+        out.reject(argument.location, argument.value, message, "migrate to the external cloud provider first")
         return
     note = "New nodes wait for the cloud controller manager, which already runs in the cluster."
     out.patch(NODES, _CLOUD_PATH, True, note)
-    out.carry(argument.place, argument.value, ".".join(_CLOUD_PATH))
+    out.carry(argument.location, argument.value, ".".join(_CLOUD_PATH))
 
 
-def _convert_controller_manager(existing: Existing, out: Transcript) -> None:
+def _convert_controller_manager(existing: SourceCluster, out: ConversionBuilder) -> None:
     config = existing.configuration
-    running = existing.running("controllerManager", out)
-    special: Special = {
-        "cloud-provider": lambda arguments: external_cloud(arguments[0], out),
-        "cluster-cidr": lambda arguments: contradicts(arguments[0], "networking.podSubnet", out),
-        "service-cluster-ip-range": lambda arguments: contradicts(arguments[0], "networking.serviceSubnet", out),
+    running = existing.effective_settings("controllerManager", out)
+    special: FlagHandlers = {
+        "cloud-provider": lambda arguments: convert_cloud_provider(arguments[0], out),
+        "cluster-cidr": lambda arguments: reject_conflicting_subnet(arguments[0], "networking.podSubnet", out),
+        "service-cluster-ip-range": lambda arguments: reject_conflicting_subnet(
+            arguments[0], "networking.serviceSubnet", out
+        ),
     }
-    Carrier(running, out, special).carry()
+    ComponentConverter(running, out, special).convert()
     if "cluster-name" not in running.arguments and config.cluster_name != "kubernetes":
-        name = Argument("cluster-name", config.cluster_name, config.place("clusterName"))
-        carry_argument("controllerManager", (name,), out, "The cloud controller uses this in load balancer names.")
+        name = Argument("cluster-name", config.cluster_name, config.location("clusterName"))
+        convert_argument("controllerManager", (name,), out, "The cloud controller uses this in load balancer names.")
     if "controllers" not in running.arguments:
         why = "Talos runs no bootstrapsigner, so `kubeadm join` cannot use cluster-info once a Talos node is the leader"
-        out.change(config.place("controllerManager", "extraArgs", "controllers"), "", why)
+        out.change(config.location("controllerManager", "extraArgs", "controllers"), "", why)
 
 
-def _convert_scheduler_config(existing: Existing, argument: Argument, out: Transcript) -> None:
+def _convert_scheduler_config(existing: SourceCluster, argument: Argument, out: ConversionBuilder) -> None:
     document = existing.document("KubeSchedulerConfiguration", argument, "scheduler.config", out)
     if document is not None:
         config = {key: value for key, value in document.items() if key not in _SCHEDULER_FIELDS_SET_BY_TALOS}
         out.patch(CONTROL_PLANES, ("cluster", "scheduler", "config"), config)
-        out.carry(argument.place, argument.value, "cluster.scheduler.config")
+        out.carry(argument.location, argument.value, "cluster.scheduler.config")
 
 
-def external_etcd(existing: Existing, out: Transcript) -> None:
+def reject_external_etcd(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Reject an external etcd in the ClusterConfiguration."""
     config = existing.configuration
     if config.external_etcd:
         message = "is an external etcd, but Talos can join only a stacked etcd"
-        cure = "move etcd onto the control plane nodes first, or restore a snapshot of it in a new cluster"
-        out.refuse(config.place("etcd", "external"), ", ".join(config.external_endpoints), message, cure)
+        hint = "move etcd onto the control plane nodes first, or restore a snapshot of it in a new cluster"
+        out.reject(config.location("etcd", "external"), ", ".join(config.external_endpoints), message, hint)
 
 
-def _convert_etcd(existing: Existing, out: Transcript) -> None:
+def _convert_etcd(existing: SourceCluster, out: ConversionBuilder) -> None:
     config = existing.configuration
     if config.external_etcd:
-        external_etcd(existing, out)
+        reject_external_etcd(existing, out)
         return
-    special: Special = {"data-dir": lambda arguments: _report_data_dir(arguments[0], out)}
-    Carrier(existing.running("etcd", out), out, special).carry()
+    special: FlagHandlers = {"data-dir": lambda arguments: _report_data_dir(arguments[0], out)}
+    ComponentConverter(existing.effective_settings("etcd", out), out, special).convert()
     notes: Mapping[str, str] = {
         "dataDir": f"Talos always uses {_ETCD_DATA_DIR}",
         "serverCertSANs": "Talos issues each member a certificate for its own names and addresses",
@@ -89,8 +96,8 @@ def _convert_etcd(existing: Existing, out: Transcript) -> None:
     for field, why in notes.items():
         value = config.value("etcd", "local", field)
         if value and value != _ETCD_DATA_DIR:
-            out.change(config.place("etcd", "local", field), value, why)
+            out.change(config.location("etcd", "local", field), value, why)
 
 
-def _report_data_dir(argument: Argument, out: Transcript) -> None:
-    out.change(argument.place, argument.value, f"Talos always uses {_ETCD_DATA_DIR}")
+def _report_data_dir(argument: Argument, out: ConversionBuilder) -> None:
+    out.change(argument.location, argument.value, f"Talos always uses {_ETCD_DATA_DIR}")

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from talos_stacks.findings import NOTHING, Finding, Place, near, show
-from talos_stacks.migration.yaml_writer import Noted
+from talos_stacks.findings import NOTHING, Finding, Location, did_you_mean, show
+from talos_stacks.migration.yaml_writer import Commented
 
 OVERLAP = "controlplane/70-{}-overlap"
 """The patch to remove after the last kubeadm control plane is gone."""
@@ -13,25 +13,25 @@ ADMISSION = "controlplane/70-{}-admission"
 """The patch that removes Talos's PodSecurity policy before CONTROL_PLANES adds the cluster's own."""
 CONTROL_PLANES = "controlplane/71-{}-kubeadm"
 NODES = "all/71-{}-kubeadm"
-_WAIVE_FLAG = Place(file="--waive")
+_WAIVE_FLAG = Location(file="--waive")
 
 
-def of_node(node: str) -> str:
+def node_patch(node: str) -> str:
     """Return the name of a node's patch."""
     return f"node/{node}/71-{{}}-kubeadm"
 
 
 @dataclass(frozen=True)
-class Line:
-    """A line of the report. ``says`` is the setting's new location, or an explanation of how it changes."""
+class ReportLine:
+    """A line of the report. ``description`` is the setting's new location, or an explanation of how it changes."""
 
-    place: Place
+    location: Location
     value: str
-    says: str
+    description: str
 
     def __str__(self) -> str:
         """Return one line that starts with the location."""
-        return f"{self.place}{f' = {self.value}' if self.value else ''}: {self.says}"
+        return f"{self.location}{f' = {self.value}' if self.value else ''}: {self.description}"
 
 
 @dataclass(frozen=True)
@@ -43,57 +43,57 @@ class Waived:
 
     def __str__(self) -> str:
         """Return one line that ends with the reason."""
-        return f"{replace(self.finding, cure='waived')}: {self.reason}"
+        return f"{replace(self.finding, hint='waived')}: {self.reason}"
 
 
-class Transcript:
+class ConversionBuilder:
     """Collects the report, the topology (``stack``) and the patches.
 
     In a patch name, ``{}`` stands for the cluster name. ``waivers`` maps the name of a finding to the reason.
     """
 
     def __init__(self, waivers: Mapping[str, str]) -> None:
-        self.carried: list[Line] = []
-        self.changed: list[Line] = []
-        self.refused: list[Finding] = []
+        self.carried: list[ReportLine] = []
+        self.changed: list[ReportLine] = []
+        self.unsupported: list[Finding] = []
         self.waived: list[Waived] = []
         self.stack: dict[str, Any] = {}
         self.patches: dict[str, dict[str, Any]] = {}
         self._waivers = waivers
 
-    def carry(self, location: Place, value: object, to: str) -> None:
+    def carry(self, location: Location, value: object, to: str) -> None:
         """Record that a setting keeps its value at the location ``to``."""
-        self.carried.append(Line(location, _format_value(value), to))
+        self.carried.append(ReportLine(location, _format_value(value), to))
 
-    def change(self, location: Place, value: object, why: str) -> None:
+    def change(self, location: Location, value: object, why: str) -> None:
         """Record that a setting behaves differently on Talos."""
-        self.changed.append(Line(location, _format_value(value), why))
+        self.changed.append(ReportLine(location, _format_value(value), why))
 
-    def refuse(self, location: Place, value: object, message: str, cure: str, name: str = "") -> None:
+    def reject(self, location: Location, value: object, message: str, hint: str, name: str = "") -> None:
         """Record an unsupported setting, unless ``name`` is waived. A finding without a name cannot be waived."""
         shown = show(value)
-        finding = Finding(location, f"{shown} {message}" if shown else message, cure, value=shown, check=name)
+        finding = Finding(location, f"{shown} {message}" if shown else message, hint, value=shown, check=name)
         if name in self._waivers:
             self.waived.append(Waived(finding, self._waivers[name]))
         else:
-            self.refused.append(finding)
+            self.unsupported.append(finding)
 
     def patch(self, file: str, path: tuple[str, ...], value: object, *notes: str) -> None:
         """Set a machine config value in a patch, with ``notes`` as a comment above it."""
         parent = self.patches.setdefault(file, {})
         for key in path[:-1]:
             inner = parent.setdefault(key, {})
-            parent = inner.value if isinstance(inner, Noted) else inner
-        parent[path[-1]] = Noted(value, notes) if notes else value
+            parent = inner.value if isinstance(inner, Commented) else inner
+        parent[path[-1]] = Commented(value, notes) if notes else value
 
-    def refuse_idle_waivers(self) -> None:
+    def reject_unused_waivers(self) -> None:
         """Reject each waiver that matches no finding."""
         used = {waived.finding.check for waived in self.waived}
-        waivable = [finding.check for finding in self.refused if finding.check]
+        waivable = [finding.check for finding in self.unsupported if finding.check]
         for name in self._waivers:
             if name not in used:
-                cure = f"remove it{near(name, waivable)}"
-                self.refuse(_WAIVE_FLAG, NOTHING, f"{show(name)} matches no finding", cure)
+                hint = f"remove it{did_you_mean(name, waivable)}"
+                self.reject(_WAIVE_FLAG, NOTHING, f"{show(name)} matches no finding", hint)
 
 
 def _format_value(value: object) -> str:

@@ -6,16 +6,16 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.findings import Finding
-from talos_stacks.migration.kubeadm.addons import addons
-from talos_stacks.migration.kubeadm.api_server import api_server
-from talos_stacks.migration.kubeadm.cluster import cluster
-from talos_stacks.migration.kubeadm.control_plane import control_plane
-from talos_stacks.migration.kubeadm.conversion_report import Line, Transcript, Waived
-from talos_stacks.migration.kubeadm.kubelet import kubelet
-from talos_stacks.migration.kubeadm.nodes import nodes
+from talos_stacks.migration.kubeadm.addons import convert_addons
+from talos_stacks.migration.kubeadm.api_server import convert_api_server
+from talos_stacks.migration.kubeadm.cluster import convert_cluster
+from talos_stacks.migration.kubeadm.control_plane import convert_control_plane
+from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder, ReportLine, Waived
+from talos_stacks.migration.kubeadm.kubelet import convert_kubelet
+from talos_stacks.migration.kubeadm.nodes import convert_nodes
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.source_cluster import Existing
-from talos_stacks.migration.yaml_writer import Blank, Noted, block, stack_file
+from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
+from talos_stacks.migration.yaml_writer import Blank, Commented, block, stack_file
 from talos_stacks.topology import Node
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.platforms import PLATFORMS
@@ -34,45 +34,47 @@ _KEY_ORDER = (
     ),
     *("platform", "nodes", "waivers"),
 )
-_SECRETS = Noted(
+_SECRETS = Commented(
     {"importFrom": "machineSecrets"}, ("The cluster's PKI. Import it with `talos-stacks kubeadm import`.",)
 )
 _NETWORK = {"nodes": Blank("the subnet of the nodes, such as 10.0.0.0/24; also add gateway and nameservers")}
 
 
 @dataclass(frozen=True)
-class Transcription:
+class Conversion:
     """The outcome of each setting. ``files`` maps project paths to content, and is empty if anything is unsupported."""
 
-    carried: Sequence[Line]
-    changed: Sequence[Line]
-    refused: Sequence[Finding]
+    carried: Sequence[ReportLine]
+    changed: Sequence[ReportLine]
+    unsupported: Sequence[Finding]
     waived: Sequence[Waived]
     files: Mapping[str, str]
 
 
-def transcribe(
+def convert(
     objects: Sequence[Object], name: str, talos: Version, platform: str | None, waivers: Mapping[str, str]
-) -> Transcription:
+) -> Conversion:
     """Convert a cluster to the stack ``name``. ``waivers`` maps the name of a finding to the reason.
 
     Raises FindingsError if there is no valid ClusterConfiguration.
     """
-    existing, out = Existing(objects), Transcript(waivers)
-    cluster(existing, talos, out)
-    addons(existing, out)
-    api_server(existing, talos, out)
-    control_plane(existing, out)
-    kubelet(existing, out)
-    nodes(existing, out)
-    out.refuse_idle_waivers()
+    existing, out = SourceCluster(objects), ConversionBuilder(waivers)
+    convert_cluster(existing, talos, out)
+    convert_addons(existing, out)
+    convert_api_server(existing, talos, out)
+    convert_control_plane(existing, out)
+    convert_kubelet(existing, out)
+    convert_nodes(existing, out)
+    out.reject_unused_waivers()
     files = (
-        {} if out.refused else {f"Pulumi.{name}.yaml": _stack_file(name, platform, out), **dict(_patches(name, out))}
+        {}
+        if out.unsupported
+        else {f"Pulumi.{name}.yaml": _stack_file(name, platform, out), **dict(_patches(name, out))}
     )
-    return Transcription(out.carried, out.changed, out.refused, out.waived, files)
+    return Conversion(out.carried, out.changed, out.unsupported, out.waived, files)
 
 
-def _stack_file(name: str, platform: str | None, out: Transcript) -> str:
+def _stack_file(name: str, platform: str | None, out: ConversionBuilder) -> str:
     settings, node_blanks = _platform_blanks(platform)
     topology = {
         **out.stack,
@@ -109,7 +111,7 @@ def _example(examples: Sequence[object] | None) -> str:
     return f"such as {json.dumps(examples[0])}" if examples else "see the schema in docs/"
 
 
-def _patches(name: str, out: Transcript) -> Iterator[tuple[str, str]]:
+def _patches(name: str, out: ConversionBuilder) -> Iterator[tuple[str, str]]:
     for file, values in sorted(out.patches.items()):
         guard = f'{{% if cluster.name == "{name}" %}}'
         yield f"patches/{file.format(name)}.yaml.j2", "\n".join([guard, *block(values), "{% endif %}"]) + "\n"

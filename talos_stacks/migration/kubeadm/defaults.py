@@ -88,7 +88,7 @@ PER_NODE = frozenset(
 """Flags that differ on each control plane node. Talos derives them itself."""
 
 
-def own_arguments(section: str, config: ClusterConfiguration) -> dict[str, tuple[str, ...]]:
+def default_arguments(section: str, config: ClusterConfiguration) -> dict[str, tuple[str, ...]]:
     """Return kubeadm's default flags for a component, by name."""
     values = {
         "pki": config.certificates,

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from talos_stacks.findings import Place
+from talos_stacks.findings import Location
 from talos_stacks.migration.kubeadm.configuration import (
     SECTIONS,
     Argument,
@@ -12,13 +12,13 @@ from talos_stacks.migration.kubeadm.configuration import (
     Variable,
     Volume,
 )
-from talos_stacks.migration.kubeadm.conversion_report import Transcript
-from talos_stacks.migration.kubeadm.defaults import PER_NODE, RESOURCES, own_arguments
+from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
+from talos_stacks.migration.kubeadm.defaults import PER_NODE, RESOURCES, default_arguments
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
 
 
 @dataclass(frozen=True)
-class Running:
+class EffectiveSettings:
     """The settings of a component that differ from kubeadm's defaults. ``arguments`` is keyed by flag name."""
 
     section: str
@@ -26,14 +26,16 @@ class Running:
     volumes: tuple[Volume, ...]
     variables: tuple[Variable, ...]
     resources: Mapping[str, Mapping[str, str]]
-    place: Place
+    location: Location
 
 
-def running(section: str, config: ClusterConfiguration, pods: Sequence[StaticPod], out: Transcript) -> Running:
+def effective_settings(
+    section: str, config: ClusterConfiguration, pods: Sequence[StaticPod], out: ConversionBuilder
+) -> EffectiveSettings:
     """Return a component's effective settings. Without pods, only the ClusterConfiguration is used."""
     component = config.components[section]
     pods = [pod for pod in pods if pod.section == section]
-    defaults = own_arguments(section, config)
+    defaults = default_arguments(section, config)
     custom: dict[str, tuple[Argument, ...]] = {}
     for name in sorted(
         {*(flag.name for flag in component.arguments), *(name for pod in pods for name in pod.arguments)}
@@ -44,7 +46,7 @@ def running(section: str, config: ClusterConfiguration, pods: Sequence[StaticPod
             arguments = _effective_argument(section, name, configured, defaults.get(name, ()), pods, out)
         if not arguments:
             continue
-        location, values = arguments[0].place, tuple(flag.value for flag in arguments)
+        location, values = arguments[0].location, tuple(flag.value for flag in arguments)
         if name in PER_NODE:
             out.change(location, values[0], "Talos derives this for each control plane node")
         elif values == defaults.get(name):
@@ -52,10 +54,12 @@ def running(section: str, config: ClusterConfiguration, pods: Sequence[StaticPod
         else:
             custom[name] = arguments
     if not pods:
-        return Running(section, custom, component.volumes, component.variables, {}, config.place(section))
+        return EffectiveSettings(section, custom, component.volumes, component.variables, {}, config.location(section))
     first = pods[0]
     resources = {} if first.resources == {"requests": RESOURCES[section]} else first.resources
-    return Running(section, custom, _volumes(component, pods), first.variables, resources, first.place("resources"))
+    return EffectiveSettings(
+        section, custom, _volumes(component, pods), first.variables, resources, first.location("resources")
+    )
 
 
 def _effective_argument(
@@ -64,19 +68,19 @@ def _effective_argument(
     configured: tuple[Argument, ...],
     defaults: tuple[str, ...],
     pods: Sequence[StaticPod],
-    out: Transcript,
+    out: ConversionBuilder,
 ) -> tuple[Argument, ...]:
     """Return a flag's values from the manifests, or nothing if it is only kubeadm's default."""
     values = _common_values(section, name, pods, out)
     if configured and not values:
         why = f"was manually removed from the manifest of {SECTIONS[section]} and stays unset"
-        out.change(configured[0].place, configured[0].value, why)
+        out.change(configured[0].location, configured[0].value, why)
     if values == (tuple(flag.value for flag in configured) or defaults):
         return configured
-    return tuple(Argument(name, value, pods[0].place(f"--{name}"), by_hand=True) for value in values)
+    return tuple(Argument(name, value, pods[0].location(f"--{name}"), is_manual_edit=True) for value in values)
 
 
-def _common_values(section: str, name: str, pods: Sequence[StaticPod], out: Transcript) -> tuple[str, ...]:
+def _common_values(section: str, name: str, pods: Sequence[StaticPod], out: ConversionBuilder) -> tuple[str, ...]:
     """Return the values on the first control plane node, and reject different values on another."""
     first, *others = pods
     values = first.arguments.get(name, ())
@@ -84,9 +88,9 @@ def _common_values(section: str, name: str, pods: Sequence[StaticPod], out: Tran
         differing = other.arguments.get(name, ())
         if differing != values:
             message = f"is the value of --{name} here, but {first.file} has {', '.join(values) or 'nothing'}"
-            cure = "use the same value on all control plane nodes, or waive this to use the latter"
+            hint = "use the same value on all control plane nodes, or waive this to use the latter"
             shown = ", ".join(differing) or "nothing"
-            out.refuse(other.place(f"--{name}"), shown, message, cure, f"{section}.{name}.differs")
+            out.reject(other.location(f"--{name}"), shown, message, hint, f"{section}.{name}.differs")
             break
     return values
 

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from talos_stacks.migration.kubeadm.configuration import ClusterConfiguration
-from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, Transcript
-from talos_stacks.migration.kubeadm.source_cluster import Existing
+from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
+from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 
 Path = tuple[str, ...]
 _FLAGS: Mapping[Path, str] = {
@@ -66,19 +66,19 @@ _NULLABLE = frozenset(
 """Fields whose default is null, so that zero is an explicit setting."""
 
 
-def kube_proxy(existing: Existing, out: Transcript) -> None:
+def convert_kube_proxy(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Convert each kube-proxy setting, or report that it is dropped."""
-    config, document = existing.configuration, existing.one("KubeProxyConfiguration")
+    config, document = existing.configuration, existing.first("KubeProxyConfiguration")
     if not config.has_proxy:
-        out.carry(config.place("proxy", "disabled"), True, "network.kubeProxy in the stack file")
+        out.carry(config.location("proxy", "disabled"), True, "network.kubeProxy in the stack file")
     if document is None:
         return
     if not config.has_proxy:
-        out.change(document.place(), "", "dropped because the cluster has no kube-proxy")
+        out.change(document.location(), "", "dropped because the cluster has no kube-proxy")
         return
-    out.change(document.place(), "", "the existing kube-proxy stays, and Talos does not start another")
+    out.change(document.location(), "", "the existing kube-proxy stays, and Talos does not start another")
     for path, value in _settings(document.value):
-        location, text = document.place(*path), _flag_value(value)
+        location, text = document.location(*path), _flag_value(value)
         if path == ("mode",):
             out.patch(CONTROL_PLANES, ("cluster", "proxy", "mode"), value)
             out.carry(location, text, "cluster.proxy.mode, used once Talos manages kube-proxy")

@@ -8,10 +8,10 @@ from typing import Any
 from talos_stacks.findings import NOTHING
 from talos_stacks.migration.kubeadm.components import MISSING_HOST_PATH
 from talos_stacks.migration.kubeadm.configuration import Argument, ClusterConfiguration
-from talos_stacks.migration.kubeadm.control_plane import external_cloud
-from talos_stacks.migration.kubeadm.conversion_report import NODES, Transcript
+from talos_stacks.migration.kubeadm.control_plane import convert_cloud_provider
+from talos_stacks.migration.kubeadm.conversion_report import NODES, ConversionBuilder
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.source_cluster import Existing
+from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 
 _KUBEADM_DEFAULTS: Mapping[str, Any] = {
     "healthzBindAddress": "127.0.0.1",
@@ -47,12 +47,12 @@ _ZERO: tuple[object, ...] = ("0s", "", None, 0, {}, [])
 _CONFIG = ("machine", "kubelet", "extraConfig")
 
 
-def kubelet(existing: Existing, out: Transcript) -> None:
-    """Convert custom kubelet settings to ``machine.kubelet``."""
+def convert_kubelet(existing: SourceCluster, out: ConversionBuilder) -> None:
+    """Convert custom kubelet settings to ``machine.convert_kubelet``."""
     _convert_extra_args(existing, out)
-    document = existing.one("KubeletConfiguration")
+    document = existing.first("KubeletConfiguration")
     if document is None:
-        location = existing.configuration.place()
+        location = existing.configuration.location()
         why = "no KubeletConfiguration was provided (ConfigMap kubelet-config), so kubelets get Talos's defaults"
         out.change(location, "", why)
         return
@@ -64,17 +64,17 @@ def kubelet(existing: Existing, out: Transcript) -> None:
         elif field == "clusterDomain":
             _convert_cluster_domain(document, existing.configuration, out)
         elif field in _HOST_SPECIFIC:
-            out.change(document.place(field), value, "Talos sets its own value")
+            out.change(document.location(field), value, "Talos sets its own value")
         elif field in _PROTECTED:
             _check_protected(document, field, existing.configuration, out)
         elif any(text.startswith("/") for text in _strings(value)):
-            out.refuse(document.place(field), value, MISSING_HOST_PATH, "waive this to drop it", f"kubelet.{field}")
+            out.reject(document.location(field), value, MISSING_HOST_PATH, "waive this to drop it", f"kubelet.{field}")
         else:
             out.patch(NODES, (*_CONFIG, field), value)
-            out.carry(document.place(field), value, ".".join((*_CONFIG, field)))
+            out.carry(document.location(field), value, ".".join((*_CONFIG, field)))
 
 
-def _convert_extra_args(existing: Existing, out: Transcript) -> None:
+def _convert_extra_args(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Convert the kubeletExtraArgs from ``kubeadm init`` and ``kubeadm join``. They apply to all nodes."""
     for document in (*existing.all("InitConfiguration"), *existing.all("JoinConfiguration")):
         extra_args = (document.value.get("nodeRegistration") or {}).get("kubeletExtraArgs") or {}
@@ -84,13 +84,13 @@ def _convert_extra_args(existing: Existing, out: Transcript) -> None:
             else [(item["name"], item["value"]) for item in extra_args]
         )
         for name, value in pairs:
-            location = document.place("nodeRegistration", "kubeletExtraArgs", name)
+            location = document.location("nodeRegistration", "kubeletExtraArgs", name)
             if name == "cloud-provider":
-                external_cloud(Argument(name, str(value), location), out)
+                convert_cloud_provider(Argument(name, str(value), location), out)
             elif name in _PER_NODE_FLAGS:
                 out.change(location, value, "is derived by Talos or taken from the Node")
             elif str(value).startswith("/"):
-                out.refuse(location, value, MISSING_HOST_PATH, "waive this to drop it", f"kubelet.{name}")
+                out.reject(location, value, MISSING_HOST_PATH, "waive this to drop it", f"kubelet.{name}")
             else:
                 out.patch(NODES, ("machine", "kubelet", "extraArgs", name), str(value))
                 out.carry(location, value, f"machine.kubelet.extraArgs.{name}")
@@ -116,28 +116,28 @@ def _strings(value: object) -> list[str]:
     return [value] if isinstance(value, str) else []
 
 
-def _convert_cluster_dns(document: Object, config: ClusterConfiguration, out: Transcript) -> None:
+def _convert_cluster_dns(document: Object, config: ClusterConfiguration, out: ConversionBuilder) -> None:
     """Keep a custom DNS address. kubeadm and Talos both default to the tenth address of the service subnet."""
     servers = list(map(str, document.value["clusterDNS"]))
     subnets = [ip_network(item.strip(), strict=False) for item in config.service_subnet.split(",")]
     if set(servers) <= {str(subnet[10]) for subnet in subnets}:
-        out.carry(document.place("clusterDNS"), ", ".join(servers), "is also Talos's default")
+        out.carry(document.location("clusterDNS"), ", ".join(servers), "is also Talos's default")
         return
     out.patch(NODES, ("machine", "kubelet", "clusterDNS"), servers)
-    out.carry(document.place("clusterDNS"), ", ".join(servers), "machine.kubelet.clusterDNS")
+    out.carry(document.location("clusterDNS"), ", ".join(servers), "machine.kubelet.clusterDNS")
 
 
-def _convert_cluster_domain(document: Object, config: ClusterConfiguration, out: Transcript) -> None:
+def _convert_cluster_domain(document: Object, config: ClusterConfiguration, out: ConversionBuilder) -> None:
     domain = document.value["clusterDomain"]
     if domain != config.dns_domain:
         message = f"differs from the cluster's DNS domain {config.dns_domain}"
-        cure = "use the same domain in both, or waive this to use the cluster's"
-        out.refuse(document.place("clusterDomain"), domain, message, cure, "kubelet.clusterDomain")
+        hint = "use the same domain in both, or waive this to use the cluster's"
+        out.reject(document.location("clusterDomain"), domain, message, hint, "kubelet.clusterDomain")
     else:
-        out.carry(document.place("clusterDomain"), domain, "network.dnsDomain in the stack file")
+        out.carry(document.location("clusterDomain"), domain, "network.dnsDomain in the stack file")
 
 
-def _check_protected(document: Object, field: str, config: ClusterConfiguration, out: Transcript) -> None:
+def _check_protected(document: Object, field: str, config: ClusterConfiguration, out: ConversionBuilder) -> None:
     """Reject a protected field whose value differs from the one that Talos enforces."""
     enforced = {
         "authentication": {
@@ -154,11 +154,11 @@ def _check_protected(document: Object, field: str, config: ClusterConfiguration,
     value = _without_zeros(document.value[field])
     shown = NOTHING if isinstance(value, Mapping) else value
     if value == enforced.get(field):
-        out.carry(document.place(field), shown, "is also what Talos sets")
+        out.carry(document.location(field), shown, "is also what Talos sets")
     else:
         message = f"differs from the value that Talos enforces, {json.dumps(enforced.get(field))}"
-        cure = "check that nothing depends on it, then waive this"
-        out.refuse(document.place(field), shown, message, cure, f"kubelet.{field}")
+        hint = "check that nothing depends on it, then waive this"
+        out.reject(document.location(field), shown, message, hint, f"kubelet.{field}")
 
 
 def _without_zeros(value: Any) -> Any:

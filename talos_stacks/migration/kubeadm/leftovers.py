@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Any
 
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.token import GROUPS, TYPE, content
+from talos_stacks.migration.kubeadm.preflight.token import GROUPS, TYPE, token_fields
 
 _SYSTEM, _PUBLIC = "/api/v1/namespaces/kube-system", "/api/v1/namespaces/kube-public"
 _RBAC = "/apis/rbac.authorization.k8s.io/v1"
@@ -63,7 +63,7 @@ class Leftovers:
     now: datetime
     token: str
     """The ID of the bootstrap token that Talos nodes join with."""
-    admits_old: bool
+    has_kubeadm_ca: bool
     """Whether the Kubernetes CA is still the one that signed kubeadm's certificates."""
 
     @property
@@ -72,7 +72,7 @@ class Leftovers:
         return [_name(node) for node in self.lists[NODES] if _runs_other_os(node) and not self._is_gone(node)]
 
     @cached_property
-    def joins_as_kubeadm(self) -> bool:
+    def uses_kubeadm_token(self) -> bool:
         """Whether nodes join with a token in kubeadm's group."""
         return any(GROUPS[0] in _token_fields(secret).get("auth-extra-groups", "") for secret in self._join_tokens)
 
@@ -84,13 +84,13 @@ class Leftovers:
     @property
     def needs_token(self) -> bool:
         """Whether a new token is needed, because the current one is kubeadm's or does not exist."""
-        return self.joins_as_kubeadm or not self.has_token
+        return self.uses_kubeadm_token or not self.has_token
 
     @property
-    def opens_admin_conf(self) -> bool:
+    def is_admin_conf_valid(self) -> bool:
         """Whether copies of admin.conf still have access through a binding that can be deleted."""
         bindings = self.lists[f"{_RBAC}/clusterrolebindings"]
-        return self.admits_old and any(_name(binding) == ADMINISTRATORS for binding in bindings)
+        return self.has_kubeadm_ca and any(_name(binding) == ADMINISTRATORS for binding in bindings)
 
     @property
     def removable(self) -> Iterator[Leftover]:
@@ -120,13 +120,13 @@ class Leftovers:
 
     def _is_used(self, name: str) -> bool:
         if name in _JOIN_BINDINGS:
-            return self.joins_as_kubeadm
+            return self.uses_kubeadm_token
         if name in _TALOS_EQUIVALENTS:
             bindings = self.lists[f"{_RBAC}/clusterrolebindings"]
             return all(_name(item) != _TALOS_EQUIVALENTS[name] for item in bindings)
         if name == _PROXIER:
             return any(_name(item) == "kube-proxy" for item in self.lists[PROXY])
-        return name == ADMINISTRATORS and self.admits_old
+        return name == ADMINISTRATORS and self.has_kubeadm_ca
 
 
 def _is_kubeadm_token(token: Mapping[str, str]) -> bool:
@@ -141,7 +141,7 @@ def _runs_other_os(node: Mapping[str, Any]) -> bool:
 
 
 def _token_fields(secret: Mapping[str, Any]) -> dict[str, str]:
-    return content(Object("the API", secret))
+    return token_fields(Object("the API", secret))
 
 
 def _name(item: Mapping[str, Any]) -> str:

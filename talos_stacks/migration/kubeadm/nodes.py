@@ -5,9 +5,9 @@ from collections.abc import Iterator, Mapping
 from ipaddress import ip_address
 from typing import Any
 
-from talos_stacks.migration.kubeadm.conversion_report import Transcript, of_node
+from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder, node_patch
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.source_cluster import Existing
+from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology.labels import worker_may_set
 
@@ -23,9 +23,9 @@ _TRANSIENT_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
 """The prefixes of taints that Kubernetes adds and removes automatically."""
 
 
-def nodes(existing: Existing, out: Transcript) -> None:
+def convert_nodes(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Add an entry for each Node. Without Nodes, add one for each API server manifest."""
-    kubeadm_nodes = of_kubeadm(existing)
+    kubeadm_nodes = kubeadm_node_objects(existing)
     out.stack["nodes"] = [_entry(_name(node), is_control_plane(node), address_of(node)) for node in kubeadm_nodes]
     if not kubeadm_nodes:
         addresses = [pod.address for pod in existing.pods if pod.address] or [""]
@@ -36,12 +36,12 @@ def nodes(existing: Existing, out: Transcript) -> None:
         name = _name(node)
         if name != node.value["metadata"]["name"]:
             full_name = node.value["metadata"]["name"]
-            out.change(node.place("metadata", "name"), full_name, f"becomes {name}, without the domain")
+            out.change(node.location("metadata", "name"), full_name, f"becomes {name}, without the domain")
         _convert_labels(node, out)
         _convert_taints(node, out)
 
 
-def of_kubeadm(existing: Existing) -> list[Object]:
+def kubeadm_node_objects(existing: SourceCluster) -> list[Object]:
     """Return the Nodes that do not run Talos yet."""
     return [node for node in existing.all("Node") if "Talos" not in _info(node, "osImage")]
 
@@ -84,47 +84,47 @@ def _taints_of(node: Object) -> Iterator[Mapping[str, str]]:
             yield taint
 
 
-def _convert_scheduling(existing: Existing, kubeadm_nodes: list[Object], out: Transcript) -> None:
+def _convert_scheduling(existing: SourceCluster, kubeadm_nodes: list[Object], out: ConversionBuilder) -> None:
     """Set ``allowSchedulingOnControlPlanes`` from the Nodes' taints, or else from the InitConfiguration."""
     key = "allowSchedulingOnControlPlanes"
     control_planes = [node for node in kubeadm_nodes if is_control_plane(node)]
     untainted = [node for node in control_planes if all(taint["key"] != _CONTROL_PLANE for taint in _taints_of(node))]
-    init = existing.one("InitConfiguration")
+    init = existing.first("InitConfiguration")
     if untainted and len(untainted) < len(control_planes):
         message = f"lacks the taint {_CONTROL_PLANE}, which other control plane nodes have"
-        cure = "taint all control plane nodes or none, or waive this to taint all"
-        out.refuse(untainted[0].place("spec", "taints"), _name(untainted[0]), message, cure, "nodes.taints")
+        hint = "taint all control plane nodes or none, or waive this to taint all"
+        out.reject(untainted[0].location("spec", "taints"), _name(untainted[0]), message, hint, "nodes.taints")
         out.stack[key] = False
     elif control_planes:
         out.stack[key] = bool(untainted)
-        out.carry(control_planes[0].place("spec", "taints"), bool(untainted), f"{key} in the stack file")
+        out.carry(control_planes[0].location("spec", "taints"), bool(untainted), f"{key} in the stack file")
     elif init and (init.value.get("nodeRegistration") or {}).get("taints") == []:
         out.stack[key] = True
-        out.carry(init.place("nodeRegistration", "taints"), True, f"{key} in the stack file")
+        out.carry(init.location("nodeRegistration", "taints"), True, f"{key} in the stack file")
 
 
-def _convert_architecture(kubeadm_nodes: list[Object], out: Transcript) -> None:
+def _convert_architecture(kubeadm_nodes: list[Object], out: ConversionBuilder) -> None:
     by_architecture = {_info(node, "architecture"): node for node in kubeadm_nodes}
     if len(by_architecture) > 1:
         message = "are the architectures of the nodes, but a stack supports only one"
-        cure = "leave the other nodes on kubeadm, or waive this and fill in one architecture"
-        out.refuse(
-            kubeadm_nodes[0].place("status"), ", ".join(sorted(by_architecture)), message, cure, "nodes.architecture"
+        hint = "leave the other nodes on kubeadm, or waive this and fill in one architecture"
+        out.reject(
+            kubeadm_nodes[0].location("status"), ", ".join(sorted(by_architecture)), message, hint, "nodes.architecture"
         )
         out.stack["architecture"] = Blank("amd64 or arm64")
     elif by_architecture.keys() - {"", "amd64"}:
         out.stack["architecture"] = next(iter(by_architecture))
 
 
-def _convert_labels(node: Object, out: Transcript) -> None:
+def _convert_labels(node: Object, out: ConversionBuilder) -> None:
     """Copy the labels that a node may set on itself, because Talos registers a new Node object."""
     has_cloud = bool((node.value.get("spec") or {}).get("providerID"))
     for label, value in sorted(_labels_of(node).items()):
-        location = node.place("metadata", "labels", label)
+        location = node.location("metadata", "labels", label)
         if _AUTOMATIC_LABELS.match(label) or (has_cloud and label.startswith(_CLOUD_LABELS)):
             continue
         if is_control_plane(node) or worker_may_set(label):
-            out.patch(of_node(_name(node)), ("machine", "nodeLabels", label), value)
+            out.patch(node_patch(_name(node)), ("machine", "nodeLabels", label), value)
             out.carry(location, value, "machine.nodeLabels")
         else:
             command = f"kubectl label node {_name(node)} {label}={value}"
@@ -133,12 +133,12 @@ def _convert_labels(node: Object, out: Transcript) -> None:
             )
 
 
-def _convert_taints(node: Object, out: Transcript) -> None:
+def _convert_taints(node: Object, out: ConversionBuilder) -> None:
     """Make the node register with its taints. On a control plane node, Talos manages them."""
     custom = [dict(taint) for taint in _taints_of(node) if taint["key"] != _CONTROL_PLANE]
     if not custom:
         return
-    location, file = node.place("spec", "taints"), of_node(_name(node))
+    location, file = node.location("spec", "taints"), node_patch(_name(node))
     shown = ", ".join(f"{taint['key']}={taint.get('value', '')}:{taint['effect']}" for taint in custom)
     if is_control_plane(node):
         for taint in custom:

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from talos_stacks.findings import Finding, FindingsError, Place
+from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import load
 
@@ -27,9 +27,9 @@ class Object:
         """The kind, such as ``Pod``. It is COREFILE for a Corefile and CERTIFICATE for a PEM file."""
         return str(self.value.get("kind") or "")
 
-    def place(self, *path: str | int) -> Place:
+    def location(self, *path: str | int) -> Location:
         """Return the location of a value in the input."""
-        return Place(file=self.file, path=path)
+        return Location(file=self.file, path=path)
 
 
 def read_texts(texts: Mapping[str, str]) -> tuple[Object, ...]:
@@ -44,7 +44,7 @@ def read_texts(texts: Mapping[str, str]) -> tuple[Object, ...]:
             objects += (item for value in load(text) for item in read_value(file, value))
         except ConfigError as error:
             line = next((problem.line for problem in error.problems), None)
-            errors.append(Finding(Place(file, line), "is not valid YAML", "pass an unmodified copy of the file"))
+            errors.append(Finding(Location(file, line), "is not valid YAML", "pass an unmodified copy of the file"))
     if errors:
         raise FindingsError(errors)
     return tuple(objects)
@@ -73,7 +73,7 @@ def from_api(values: Iterable[Mapping[str, Any]]) -> Iterator[Object]:
         yield from read_value("the API", value)
 
 
-def shown(address: str, certificate: str) -> Object:
+def served_certificate(address: str, certificate: str) -> Object:
     """Wrap the PEM certificate that an API server presented."""
     return Object(f"API server {address}", {"kind": CERTIFICATE, "text": certificate})
 

@@ -6,8 +6,8 @@ from datetime import datetime
 from typing import Any
 
 from talos_stacks.findings import Finding
-from talos_stacks.machinery.importing import PLACES, Imported, examined, refusal
-from talos_stacks.machinery.pem import converted_key, public_keys, read_key
+from talos_stacks.machinery.importing import SECRETS_YAML_PATHS, ImportedSecrets, secrets_finding, validate_secrets
+from talos_stacks.machinery.pem import convert_key, public_keys, read_key
 from talos_stacks.machinery.pki import generate_secrets
 from talos_stacks.machinery.secrets import KeyPair
 
@@ -17,7 +17,7 @@ _SIGNER, _VERIFIERS = "sa.key", "sa.pub"
 FILES = (*(f"{name}.{part}" for name in CAS.values() for part in ("crt", "key")), _SIGNER, _VERIFIERS)
 """The files to read from /etc/kubernetes/pki. These CAs sign all other certificates there."""
 _LOCATIONS = {
-    **PLACES,
+    **SECRETS_YAML_PATHS,
     **{f"{attribute}.{part}": f"{name}.{part}" for attribute, name in CAS.items() for part in ("crt", "key")},
     "k8s_service_account.key": _SIGNER,
     "bootstrap_token": "the bootstrap token",
@@ -29,7 +29,7 @@ _CONTRACT = "v1.6"
 """The newest contract whose service account key is not RSA. That takes seconds to generate, and is replaced anyway."""
 
 
-def import_pki(files: Mapping[str, str], token: str | None, now: datetime | None = None) -> Imported:
+def import_pki(files: Mapping[str, str], token: str | None, now: datetime | None = None) -> ImportedSecrets:
     """Return the machine secrets for a kubeadm cluster. Raises RefusedSecrets with all errors at once.
 
     Each call generates new values for what kubeadm lacks: the cluster and machine identities and the encryption key.
@@ -50,22 +50,22 @@ def import_pki(files: Mapping[str, str], token: str | None, now: datetime | None
     errors = [*_missing_files(files), *_other_signers(files)]
     if not bundle.bootstrap_token:
         errors.append(
-            refusal(
+            secrets_finding(
                 _LOCATIONS["bootstrap_token"], "is missing", f"create one on a control plane node: `{CREATE_TOKEN}`"
             )
         )
-    return examined(bundle, _LOCATIONS, errors, now)
+    return validate_secrets(bundle, _LOCATIONS, errors, now)
 
 
 def _missing_files(files: Mapping[str, str]) -> Iterator[Finding]:
     for name in FILES:
-        cure = "copy it from /etc/kubernetes/pki on a control plane node"
+        hint = "copy it from /etc/kubernetes/pki on a control plane node"
         if name.startswith("etcd/"):
-            cure += "; Talos cannot join an external etcd"
+            hint += "; Talos cannot join an external etcd"
         elif name.endswith("ca.key"):
-            cure += " or from your external CA, because Talos signs certificates itself"
+            hint += " or from your external CA, because Talos signs certificates itself"
         if name not in files:
-            yield refusal(name, "is missing or empty", cure)
+            yield secrets_finding(name, "is missing or empty", hint)
 
 
 def _other_signers(files: Mapping[str, str]) -> Iterator[Finding]:
@@ -75,15 +75,17 @@ def _other_signers(files: Mapping[str, str]) -> Iterator[Finding]:
     try:
         verifiers = public_keys(files[_VERIFIERS])
     except ValueError as error:
-        yield refusal(_VERIFIERS, str(error), "copy it again")
+        yield secrets_finding(_VERIFIERS, str(error), "copy it again")
         return
     try:
-        signer = read_key(converted_key(files.get(_SIGNER, ""))).public_key()
+        signer = read_key(convert_key(files.get(_SIGNER, ""))).public_key()
     except ValueError:  # already reported for sa.key
         return
     if signer not in verifiers:
-        yield refusal(_VERIFIERS, f"does not contain the public key of {_SIGNER}", "copy both from the same node")
+        yield secrets_finding(
+            _VERIFIERS, f"does not contain the public key of {_SIGNER}", "copy both from the same node"
+        )
     elif len(verifiers) > 1:
         message = f"has {len(verifiers)} keys, but Talos accepts only tokens signed with {_SIGNER}"
-        cure = f"once no token signed with another key is in use, keep only the key of {_SIGNER} in this copy"
-        yield refusal(_VERIFIERS, message, cure)
+        hint = f"once no token signed with another key is in use, keep only the key of {_SIGNER} in this copy"
+        yield secrets_finding(_VERIFIERS, message, hint)

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from talos_stacks.findings import Finding, FindingsError, near
+from talos_stacks.findings import Finding, FindingsError, did_you_mean
 from talos_stacks.machineconfig import plan
 from talos_stacks.machineconfig.checks import configuration
 from talos_stacks.migration.kubeadm.objects import Object, read_texts
@@ -21,8 +21,8 @@ _EVIDENCE_HINT = "see `talos-stacks kubeadm preflight --help` for how to collect
 _SAVE_HINT = "save the output of `kubectl -n kube-system get configmap kubeadm-config -o yaml`"
 
 
-def evidence(topology: Topology, folder: Path) -> tuple[Object, ...]:
-    """Read the node evidence that ``kubeadm.evidence`` names, relative to ``folder``.
+def read_evidence(topology: Topology, folder: Path) -> tuple[Object, ...]:
+    """Read the node evidence that ``kubeadm.read_evidence`` names, relative to ``folder``.
 
     Raises FindingsError if the directory is missing or empty, or if a file is not valid YAML.
     """
@@ -30,30 +30,30 @@ def evidence(topology: Topology, folder: Path) -> tuple[Object, ...]:
     return _read(folder, source, "evidence", _EVIDENCE_HINT) if source else ()
 
 
-def preflight_faults(topology: Topology, folder: Path) -> Iterator[Finding]:
+def preflight_errors(topology: Topology, folder: Path) -> Iterator[Finding]:
     """Yield the blocking findings that follow from the stack file and the files it names, relative to ``folder``."""
     if topology.kubeadm is None:
         return
-    from talos_stacks.migration.kubeadm.preflight import CHECKS, foreseen
+    from talos_stacks.migration.kubeadm.preflight import CHECKS, offline_findings
 
     for index, waiver in enumerate(topology.kubeadm.waivers):
         if waiver.check not in CHECKS:
-            cure = f"use an id from `talos-stacks kubeadm preflight --list`{near(waiver.check, CHECKS)}"
+            hint = f"use an id from `talos-stacks kubeadm preflight --list`{did_you_mean(waiver.check, CHECKS)}"
             location = ("kubeadm", "waivers", index, "check")
-            yield Finding.at(location, waiver.check, "is not a preflight check", cure)
+            yield Finding.at(location, waiver.check, "is not a preflight check", hint)
     try:
-        evidence(topology, folder)
+        read_evidence(topology, folder)
     except FindingsError as error:
         yield from error.findings
     try:
         if source := topology.kubeadm.configuration:
-            yield from foreseen(_load_cluster(topology, folder, source), topology.kubeadm.waived)
+            yield from offline_findings(_load_cluster(topology, folder, source), topology.kubeadm.waived)
     except FindingsError as error:
         yield from error.findings
 
 
-def differences(topology: Topology, folder: Path) -> str:
-    """Describe how the control plane will differ on Talos. The stack must have no `preflight_faults`."""
+def describe_differences(topology: Topology, folder: Path) -> str:
+    """Describe how the control plane will differ on Talos. The stack must have no `preflight_errors`."""
     if topology.kubeadm is None:
         return ""
     if topology.kubeadm.configuration is None:
@@ -61,32 +61,35 @@ def differences(topology: Topology, folder: Path) -> str:
     from talos_stacks.migration.kubeadm.preflight import settings
 
     cluster = _load_cluster(topology, folder, topology.kubeadm.configuration)
-    lines = (f"  {line}" for line in settings.transcript(cluster).changed)
+    lines = (f"  {line}" for line in settings.convert_settings(cluster).changed)
     return "\n".join(["with the patches from `talos-stacks kubeadm transcribe`, this will differ on Talos:", *lines])
 
 
-def not_carried(stack_plan: plan.Plan, folder: Path) -> Iterator[Finding]:
+def missing_argument_warnings(stack_plan: plan.Plan, folder: Path) -> Iterator[Finding]:
     """Warn about flags in the ClusterConfiguration that the Talos nodes lack. The manifests may lack them too."""
     topology, node = stack_plan.topology, stack_plan.topology.controlplanes[0]
     if topology.kubeadm is None or topology.kubeadm.configuration is None or node.name not in stack_plan.patches:
         return
     from talos_stacks.migration.kubeadm.preflight import settings
 
-    source, final = topology.kubeadm.configuration, configuration.made(topology, node, stack_plan.patches[node.name])
+    source, final = (
+        topology.kubeadm.configuration,
+        configuration.build_final_config(topology, node, stack_plan.patches[node.name]),
+    )
     try:
-        needed = [*settings.arguments(_load_cluster(topology, folder, source))]
+        needed = [*settings.required_arguments(_load_cluster(topology, folder, source))]
     except FindingsError:  # already reported by preflight_faults
         return
     for section, name in needed:
         is_typed = name == "oidc-issuer-url" and topology.api_server.oidc
         if not (is_typed or isinstance(final, Finding)) and final.find("cluster", section, "extraArgs", name) is None:
             message = f"sets --{name} for {section}, but {node.name} would run without it"
-            cure = "`talos-stacks kubeadm transcribe` generates a patch with it"
-            yield Finding.at(("kubeadm", "configuration"), source, message, cure)
+            hint = "`talos-stacks kubeadm transcribe` generates a patch with it"
+            yield Finding.at(("kubeadm", "configuration"), source, message, hint)
 
 
 def _load_cluster(topology: Topology, folder: Path, source: str) -> "Cluster":
-    from talos_stacks.migration.kubeadm.preflight import Cluster, Plan
+    from talos_stacks.migration.kubeadm.preflight import Cluster, MigrationTarget
 
     documents = [
         item for item in _read(folder, source, "configuration", _SAVE_HINT) if item.kind == "ClusterConfiguration"
@@ -94,19 +97,19 @@ def _load_cluster(topology: Topology, folder: Path, source: str) -> "Cluster":
     if len(documents) != 1:
         message = f"must contain one ClusterConfiguration, but has {len(documents)}"
         raise FindingsError([Finding.at(("kubeadm", "configuration"), source, message, _SAVE_HINT)])
-    return Cluster([Object(source, documents[0].value)], Plan.of(topology, datetime.now(UTC)))
+    return Cluster([Object(source, documents[0].value)], MigrationTarget.of(topology, datetime.now(UTC)))
 
 
-def _read(folder: Path, source: str, key: str, cure: str) -> tuple[Object, ...]:
+def _read(folder: Path, source: str, key: str, hint: str) -> tuple[Object, ...]:
     """Parse a file, or all files in a directory."""
     location, path = ("kubeadm", key), folder / source
     try:
         names = [f"{source}/{item.name}" for item in path.iterdir() if item.is_file()] if path.is_dir() else [source]
         texts = {name: (folder / name).read_text(encoding="utf-8-sig") for name in sorted(names)}
     except OSError as error:
-        raise FindingsError([Finding.at(location, source, f"cannot be read: {error.strerror}", cure)]) from None
+        raise FindingsError([Finding.at(location, source, f"cannot be read: {error.strerror}", hint)]) from None
     except UnicodeDecodeError:
-        raise FindingsError([Finding.at(location, source, "has a file that is not UTF-8 text", cure)]) from None
+        raise FindingsError([Finding.at(location, source, "has a file that is not UTF-8 text", hint)]) from None
     if not texts:
-        raise FindingsError([Finding.at(location, source, "has no files", cure)])
+        raise FindingsError([Finding.at(location, source, "has no files", hint)])
     return read_texts(texts)

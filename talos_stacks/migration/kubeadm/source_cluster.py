@@ -3,15 +3,15 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from talos_stacks.findings import Finding, FindingsError, Place
+from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.migration.kubeadm.configuration import Argument, ClusterConfiguration
-from talos_stacks.migration.kubeadm.conversion_report import Transcript
-from talos_stacks.migration.kubeadm.effective_args import Running, running
+from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
+from talos_stacks.migration.kubeadm.effective_args import EffectiveSettings, effective_settings
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.static_pods import other_pods, static_pods
 
 
-class Existing:
+class SourceCluster:
     """The provided objects, looked up by kind. Raises FindingsError without exactly one valid ClusterConfiguration."""
 
     def __init__(self, objects: Sequence[Object]) -> None:
@@ -20,8 +20,8 @@ class Existing:
         if len(matches) != 1:
             files = ", ".join(item.file for item in matches) or "none"
             message = f"exactly one ClusterConfiguration is needed, found: {files}"
-            cure = "pass the ConfigMap kube-system/kubeadm-config, or --kubeconfig"
-            raise FindingsError([Finding(Place(file="input"), message, cure)])
+            hint = "pass the ConfigMap kube-system/kubeadm-config, or --kubeconfig"
+            raise FindingsError([Finding(Location(file="input"), message, hint)])
         self.configuration = ClusterConfiguration(matches[0])
         self.pods = static_pods(objects)
         self.other_pods = other_pods(objects)
@@ -34,19 +34,19 @@ class Existing:
             return [item for item in matches if str(item.value.get("apiVersion")).startswith(f"{group}/")]
         return matches
 
-    def one(self, kind: str) -> Object | None:
+    def first(self, kind: str) -> Object | None:
         """Return the first object of a kind, or None if none was provided."""
         return next(iter(self.all(kind)), None)
 
-    def running(self, section: str, out: Transcript) -> Running:
+    def effective_settings(self, section: str, out: ConversionBuilder) -> EffectiveSettings:
         """Return a component's effective settings."""
-        return running(section, self.configuration, self.pods, out)
+        return effective_settings(section, self.configuration, self.pods, out)
 
-    def document(self, kind: str, argument: Argument, name: str, out: Transcript) -> Mapping[str, Any] | None:
+    def document(self, kind: str, argument: Argument, name: str, out: ConversionBuilder) -> Mapping[str, Any] | None:
         """Return the content of the file that a flag refers to. Reject the flag if that file was not provided."""
-        document = self.one(kind)
+        document = self.first(kind)
         if document is None:
             message = f"refers to a file of kind {kind.rpartition('/')[2]}, which was not provided"
-            cure = "pass that file too" + (", or waive this to drop it" if name else "")
-            out.refuse(argument.place, argument.value, message, cure, name)
+            hint = "pass that file too" + (", or waive this to drop it" if name else "")
+            out.reject(argument.location, argument.value, message, hint, name)
         return document.value if document else None

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.findings import Place
+from talos_stacks.findings import Location
 from talos_stacks.migration.kubeadm.configuration import SECTIONS, Variable, Volume
 from talos_stacks.migration.kubeadm.objects import Object
 
@@ -32,9 +32,9 @@ class StaticPod:
     address: str
     """The API server's advertise address and port. Empty for other components."""
 
-    def place(self, *path: str) -> Place:
+    def location(self, *path: str) -> Location:
         """Return the location of a value in the input."""
-        return Place(file=self.file, path=path)
+        return Location(file=self.file, path=path)
 
 
 def static_pods(objects: Sequence[Object]) -> tuple[StaticPod, ...]:
@@ -67,7 +67,7 @@ def _components(pod: Object) -> Iterator[StaticPod]:
             section,
             pod.file,
             str(container.get("image", "")),
-            arguments_of(words[1:]),
+            parse_arguments(words[1:]),
             tuple(_variables(pod, container)),
             tuple(_volumes(pod, container, spec)),
             container.get("resources") or {},
@@ -75,7 +75,7 @@ def _components(pod: Object) -> Iterator[StaticPod]:
         )
 
 
-def arguments_of(words: Sequence[str]) -> dict[str, tuple[str, ...]]:
+def parse_arguments(words: Sequence[str]) -> dict[str, tuple[str, ...]]:
     """Parse a command line into values by flag name. It accepts ``--a=b``, ``--a b``, and ``--a``, which is true."""
     flags: dict[str, tuple[str, ...]] = {}
     rest = list(words)
@@ -91,7 +91,7 @@ def arguments_of(words: Sequence[str]) -> dict[str, tuple[str, ...]]:
 def _variables(pod: Object, container: Mapping[str, Any]) -> Iterator[Variable]:
     for entry in container.get("env") or ():
         value = None if "valueFrom" in entry else str(entry.get("value", ""))
-        yield Variable(str(entry.get("name")), value, pod.place("env", str(entry.get("name"))))
+        yield Variable(str(entry.get("name")), value, pod.location("env", str(entry.get("name"))))
 
 
 def _volumes(pod: Object, container: Mapping[str, Any], spec: Mapping[str, Any]) -> Iterator[Volume]:
@@ -101,4 +101,4 @@ def _volumes(pod: Object, container: Mapping[str, Any], spec: Mapping[str, Any])
         name = str(entry.get("name"))
         if not name.startswith(_KUBEADM_VOLUMES):
             path = str((entry.get("hostPath") or {}).get("path", ""))
-            yield Volume(name, path, mounts.get(name, ""), pod.place("volumes", name))
+            yield Volume(name, path, mounts.get(name, ""), pod.location("volumes", name))

@@ -4,8 +4,8 @@ See docs/importing.md.
 """
 
 from talos_stacks.migration.talos.derive_patches import DISKS
-from talos_stacks.migration.talos.files import Said, machine_each, machines_in
+from talos_stacks.migration.talos.files import NodeSpec, machines_in, machines_per_file
 from talos_stacks.migration.talos.images import images_in
-from talos_stacks.migration.talos.machine import Machine, Virtual, node_name
-from talos_stacks.migration.talos.normalize import meant
-from talos_stacks.migration.talos.run import Adopted, adopt
+from talos_stacks.migration.talos.machine import Machine, VirtualMachine, node_name
+from talos_stacks.migration.talos.normalize import normalize_config
+from talos_stacks.migration.talos.run import ImportedCluster, import_cluster

@@ -7,7 +7,7 @@ from typing import Any
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.paths import MAIN, Documents
 from talos_stacks.machineconfig.provenance.trace import MISSING
-from talos_stacks.machineconfig.redaction import is_machines
+from talos_stacks.machineconfig.redaction import is_machine_secret
 
 DELETE = {"$patch": "delete"}
 _IDENTITY_KEYS = ("apiVersion", "kind", "name")
@@ -55,7 +55,7 @@ def _diff_maps(old: Mapping[str, Any], new: Mapping[str, Any], path: Path) -> tu
         removals: Any
         additions: Any
         before, after = old.get(key, MISSING), new.get(key, MISSING)
-        if before == after or is_machines(key_path) or key_path in DISKS:
+        if before == after or is_machine_secret(key_path) or key_path in DISKS:
             continue
         if isinstance(before, dict) and isinstance(after, dict) and key_path not in _REPLACED_MAPS:
             removals, additions = _diff_maps(before, after, key_path)

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address
 from pathlib import PurePath
 
-from talos_stacks.findings import Finding, FindingsError, Place
+from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
 from talos_stacks.machinery.documents import write_documents
 from talos_stacks.machinery.patches import apply_patches, read_patch
@@ -16,7 +16,7 @@ _NODE_FLAG_HINT = "pass --control-plane NAME=ADDRESS or --worker NAME=ADDRESS"
 
 
 @dataclass(frozen=True)
-class Said:
+class NodeSpec:
     """A node as specified on the command line, for details that its files lack."""
 
     name: str
@@ -24,7 +24,7 @@ class Said:
     address: IPv4Address | None = None
 
 
-def machines_in(texts: Mapping[str, str], said: Sequence[Said] = ()) -> tuple[Machine, ...]:
+def machines_in(texts: Mapping[str, str], said: Sequence[NodeSpec] = ()) -> tuple[Machine, ...]:
     """Return the nodes that the files describe. Raises FindingsError with all errors at once.
 
     A full config with a hostname belongs to one node. One without is the base config for its machine type. Any other
@@ -42,11 +42,11 @@ def machines_in(texts: Mapping[str, str], said: Sequence[Said] = ()) -> tuple[Ma
             machines.append(_machine(file, _apply_patch(base_configs[kind], texts[file]), known, name))
         elif kind:
             errors.append(
-                Finding(Place(file=file), f"is a patch for {name}, but {kind}.yaml is missing", _BASE_CONFIG_HINT)
+                Finding(Location(file=file), f"is a patch for {name}, but {kind}.yaml is missing", _BASE_CONFIG_HINT)
             )
         else:
             errors.append(
-                Finding(Place(file=file), f"does not show whether {name} is a control plane node", _NODE_FLAG_HINT)
+                Finding(Location(file=file), f"does not show whether {name} is a control plane node", _NODE_FLAG_HINT)
             )
     names = {machine.name for machine in machines}
     machines += [
@@ -55,11 +55,11 @@ def machines_in(texts: Mapping[str, str], said: Sequence[Said] = ()) -> tuple[Ma
         if node.name not in names and node.machine_type in base_configs
     ]
     if errors or not machines:
-        raise FindingsError(errors or [Finding(Place(), "the files do not identify any node", _NODE_FLAG_HINT)])
+        raise FindingsError(errors or [Finding(Location(), "the files do not identify any node", _NODE_FLAG_HINT)])
     return tuple(sorted(machines, key=lambda machine: (not machine.is_control_plane, machine.name)))
 
 
-def machine_each(texts: Mapping[str, str], names: Iterable[str]) -> tuple[Machine, ...]:
+def machines_per_file(texts: Mapping[str, str], names: Iterable[str]) -> tuple[Machine, ...]:
     """Return one node per file. Raises FindingsError.
 
     If a config has no hostname, its file name must end with one of ``names``.
@@ -79,14 +79,14 @@ def _parse_files(texts: Mapping[str, str]) -> dict[str, Configuration]:
         try:
             configs[file] = parse_configuration(text)
         except ConfigError as error:
-            cure = "omit this file if it is neither a machine config nor a patch"
-            errors += [Finding(Place(file, problem.line), problem.message, cure) for problem in error.problems]
+            hint = "omit this file if it is neither a machine config nor a patch"
+            errors += [Finding(Location(file, problem.line), problem.message, hint) for problem in error.problems]
     if errors:
         raise FindingsError(errors)
     return configs
 
 
-def _machine(source: str, config: Configuration, known: Mapping[str, Said], name: str = "") -> Machine:
+def _machine(source: str, config: Configuration, known: Mapping[str, NodeSpec], name: str = "") -> Machine:
     name = name or config.hostname
     return Machine(source, config, name, known[name].address if name in known else None)
 

@@ -7,7 +7,7 @@ from functools import cached_property
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network, ip_address, ip_interface
 from typing import Any
 
-from talos_stacks.findings import Finding, Place
+from talos_stacks.findings import Finding, Location
 from talos_stacks.machinery import Configuration
 from talos_stacks.versions import Version, read_version
 
@@ -15,7 +15,7 @@ _IMAGE = re.compile(r"(?P<name>[^@]+?):(?P<tag>v[0-9][^:/@]*)(@.*)?")
 
 
 @dataclass(frozen=True)
-class Virtual:
+class VirtualMachine:
     """An existing VM that the stack adopts. All fields are in the stack file's format.
 
     ``network`` holds the defaults for values that the machine configs do not set.
@@ -40,7 +40,7 @@ class Machine:
     images: tuple[Mapping[str, Any], ...] = ()
     """Candidate images in the stack file's format. The schematic ID in the installer image identifies the right one."""
 
-    virtual: Virtual | None = None
+    virtual: VirtualMachine | None = None
     """The node's VM, or None if the stack manages only Talos on it."""
 
     @property
@@ -82,7 +82,7 @@ class Machine:
     @property
     def installer(self) -> str:
         """The installer image, with a legacy Image Factory name converted to the current one."""
-        return present_name(str(self.configuration.find("machine", "install", "image") or ""))
+        return current_installer_name(str(self.configuration.find("machine", "install", "image") or ""))
 
     @property
     def talos(self) -> Version | None:
@@ -96,7 +96,7 @@ class Machine:
 
     def missing(self) -> Iterator[Finding]:
         """Yield an error for each detail that the user must provide."""
-        location = Place(file=self.source)
+        location = Location(file=self.source)
         if not self.name:
             yield Finding(location, "has no hostname", "pass --control-plane NAME=ADDRESS or --worker NAME=ADDRESS")
         if not self.address:
@@ -126,7 +126,7 @@ def node_name(host: str) -> str:
     return host.partition(".")[0].lower()
 
 
-def present_name(installer: str) -> str:
+def current_installer_name(installer: str) -> str:
     """Convert a legacy Image Factory installer name to the current, per-platform one."""
     return installer.replace("/installer/", "/metal-installer/")
 

@@ -3,16 +3,16 @@
 from collections.abc import Mapping
 from typing import Any
 
-from talos_stacks.machineconfig.checks.machine import FOR_CONTROL_PLANES
+from talos_stacks.machineconfig.checks.machine import CONTROL_PLANE_FIELDS
 from talos_stacks.machineconfig.paths import MAIN, Documents
-from talos_stacks.machineconfig.templates.context import HOSTNAME_DOCUMENT
-from talos_stacks.migration.talos.machine import Machine, present_name
+from talos_stacks.machineconfig.templates.context import HOSTNAME_DOCUMENT_CONTRACT
+from talos_stacks.migration.talos.machine import Machine, current_installer_name
 from talos_stacks.versions import Contract
 
 _HOSTNAME_KIND = "HostnameConfig"
 
 
-def meant(documents: Documents, machine: Machine, contract: Contract) -> Documents:
+def normalize_config(documents: Documents, machine: Machine, contract: Contract) -> Documents:
     """Return a node's machine config in canonical form.
 
     - The hostname is explicit, even if it was generated, and is in the document that the contract uses.
@@ -22,7 +22,7 @@ def meant(documents: Documents, machine: Machine, contract: Contract) -> Documen
     - Control plane settings are removed from a worker, which ignores them.
     """
     main = documents.get(MAIN) or {}
-    for path in () if machine.is_control_plane else FOR_CONTROL_PLANES:
+    for path in () if machine.is_control_plane else CONTROL_PLANE_FIELDS:
         main = _without(main, path)
     configured = _at(main, "machine", "network").get("hostname") or documents.get(_HOSTNAME_KIND, {}).get("hostname")
     name = configured or machine.name
@@ -35,9 +35,9 @@ def meant(documents: Documents, machine: Machine, contract: Contract) -> Documen
         main = _without(main, ("machine", "install", "disk"))
     image = _at(main, "machine", "install").get("image")
     if isinstance(image, str):
-        main = _with(main, ("machine", "install", "image"), present_name(image))
+        main = _with(main, ("machine", "install", "image"), current_installer_name(image))
     others = {title: values for title, values in documents.items() if title not in (MAIN, _HOSTNAME_KIND)}
-    if contract < HOSTNAME_DOCUMENT:
+    if contract < HOSTNAME_DOCUMENT_CONTRACT:
         return {MAIN: _with(main, ("machine", "network", "hostname"), name), **others}
     document = {"apiVersion": "v1alpha1", "kind": _HOSTNAME_KIND, "auto": "off", "hostname": name}
     return {MAIN: main, **others, _HOSTNAME_KIND: document}

@@ -3,22 +3,22 @@
 from collections.abc import Iterator
 from typing import Any
 
-from talos_stacks.findings import Path, written
+from talos_stacks.findings import Path, format_path
 from talos_stacks.migration.yaml_writer import Blank
 
 
 def blanks_in(cluster: Any) -> dict[str, Blank]:
     """Return the blanks in a topology, keyed by formatted path."""
-    return {written(path): blank for path, blank in _blanks(cluster, ())}
+    return {format_path(path): blank for path, blank in _blanks(cluster, ())}
 
 
-def with_stand_ins(value: Any) -> Any:
+def with_placeholders(value: Any) -> Any:
     """Return a copy with each blank replaced by its placeholder."""
     if isinstance(value, dict):
-        return {key: with_stand_ins(item) for key, item in value.items()}
+        return {key: with_placeholders(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [with_stand_ins(item) for item in value]
-    return value.stand_in if isinstance(value, Blank) else value
+        return [with_placeholders(item) for item in value]
+    return value.placeholder if isinstance(value, Blank) else value
 
 
 def _blanks(value: Any, path: Path) -> Iterator[tuple[Path, Blank]]:

@@ -8,15 +8,15 @@ from typing import Any
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
-from talos_stacks.machineconfig.diff import alike
-from talos_stacks.machineconfig.generation import arguments
-from talos_stacks.machineconfig.placeholder import filled
+from talos_stacks.machineconfig.diff import normalize_configs
+from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle, generate_configuration
 from talos_stacks.migration.talos.derive_patches import Difference, difference, shared
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.migration.talos.normalize import meant
-from talos_stacks.migration.talos.required_values import blanks_in, with_stand_ins
+from talos_stacks.migration.talos.normalize import normalize_config
+from talos_stacks.migration.talos.required_values import blanks_in, with_placeholders
 from talos_stacks.migration.talos.secrets import secrets_of
 from talos_stacks.migration.talos.stack import stack_of
 from talos_stacks.migration.talos.writing import Secrets, patch_files, stack_file
@@ -33,7 +33,7 @@ _REASON = "the cluster was configured this way before the import"
 
 
 @dataclass(frozen=True)
-class Adopted:
+class ImportedCluster:
     """The result of an import. ``files`` maps project paths to content, and ``secrets`` holds the values they use."""
 
     files: Mapping[str, str]
@@ -47,14 +47,14 @@ class Adopted:
     """The values that the user must fill in, by path in the topology."""
 
 
-def adopt(machines: Sequence[Machine], stack: str, patches: Path) -> Adopted:
+def import_cluster(machines: Sequence[Machine], stack: str, patches: Path) -> ImportedCluster:
     """Generate a stack that reproduces the nodes' configs. ``patches`` is the project's patch directory.
 
     Raises FindingsError with all errors at once.
     """
     bundle = secrets_of(next((machine for machine in machines if machine.is_control_plane), machines[0])).bundle
     with_blanks = stack_of(machines, bundle)
-    cluster = with_stand_ins(with_blanks)
+    cluster = with_placeholders(with_blanks)
     secrets, files = Secrets(), dict[str, str]()
     with TemporaryDirectory(prefix="talos-stacks-") as folder:
         root = Path(folder, "patches")
@@ -73,7 +73,7 @@ def adopt(machines: Sequence[Machine], stack: str, patches: Path) -> Adopted:
         cluster["waivers"] = [{"check": check, "reason": _REASON} for check in checks]
         plan = make_plan(cluster, patches=root)
     files = {f"Pulumi.{stack}.yaml": stack_file({**with_blanks, "waivers": cluster["waivers"]}), **files}
-    return Adopted(files, secrets.values, bundle, plan, waived, blanks_in(with_blanks))
+    return ImportedCluster(files, secrets.values, bundle, plan, waived, blanks_in(with_blanks))
 
 
 def _groups(machines: Sequence[Machine]) -> Iterator[dict[str, list[Machine]]]:
@@ -114,8 +114,10 @@ def _differences(plan: Plan, machines: Sequence[Machine], bundle: Bundle, secret
     by_node = {}
     for machine in machines:
         node = plan.topology.node(machine.name)
-        patches = [filled(patch, secrets.values) for patch in plan.patches[node.name]]
-        text = generate_configuration(replace(arguments(plan.topology, node, patches, bundle), lenient=True))
-        sides = alike([text, machine.configuration.text], str(plan.topology.talos_of(node)))
-        by_node[machine.name] = difference(*(meant(side, machine, plan.topology.versions.contract) for side in sides))
+        patches = [resolve_patch_secrets(patch, secrets.values) for patch in plan.patches[node.name]]
+        text = generate_configuration(replace(generate_args(plan.topology, node, patches, bundle), lenient=True))
+        sides = normalize_configs([text, machine.configuration.text], str(plan.topology.talos_of(node)))
+        by_node[machine.name] = difference(
+            *(normalize_config(side, machine, plan.topology.versions.contract) for side in sides)
+        )
     return by_node

@@ -2,16 +2,16 @@
 
 from typing import Any
 
-from talos_stacks.machineconfig.redaction import IN_BUNDLE
-from talos_stacks.machinery.importing import Imported, import_secrets_yaml
+from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
+from talos_stacks.machinery.importing import ImportedSecrets, import_secrets_yaml
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.migration.talos.machine import Machine
 
 
-def secrets_of(control_plane: Machine) -> Imported:
+def secrets_of(control_plane: Machine) -> ImportedSecrets:
     """Return the secrets, as ``talosctl gen secrets --from-controlplane-config`` does. Raises RefusedSecrets."""
     tree: dict[str, Any] = {}
-    for path, bundle_path in IN_BUNDLE.items():
+    for path, bundle_path in MACHINE_SECRET_PATHS.items():
         if value := control_plane.configuration.find(*path):
             *parents, last = bundle_path.split(".")
             parent = tree

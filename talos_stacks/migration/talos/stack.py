@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.findings import Finding, FindingsError, Place
-from talos_stacks.machineconfig.diff import alike, compare
+from talos_stacks.findings import Finding, FindingsError, Location
+from talos_stacks.machineconfig.diff import compare, normalize_configs
 from talos_stacks.machinery import Bundle, GenerateArgs, generate_configuration
 from talos_stacks.migration.talos.images import image_of, images_of
 from talos_stacks.migration.talos.machine import Machine
@@ -57,8 +57,8 @@ def _with_port(url: str) -> str:
 def _conflicts(machines: Sequence[Machine]) -> Iterator[Finding]:
     """Yield the reasons why the nodes cannot share one stack file."""
     if not any(machine.is_control_plane for machine in machines):
-        yield Finding(Place(), "none of the nodes is a control plane node", "pass the config of every node")
-    for attribute, label, cure in (
+        yield Finding(Location(), "none of the nodes is a control plane node", "pass the config of every node")
+    for attribute, label, hint in (
         ("cluster", "cluster name", "import one cluster at a time"),
         ("talos", "Talos version", "upgrade all nodes to one version first, with `talosctl upgrade`"),
         ("kubernetes", "Kubernetes version", "finish the Kubernetes upgrade first, with `talosctl upgrade-k8s`"),
@@ -67,10 +67,10 @@ def _conflicts(machines: Sequence[Machine]) -> Iterator[Finding]:
         values.pop("", None)  # with an older contract, worker configs have no cluster name
         if None in values:
             image = "machine.install.image" if attribute == "talos" else "machine.kubelet.image"
-            yield Finding(Place(file=values[None]), f"{image} has no version", "add a tag, such as v1.13.9")
+            yield Finding(Location(file=values[None]), f"{image} has no version", "add a tag, such as v1.13.9")
         elif len(values) > 1:
             sources = ", ".join(f"{value} in {source}" for value, source in values.items())
-            yield Finding(Place(), f"there is more than one {label}: {sources}", cure)
+            yield Finding(Location(), f"there is more than one {label}: {sources}", hint)
     duplicates: set[str] = set()
     for attribute in ("name", "address"):
         first: dict[object, str] = {}
@@ -79,7 +79,7 @@ def _conflicts(machines: Sequence[Machine]) -> Iterator[Finding]:
             if source != machine.source and machine.source not in duplicates:
                 duplicates.add(machine.source)
                 message = f"has the same {attribute} as {source}: {getattr(machine, attribute)}"
-                yield Finding(Place(file=machine.source), message, "omit or correct one of the files")
+                yield Finding(Location(file=machine.source), message, "omit or correct one of the files")
 
 
 def _closest_contract(machine: Machine, talos: Version, kubernetes: Version, bundle: Bundle) -> Contract:
@@ -96,7 +96,7 @@ def _closest_contract(machine: Machine, talos: Version, kubernetes: Version, bun
                 str(kubernetes),
             )
         )
-        return len(compare(*alike([generated, machine.configuration.text], str(talos))))
+        return len(compare(*normalize_configs([generated, machine.configuration.text], str(talos))))
 
     known = (Contract(1, minor) for minor in range(talos.contract.minor, _OLDEST.minor - 1, -1))
     return min(known, key=differences, default=talos.contract)

@@ -20,12 +20,12 @@ class Secrets:
     def __init__(self) -> None:
         self.values: dict[str, str] = {}
 
-    def hidden(self, title: str, path: Path, value: Any) -> Any:
+    def extract(self, title: str, path: Path, value: Any) -> Any:
         """Return a copy with each possible secret replaced by a reference to a stack secret."""
         if isinstance(value, dict):
-            return {key: self.hidden(title, (*path, key), item) for key, item in value.items()}
+            return {key: self.extract(title, (*path, key), item) for key, item in value.items()}
         if isinstance(value, list):
-            return [self.hidden(title, (*path, index), item) for index, item in enumerate(value)]
+            return [self.extract(title, (*path, index), item) for index, item in enumerate(value)]
         if isinstance(value, str) and value and looks_secret(path, value):
             return Secret(self._register(title, path, value))
         return value
@@ -55,7 +55,7 @@ def _patch(cluster: str, documents: Documents, secrets: Secrets) -> str:
     lines = [f'{{% if cluster.name == "{cluster}" %}}']
     for index, (title, values) in enumerate(documents.items()):
         lines += ["---"] if index else []
-        lines += block(secrets.hidden(title, (), values))
+        lines += block(secrets.extract(title, (), values))
     return "\n".join([*lines, "{% endif %}"]) + "\n"
 
 

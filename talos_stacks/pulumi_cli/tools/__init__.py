@@ -14,9 +14,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from talos_stacks.pulumi_cli.tools.build import Plan, ToolError, build
+from talos_stacks.pulumi_cli.tools.build import BuildPlan, ToolError, build
 
-__all__ = ["HELM", "PULUMI", "Tool", "ToolError", "binary"]
+__all__ = ["HELM", "PULUMI", "Tool", "ToolError", "ensure_tool"]
 
 Version = tuple[int, int, int]
 
@@ -30,15 +30,15 @@ class Tool:
     module: str
     oldest: Version
     """The oldest accepted version."""
-    question: tuple[str, ...]
+    version_arguments: tuple[str, ...]
     """The arguments that make it print its version."""
     folder: Path
     """The folder with go.mod and go.sum."""
-    linker: str = ""
+    linker_flags: str = ""
     """Linker flags, with a ``{version}`` field. A plain build of Pulumi does not know its own version."""
-    alike: int = 1
+    fixed_components: int = 1
     """How many version components must equal those of ``oldest``: 1 for the major, 2 for major and minor."""
-    duration: str = "a minute"
+    build_time: str = "a minute"
     """How long a first build takes on two cores."""
 
     @property
@@ -55,30 +55,30 @@ PULUMI = Tool(
     package="github.com/pulumi/pulumi/pkg/v3/cmd/pulumi",
     module="github.com/pulumi/pulumi/pkg/v3",
     oldest=(3, 274, 1),  # as in Pulumi.yaml; components/sdk_patches.py has the reason
-    question=("version",),
+    version_arguments=("version",),
     folder=Path(__file__).parent / "pulumi",
-    linker="-X github.com/pulumi/pulumi/sdk/v3/go/common/version.Version=v{version}",
-    duration="four minutes",
+    linker_flags="-X github.com/pulumi/pulumi/sdk/v3/go/common/version.Version=v{version}",
+    build_time="four minutes",
 )
 HELM = Tool(
     name="helm",
     package="helm.sh/helm/v4/cmd/helm",
     module="helm.sh/helm/v4",
     oldest=(4, 0, 0),
-    question=("version", "--template", "{{.Version}}"),
+    version_arguments=("version", "--template", "{{.Version}}"),
     folder=Path(__file__).parent / "helm",
-    linker="-X helm.sh/helm/v4/internal/version.version=v{version}",
-    duration="two minutes",
+    linker_flags="-X helm.sh/helm/v4/internal/version.version=v{version}",
+    build_time="two minutes",
 )
 
 
-def binary(tool: Tool, report: Callable[[str], None] = print) -> Path:
+def ensure_tool(tool: Tool, report: Callable[[str], None] = print) -> Path:
     """Return the path of a tool, and build it first if necessary. ``report`` receives the progress lines.
 
     Raises ToolError if the tool is missing and cannot be built.
     """
     on_path = shutil.which(tool.name)
-    problem = misfit(tool, Path(on_path)) if on_path else f"{tool.name} is not on PATH"
+    problem = version_problem(tool, Path(on_path)) if on_path else f"{tool.name} is not on PATH"
     if on_path and not problem:
         return Path(on_path).resolve()
     release = _cached_release(tool)
@@ -86,56 +86,56 @@ def binary(tool: Tool, report: Callable[[str], None] = print) -> Path:
     if on_path:
         report(f"==> {problem}; using {release or f'{tool.name} {tool.version}'} instead")
     if not program.exists():
-        linker = tool.linker.format(version=tool.version)
-        build(Plan(tool.folder, tool.package, program, linker, tool.duration, problem), report)
+        linker = tool.linker_flags.format(version=tool.version)
+        build(BuildPlan(tool.folder, tool.package, program, linker, tool.build_time, problem), report)
     return program
 
 
-def installed(tool: Tool) -> Path | None:
-    """Return the path that ``binary`` would return, or None if it would have to build the tool."""
+def find_tool(tool: Tool) -> Path | None:
+    """Return the path that ``ensure_tool`` would return, or None if it would have to build the tool."""
     on_path = shutil.which(tool.name)
-    if on_path and not misfit(tool, Path(on_path)):
+    if on_path and not version_problem(tool, Path(on_path)):
         return Path(on_path).resolve()
     return _cached_release(tool) or (_build_path(tool) if _build_path(tool).exists() else None)
 
 
 def release_folders() -> list[Path]:
     """Return the ``bin`` folders of the releases in the user's cache, newer releases first."""
-    return sorted(cache().glob("released/*/bin"), reverse=True)
+    return sorted(cache_folder().glob("released/*/bin"), reverse=True)
 
 
 def _cached_release(tool: Tool) -> Path | None:
     programs = (folder / tool.name for folder in release_folders())
-    return next((program for program in programs if program.exists() and not misfit(tool, program)), None)
+    return next((program for program in programs if program.exists() and not version_problem(tool, program)), None)
 
 
 def _build_path(tool: Tool) -> Path:
-    return cache() / f"{tool.name}-{tool.version}" / tool.name
+    return cache_folder() / f"{tool.name}-{tool.version}" / tool.name
 
 
-def cache() -> Path:
+def cache_folder() -> Path:
     """Return the user's cache folder for tools."""
     base = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
     return Path(base) / "talos-stacks" / "tools"
 
 
-def misfit(tool: Tool, program: Path) -> str:
+def version_problem(tool: Tool, program: Path) -> str:
     """Return why a program is not an accepted version of ``tool``, or "" if it is."""
     version = version_of(tool, program)
     if version is None:
         return f"{program} does not report its version"
-    if version >= tool.oldest and version[: tool.alike] == tool.oldest[: tool.alike]:
+    if version >= tool.oldest and version[: tool.fixed_components] == tool.oldest[: tool.fixed_components]:
         return ""
-    required = f"{dotted(tool.oldest)} or a newer {dotted(tool.oldest[: tool.alike])}.x release is required"
-    return f"{program} is {tool.name} {dotted(version)}, but {required}"
+    required = f"{format_version(tool.oldest)} or a newer {format_version(tool.oldest[: tool.fixed_components])}.x release is required"
+    return f"{program} is {tool.name} {format_version(version)}, but {required}"
 
 
-def dotted(version: Sequence[int]) -> str:
+def format_version(version: Sequence[int]) -> str:
     """Format a version as ``1.2.3``."""
     return ".".join(map(str, version))
 
 
-def output_of(program: Path, arguments: Sequence[str]) -> str | None:
+def version_output(program: Path, arguments: Sequence[str]) -> str | None:
     """Return what a program prints when it is queried for its version; None if it cannot be run."""
     environment = os.environ | {"PULUMI_SKIP_UPDATE_CHECK": "true"}
     try:
@@ -149,7 +149,7 @@ def output_of(program: Path, arguments: Sequence[str]) -> str | None:
 
 def version_of(tool: Tool, program: Path) -> Version | None:
     """Return the version that a program prints, or else the one in its Go build information, or else None."""
-    output = output_of(program, tool.question)
+    output = version_output(program, tool.version_arguments)
     if output is None:
         return None
     match = re.search(r"\bv?(\d+)\.(\d+)\.(\d+)", output)

@@ -20,7 +20,7 @@ class ToolError(Exception):
 
 
 @dataclass(frozen=True)
-class Plan:
+class BuildPlan:
     """One program to build."""
 
     folder: Path
@@ -28,15 +28,15 @@ class Plan:
     package: str
     program: Path
     """The path of the resulting binary."""
-    linker: str
+    linker_flags: str
     """Linker flags, if any."""
-    duration: str
+    build_time: str
     """The approximate build time on two cores, as text."""
     reason: str
     """Why the program on PATH cannot be used."""
 
 
-def build(plan: Plan, report: Callable[[str], None]) -> None:
+def build(plan: BuildPlan, report: Callable[[str], None]) -> None:
     """Build a program. The binary appears atomically. Raises ToolError."""
     program = plan.program
     program.parent.mkdir(parents=True, exist_ok=True)
@@ -49,10 +49,10 @@ def build(plan: Plan, report: Callable[[str], None]) -> None:
                 f"{plan.reason}, and Go is not available to build {program.name}; install Go"
                 f" ({_required_go_version(plan.folder)} or newer, https://go.dev/dl), or a supported {program.name}"
             )
-        report(f"==> building {program.parent.name}, once, about {plan.duration} on two cores")
+        report(f"==> building {program.parent.name}, once, about {plan.build_time} on two cores")
         temporary = program.with_name(f".{program.name}.{os.getpid()}")
         # Without debug information, the build is faster and the binary smaller.
-        flags = ["-gcflags=all=-dwarf=false", "-ldflags", f"-s -w {plan.linker}"]
+        flags = ["-gcflags=all=-dwarf=false", "-ldflags", f"-s -w {plan.linker_flags}"]
         command = [compiler, "build", "-v", "-o", str(temporary), *flags, plan.package]
         try:
             _run_go(command, plan.folder, report)

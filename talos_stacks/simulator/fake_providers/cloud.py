@@ -15,7 +15,7 @@ from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.fake_providers.values import Properties
 from talos_stacks.simulator.stackfile import StackError, StackFile, read
 
-Things = dict[str, dict[str, Any]]
+Inventory = dict[str, dict[str, Any]]
 """Resources by id. Each has a ``kind``, a ``name``, the ids that it ``uses``, and attributes specific to its kind."""
 
 
@@ -59,9 +59,9 @@ class Cloud:
         return str(uuid.uuid4())
 
     @contextlib.contextmanager
-    def change(self) -> Iterator[Things]:
+    def transaction(self) -> Iterator[Inventory]:
         """Yield the inventory for modification. The changes are discarded if the block raises."""
-        with self._store.change() as state:
+        with self._store.transaction() as state:
             for resource_id, entry in self._preexisting().items():
                 state["things"].setdefault(resource_id, {"uses": [], **entry})
             yield state["things"]
@@ -79,18 +79,18 @@ class Cloud:
         return int(quotas[kind]) if kind in quotas else None
 
 
-def preexisting(extract: Callable[[StackFile], Things]) -> Things:
+def preexisting(extract: Callable[[StackFile], Inventory]) -> Inventory:
     """Return the preexisting resources that ``extract`` finds in the lab's stack files, or {} outside a lab."""
     home, stack = os.environ.get("LAB_HOME"), os.environ.get("LAB_STACK")
     if not home or not stack:
         return {}
     try:
-        layers = read(stack, Path(home) / stack / "project").layers
+        layers = read(stack, Path(home) / stack / "project").deploy_order
     except StackError:
         return {}
     return {resource_id: entry for layer in layers for resource_id, entry in extract(layer).items()}
 
 
-def dependents(inventory: Things, resource_id: str, kind: str | None = None) -> list[dict[str, Any]]:
+def dependents(inventory: Inventory, resource_id: str, kind: str | None = None) -> list[dict[str, Any]]:
     """Return the resources that depend on a resource, optionally only those of one kind."""
     return [entry for entry in inventory.values() if resource_id in entry["uses"] and kind in (None, entry["kind"])]

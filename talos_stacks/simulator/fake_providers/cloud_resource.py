@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Cloud, Things, dependents
+from talos_stacks.simulator.fake_providers.cloud import Cloud, Inventory, dependents
 from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, Value
 
@@ -30,7 +30,7 @@ class CloudResource(Resource):
         kept = {name: (state or {}).get(name, UNKNOWN) for name in self.computed}
         return {**self._cloud.default_location(self.schema), **kept, **inputs}
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Validate a create or update as the cloud does, and return the attributes to store. Raises ProviderError."""
         return {}
 
@@ -46,7 +46,7 @@ class CloudResource(Resource):
         """Create the resource if the quota allows it."""
         self._cloud.authorize(planned)
         resource_id = self.new_id(planned)
-        with self._cloud.change() as inventory:
+        with self._cloud.transaction() as inventory:
             count, quota = sum(item["kind"] == self.kind for item in inventory.values()), self._cloud.limit(self.kind)
             if quota is not None and count >= quota:
                 raise ProviderError(f"quota exceeded for {self.kind}: requested 1, but already used {count} of {quota}")
@@ -62,7 +62,7 @@ class CloudResource(Resource):
         """Return the properties that the cloud reports for an existing resource."""
         location = self._cloud.default_location(self.schema)
         self._cloud.authorize(location)
-        with self._cloud.change() as inventory:
+        with self._cloud.transaction() as inventory:
             entry = inventory.get(resource_id, {})
         if entry.get("kind") != self.kind:
             raise ProviderError(f"{self.kind} {resource_id} could not be found")
@@ -80,7 +80,7 @@ class CloudResource(Resource):
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Update the resource."""
         self._cloud.authorize(planned)
-        with self._cloud.change() as inventory:
+        with self._cloud.transaction() as inventory:
             if resource_id not in inventory:
                 raise ProviderError(f"{self.kind} {resource_id} could not be found")
             self._store(resource_id, planned, inventory)
@@ -89,13 +89,13 @@ class CloudResource(Resource):
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Delete the resource, unless another one depends on it."""
         self._cloud.authorize(state)
-        with self._cloud.change() as inventory:
+        with self._cloud.transaction() as inventory:
             if blockers := dependents(inventory, resource_id):
                 names = ", ".join(f"{item['kind']} {item['name']}" for item in blockers)
                 raise ProviderError(f"{self.kind} {state.get('name', resource_id)} is in use by {names}")
             inventory.pop(resource_id, None)
 
-    def _store(self, resource_id: str, planned: Properties, inventory: Things) -> None:
+    def _store(self, resource_id: str, planned: Properties, inventory: Inventory) -> None:
         uses = []
         for path, kind in self.references:
             for target in _values_at(planned, path.split(".")):

@@ -37,19 +37,19 @@ def fetch(url: str, *, verify: bool = True, timeout: float = _TIMEOUT) -> tuple[
         raise ProviderError(f"could not download {url}: {reason}") from error
 
 
-def archive(head: bytes) -> str | None:
+def detect_compression(head: bytes) -> str | None:
     """Return a file's compression format from its first bytes, or None if it is not compressed."""
     return next((name for name, magic in _ARCHIVES.items() if head.startswith(magic)), None)
 
 
-def looks_like(image_format: str, head: bytes) -> bool:
+def has_signature(image_format: str, head: bytes) -> bool:
     """Return whether a file starts with the signature of a format. An unknown format always matches."""
     signatures = {"qcow2": head.startswith(b"QFI\xfb"), "raw": head[510:512] == b"\x55\xaa"}
     signatures["iso"] = head[32769:32774] == b"CD001"
     return signatures.get(image_format, True)
 
 
-def facts(url: str) -> dict[str, Any]:
+def read_metadata(url: str) -> dict[str, Any]:
     """Return an image's URL and, for an Image Factory URL, its schematic, version, platform and extensions."""
     parts = urlsplit(url)
     match = _IMAGE.fullmatch(parts.path)

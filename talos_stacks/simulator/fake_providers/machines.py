@@ -34,7 +34,7 @@ class SimulatorClient:
 
     async def power(self, uuid: str, state: str) -> None:
         """Power a machine ``on`` or ``off``, or ``cycle`` it."""
-        await _send(control.power, uuid, state)
+        await _send(control.set_power, uuid, state)
 
 
 async def _send(request: Any, *arguments: Any) -> None:

@@ -15,7 +15,7 @@ from pulumi.runtime.proto import provider_pb2 as proto
 
 from talos_stacks.simulator.fake_providers.call import Call, Context, urn_name, urn_type
 from talos_stacks.simulator.fake_providers.configuration import plain_configuration
-from talos_stacks.simulator.fake_providers.difference import changed, difference
+from talos_stacks.simulator.fake_providers.difference import changed_properties, diff_response
 from talos_stacks.simulator.fake_providers.resource import Provider, ProviderError, Resource, warn_with
 from talos_stacks.simulator.fake_providers.schema import Failure, check_properties, mark_secrets
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, decode, encode, without_nulls
@@ -66,7 +66,9 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             resource = self._resource(request.urn)
             state, inputs = _state(request.olds), without_nulls(decode(request.news))
             planned = await resource.plan(state, inputs)
-            return difference(state, planned, resource.replacements(state, planned, changed(state, planned)))
+            return diff_response(
+                state, planned, resource.replacements(state, planned, changed_properties(state, planned))
+            )
 
     async def Create(self, request: proto.CreateRequest, context: Context) -> proto.CreateResponse:  # noqa: N802
         """Create a resource, or preview its creation."""
@@ -135,7 +137,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
     async def DiffConfig(self, request: proto.DiffRequest, context: Context) -> proto.DiffResponse:  # noqa: N802
         """Compare provider configurations. A change never replaces resources."""
-        return difference(decode(request.olds), decode(request.news), ())
+        return diff_response(decode(request.olds), decode(request.news), ())
 
     async def Configure(  # noqa: N802
         self, request: proto.ConfigureRequest, context: Context

@@ -44,7 +44,7 @@ class Store:
         return {section: state.get(section, {}) for section in self._sections}
 
     @contextlib.contextmanager
-    def change(self) -> Iterator[State]:
+    def transaction(self) -> Iterator[State]:
         """Yield the state for modification, and save it unless the block raises."""
         with hold(self._path.with_suffix(".lock")):
             state = self.read()

@@ -12,16 +12,16 @@ from talos_stacks.simulator.kubeadm.keepalived import keepalived
 from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
 from talos_stacks.simulator.kubeadm.objects import objects
 from talos_stacks.simulator.kubeadm.phases import Kubeadm, KubeadmError
-from talos_stacks.simulator.kubeadm.site import Site
+from talos_stacks.simulator.kubeadm.site import KubeadmEnvironment
 from talos_stacks.simulator.tools.kubernetes import KUBEADM
 
 _START_TIMEOUT = 180.0  # real seconds
 
 
-class Cluster:
+class KubeadmCluster:
     """The machines, the VIP and the bootstrap token of a kubeadm cluster."""
 
-    def __init__(self, site: Site, vip: str = "", reserved_names: Sequence[str] = ()) -> None:
+    def __init__(self, site: KubeadmEnvironment, vip: str = "", reserved_names: Sequence[str] = ()) -> None:
         """Prepare the cluster.
 
         Args:
@@ -46,7 +46,7 @@ class Cluster:
     async def start(self) -> None:
         """Start the cluster and wait for every Node to be ready. Raises KubeadmError on failure."""
         site = self._site
-        site.simulation.journal.keep_secret([site.token, site.token.partition(".")[2]])
+        site.simulation.journal.add_secrets([site.token, site.token.partition(".")[2]])
         first, *others = site.description.control_planes
         await self._kubeadm.write(first, site.root(first), None)
         await asyncio.gather(*(self._kubeadm.write(node, site.root(node), site.root(first)) for node in others))
@@ -79,7 +79,7 @@ class Cluster:
             task.cancel()
         await asyncio.gather(*(machine.delete() for machine in self.machines))
 
-    def hand_over(self, folder: Path) -> None:
+    def export_credentials(self, folder: Path) -> None:
         """Write the cluster's credentials to a folder: the PKI directory, an admin kubeconfig and a bootstrap token."""
         kubernetes = self._site.root(self._site.description.control_planes[0]) / "etc/kubernetes"
         folder.mkdir(mode=0o700, exist_ok=True)

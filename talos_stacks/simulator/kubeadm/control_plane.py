@@ -4,12 +4,12 @@ import ssl
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from talos_stacks.machinery.pki import CLIENT
+from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.kubeadm import manifests
 from talos_stacks.simulator.machine.child import ChildProcess
 from talos_stacks.simulator.machine.kubernetes.components import ControlPlaneProcesses
-from talos_stacks.simulator.machine.pki import Authority, client_context
+from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 
 
 class KubeadmControlPlane(ControlPlaneProcesses):
@@ -22,8 +22,8 @@ class KubeadmControlPlane(ControlPlaneProcesses):
         super().__init__(address, clock, {name: ChildProcess(programs / name, root / f"{name}.log") for name in names})
         self._root, self._on_ready = root, on_ready
         pki = root / "etc/kubernetes/pki"
-        authority = Authority((pki / "ca.crt").read_bytes(), (pki / "ca.key").read_bytes())
-        client = authority.issue("kubernetes-super-admin", [CLIENT], organization="system:masters")
+        authority = CertificateAuthority((pki / "ca.crt").read_bytes(), (pki / "ca.key").read_bytes())
+        client = authority.issue("kubernetes-super-admin", [CLIENT_AUTH], organization="system:masters")
         self._admin_tls = client_context(authority.crt, client)
 
     @property

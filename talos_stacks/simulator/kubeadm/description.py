@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.compatibility import ETCD_OF_KUBEADM
+from talos_stacks.compatibility import KUBEADM_ETCD
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.tools import ETCD
 from talos_stacks.versions import Contract, read_version
@@ -87,7 +87,7 @@ class ClusterSpec:
     def _etcd_override(self) -> dict[str, Any]:
         """Set the image tag of the etcd that the lab runs, if kubeadm would default to an older version."""
         version = read_version(self.kubernetes)
-        default = ETCD_OF_KUBEADM.get(version.contract) if version else None
+        default = KUBEADM_ETCD.get(version.contract) if version else None
         if default is None or default >= Contract(*ETCD.oldest[:2]):
             return {}
         local = (self.overrides.get("etcd") or {}).get("local") or {}

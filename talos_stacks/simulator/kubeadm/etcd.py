@@ -9,9 +9,9 @@ from urllib.parse import urlsplit
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.child import ChildProcess
-from talos_stacks.simulator.machine.etcd_client import EtcdError, Gateway
+from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
 from talos_stacks.simulator.machine.http import Client
-from talos_stacks.simulator.machine.pki import Authority, Pair, client_context
+from talos_stacks.simulator.machine.pki import CertificateAuthority, CertKeyPair, client_context
 from talos_stacks.simulator.machine.services.etcd_join import initial_cluster
 from talos_stacks.simulator.machine.services.etcd_membership import Host, MembershipRecorder
 
@@ -30,11 +30,11 @@ class StackedEtcd:
         All initial members start together. Only the ``founder`` records the bootstrap, which a cluster has only one of.
         """
         self._host, self._child, self._founder = host, child, founder
-        pair = Pair((pki / f"{_CLIENT}.crt").read_bytes(), (pki / f"{_CLIENT}.key").read_bytes())
-        authority = Authority((pki / "etcd/ca.crt").read_bytes())
+        pair = CertKeyPair((pki / f"{_CLIENT}.crt").read_bytes(), (pki / f"{_CLIENT}.key").read_bytes())
+        authority = CertificateAuthority((pki / "etcd/ca.crt").read_bytes())
         self._http = Client(client_context(authority.crt, pair))
         self._membership = MembershipRecorder(host, members, authority)
-        self._local = self._others = Gateway([address], self._http)
+        self._local = self._others = EtcdClient([address], self._http)
         self._joining = False
         self._member_hosts: dict[int, str] = {}  # hosts by member ID
         self.healthy = False
@@ -51,7 +51,7 @@ class StackedEtcd:
 
     def join(self, hosts: Sequence[str]) -> None:
         """Join as a new member through ``hosts`` on the next start. The caller has deleted the data directory."""
-        self._founder, self._joining, self._others = False, True, Gateway(hosts, self._http)
+        self._founder, self._joining, self._others = False, True, EtcdClient(hosts, self._http)
 
     async def run(self, arguments: Mapping[str, str], clock: Clock, stalls: Callable[[], float]) -> None:
         """Restart etcd whenever it exits, as a kubelet does, even if the member was removed. Runs until canceled.
@@ -71,7 +71,7 @@ class StackedEtcd:
             finally:
                 watch.cancel()
                 await asyncio.gather(watch, return_exceptions=True)
-            await self._detect_removed_members(Gateway([*self._member_hosts.values()], self._http))
+            await self._detect_removed_members(EtcdClient([*self._member_hosts.values()], self._http))
             self._mark_down("stopped")
             await clock.sleep(durations.RETRY, at_least=1.0)
 
@@ -101,7 +101,7 @@ class StackedEtcd:
                 await self._detect_removed_members(self._local)
             await asyncio.sleep(1.0 if self.healthy else _POLL)
 
-    async def _detect_removed_members(self, client: Gateway) -> None:
+    async def _detect_removed_members(self, client: EtcdClient) -> None:
         """Record members that were removed with kubeadm or etcdctl, which the lab is not notified of."""
         with contextlib.suppress(EtcdError):
             members = await client.members()

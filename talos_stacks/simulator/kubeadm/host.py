@@ -6,7 +6,7 @@ from typing import Any
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
 from talos_stacks.simulator.kubeadm.description import NodeSpec
-from talos_stacks.simulator.kubeadm.site import Site
+from talos_stacks.simulator.kubeadm.site import KubeadmEnvironment
 
 _ROLE = "node-role.kubernetes.io/control-plane"
 
@@ -14,7 +14,9 @@ _ROLE = "node-role.kubernetes.io/control-plane"
 class KubeadmHost:
     """Implements the kubelet's ``Host`` protocol. ``control_plane`` is None on a worker."""
 
-    def __init__(self, node: NodeSpec, lab_name: str, site: Site, control_plane: KubeadmControlPlane | None) -> None:
+    def __init__(
+        self, node: NodeSpec, lab_name: str, site: KubeadmEnvironment, control_plane: KubeadmControlPlane | None
+    ) -> None:
         """``lab_name`` is the machine's name in the journal."""
         self._node, self._lab_name, self._site, self._control_plane = node, lab_name, site, control_plane
         first = site.root(site.description.control_planes[0])

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterator, Sequence
 
 from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
-from talos_stacks.simulator.machine.environment import MachineWorld
+from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.invariants import TWO_OWNERS
 
 OFF = "keepalived-off"
@@ -12,7 +12,7 @@ OFF = "keepalived-off"
 _INTERVAL = 0.5  # real seconds
 
 
-async def keepalived(ip: str, machines: Sequence[KubeadmMachine], simulation: MachineWorld) -> None:
+async def keepalived(ip: str, machines: Sequence[KubeadmMachine], simulation: Simulation) -> None:
     """Keep the VIP on the first machine whose API server runs, until canceled. A working holder is not preempted.
 
     keepalived is unaware of Talos's VIP election. If both claim the VIP, packets reach either, which is a violation.
@@ -40,7 +40,7 @@ async def keepalived(ip: str, machines: Sequence[KubeadmMachine], simulation: Ma
         await asyncio.sleep(_INTERVAL)
 
 
-def _talos_candidates(ip: str, simulation: MachineWorld) -> Iterator[str]:
+def _talos_candidates(ip: str, simulation: Simulation) -> Iterator[str]:
     """Yield the Talos machines that would claim the VIP. Any of them with a healthy etcd member can be elected."""
     for machine in simulation.machines.values():
         session = machine.session

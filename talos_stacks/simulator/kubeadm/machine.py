@@ -10,7 +10,7 @@ from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
 from talos_stacks.simulator.kubeadm.description import NodeSpec
 from talos_stacks.simulator.kubeadm.etcd import StackedEtcd
 from talos_stacks.simulator.kubeadm.host import KubeadmHost
-from talos_stacks.simulator.kubeadm.site import Site
+from talos_stacks.simulator.kubeadm.site import KubeadmEnvironment
 from talos_stacks.simulator.machine.child import ChildProcess
 from talos_stacks.simulator.machine.kubernetes.kubelet import PodlessKubelet
 from talos_stacks.simulator.machine.powered import PoweredMachine
@@ -20,7 +20,7 @@ from talos_stacks.simulator.machine.services.etcd_process import peer_url
 class KubeadmMachine(PoweredMachine):
     """Owns the files below ``root``. The Node is named ``node.name``, which may differ from the name in the lab."""
 
-    def __init__(self, node: NodeSpec, name: str, site: Site) -> None:
+    def __init__(self, node: NodeSpec, name: str, site: KubeadmEnvironment) -> None:
         """Create the machine, powered off. The files of a control plane node must exist already."""
         super().__init__(name, site.simulation)
         self.node, self._site = node, site

@@ -11,19 +11,19 @@ from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.kubeadm.description import ClusterSpec, NodeSpec
 from talos_stacks.simulator.stackfile import StackFile
 
-GIVEN = "LAB_KUBEADM"
+KUBEADM_VARIABLE = "LAB_KUBEADM"
 """The environment variable that names a file with the kubeadm cluster's ClusterConfiguration."""
 
 
-def given() -> dict[str, Any]:
+def read_cluster_configuration() -> dict[str, Any]:
     """Return the ClusterConfiguration in the file LAB_KUBEADM, or {} if unset. Raises LabError for an invalid file."""
-    name = os.environ.get(GIVEN)
+    name = os.environ.get(KUBEADM_VARIABLE)
     if not name:
         return {}
     try:
         documents = [*yaml.safe_load_all(Path(name).read_text())]
     except (OSError, yaml.YAMLError) as error:
-        raise LabError(f"{GIVEN}={name}: {error}") from error
+        raise LabError(f"{KUBEADM_VARIABLE}={name}: {error}") from error
     configurations = [
         document
         for document in documents
@@ -31,11 +31,11 @@ def given() -> dict[str, Any]:
     ]
     if len(configurations) != 1:
         raise LabError(
-            f"{GIVEN}={name}: expected exactly one ClusterConfiguration document, found {len(configurations)}"
+            f"{KUBEADM_VARIABLE}={name}: expected exactly one ClusterConfiguration document, found {len(configurations)}"
         )
     if (configurations[0].get("etcd") or {}).get("external"):
         raise LabError(
-            f"{GIVEN}={name}: etcd.external: not supported; Talos can only join etcd on the control plane nodes"
+            f"{KUBEADM_VARIABLE}={name}: etcd.external: not supported; Talos can only join etcd on the control plane nodes"
         )
     return configurations[0]
 
@@ -46,7 +46,7 @@ def runs_older_etcd(configuration: Mapping[str, Any]) -> bool:
     return str(local.get("imageTag", "")).startswith("3.5.")
 
 
-def description(stack: StackFile, kubernetes: str, configuration: Mapping[str, Any]) -> ClusterSpec:
+def read_cluster_spec(stack: StackFile, kubernetes: str, configuration: Mapping[str, Any]) -> ClusterSpec:
     """Return the stack's kubeadm cluster at this Kubernetes version. Raises LabError if it has no control plane."""
     nodes = tuple(
         NodeSpec(str(entry["name"]), str(entry["address"]), str(entry.get("role", ""))) for entry in stack.kubeadm

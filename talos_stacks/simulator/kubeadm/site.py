@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from talos_stacks.simulator.kubeadm.description import ClusterSpec, NodeSpec
-from talos_stacks.simulator.machine.environment import MachineWorld
+from talos_stacks.simulator.machine.environment import Simulation
 
 
 def _new_token() -> str:
@@ -13,7 +13,7 @@ def _new_token() -> str:
 
 
 @dataclass(frozen=True)
-class Site:
+class KubeadmEnvironment:
     """Shared settings of a kubeadm cluster.
 
     ``programs`` is the folder with kubeadm and the control plane binaries other than ``etcd``. ``token`` is the
@@ -21,7 +21,7 @@ class Site:
     """
 
     description: ClusterSpec
-    simulation: MachineWorld
+    simulation: Simulation
     programs: Path
     etcd: Path
     token: str = field(default_factory=_new_token, repr=False)

@@ -11,8 +11,8 @@ Each layer imports only from those below it:
 - ``views``: protocols through which services use each other and observe other machines.
 """
 
-from talos_stacks.simulator.machine.environment import MachineWorld
+from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import Disk, Hardware, HardwareError
 from talos_stacks.simulator.machine.machine import Machine
 
-__all__ = ["Disk", "Hardware", "HardwareError", "Machine", "MachineWorld"]
+__all__ = ["Disk", "Hardware", "HardwareError", "Machine", "Simulation"]

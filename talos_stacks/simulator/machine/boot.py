@@ -82,7 +82,8 @@ async def _confirm_boot(session: BootSession) -> None:
     """Mark the new version as good once the machine is ready. After that, only an explicit rollback reverts it."""
     disk = session.machine.disk
     await _wait_until(
-        session, lambda: session.kubelet.joined and session.stage == status.RUNNING and not status.unmet(session)
+        session,
+        lambda: session.kubelet.joined and session.stage == status.RUNNING and not status.unmet_conditions(session),
     )
     if disk.unproven and disk.default == session.entry:
         disk.unproven = False

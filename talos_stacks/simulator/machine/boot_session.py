@@ -12,7 +12,7 @@ from grpclib.const import Handler
 from talos_stacks.clients.talos.gen.machine_pb2 import MachineStatusEvent
 from talos_stacks.simulator.machine import durations, sequences
 from talos_stacks.simulator.machine.apid.port import ApiPort
-from talos_stacks.simulator.machine.configuration import read
+from talos_stacks.simulator.machine.configuration import parse_config
 from talos_stacks.simulator.machine.controllers.kubelet_service import KubeletService
 from talos_stacks.simulator.machine.controllers.static_pods import StaticPods
 from talos_stacks.simulator.machine.controllers.user_pods import UserPods
@@ -52,7 +52,7 @@ class BootSession:
         self.boot_id = str(uuid.uuid4())
         self.entry = machine.next_entry
         self.text = machine.disk.configuration
-        self.settings = read(self.text) if self.text else Settings(())
+        self.settings = parse_config(self.text) if self.text else Settings(())
         self.stage = status.BOOTING
         self.running = False  # the configuration is in effect, and the machine is visible to its peers
         self.ended_with: asyncio.Future[str] = asyncio.get_running_loop().create_future()

@@ -18,23 +18,23 @@ _IMMEDIATE_MACHINE = (
 _IMMEDIATE_FEATURES = ("kubernetesTalosAPIAccess", "kubePrism", "hostDNS", "imageCache", "nodeAddressSortAlgorithm")
 
 
-class RefusedError(Exception):
+class ConfigRejectedError(Exception):
     """The machine rejects a configuration. The message gives the reason and contains no secret."""
 
 
-class UnparsableError(RefusedError):
+class UnparsableError(ConfigRejectedError):
     """A configuration that is rejected before it is validated: it is not YAML, or has unknown keys."""
 
 
-def read(text: str) -> Settings:
+def parse_config(text: str) -> Settings:
     """Parse a configuration that was accepted earlier. Raises RefusedError if it cannot be parsed."""
     try:
         return _settings(parse_configuration(text))
     except ConfigError as error:
-        raise RefusedError(str(error)) from error
+        raise ConfigRejectedError(str(error)) from error
 
 
-def check(text: str, version: str = "", mode: str = "metal") -> tuple[Settings, tuple[str, ...]]:
+def validate_config(text: str, version: str = "", mode: str = "metal") -> tuple[Settings, tuple[str, ...]]:
     """Validate a configuration for a machine with this Talos version, and return it with the warnings.
 
     Raises RefusedError for fields that the version does not know, and for an unsupported Kubernetes version.
@@ -46,7 +46,7 @@ def check(text: str, version: str = "", mode: str = "metal") -> tuple[Settings, 
     try:
         warnings = validate(configuration, mode, at_runtime=True)
     except ConfigError as error:
-        raise RefusedError(str(error)) from error
+        raise ConfigRejectedError(str(error)) from error
     return _settings(configuration), tuple(map(str, warnings))
 
 

@@ -5,7 +5,7 @@ from collections.abc import Coroutine, Iterator
 from typing import Any, Protocol
 
 from talos_stacks.simulator.clock import Clock
-from talos_stacks.simulator.machine.environment import MachineWorld
+from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.machine_state import MachineState
 from talos_stacks.simulator.machine.pods import Container
 from talos_stacks.simulator.machine.views import NodeView, StaticPodsView
@@ -15,7 +15,7 @@ class BootContext(NodeView, Protocol):
     """A service's own node, with its clock, journal, faults, tasks and peers."""
 
     clock: Clock
-    simulation: MachineWorld
+    simulation: Simulation
     machine: MachineState
     text: str | None
     """The YAML of the configuration in effect."""

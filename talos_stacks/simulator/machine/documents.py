@@ -5,7 +5,7 @@ import ipaddress
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from talos_stacks.simulator.machine.pki import Authority
+from talos_stacks.simulator.machine.pki import CertificateAuthority
 
 Document = Mapping[str, Any]
 _SECRET_KEYS = frozenset(
@@ -31,10 +31,12 @@ def section(value: object) -> Document:
     return value if isinstance(value, Mapping) else {}
 
 
-def authority(value: object) -> Authority:
+def decode_ca(value: object) -> CertificateAuthority:
     """Decode a CA from the base64 ``crt`` and ``key`` of a configuration."""
     pair = section(value)
-    return Authority(base64.b64decode(str(pair.get("crt") or "")), base64.b64decode(str(pair.get("key") or "")))
+    return CertificateAuthority(
+        base64.b64decode(str(pair.get("crt") or "")), base64.b64decode(str(pair.get("key") or ""))
+    )
 
 
 def bare_address(value: object) -> str:

@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.machinery.pki import CLIENT
+from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.http import Answer, ask
+from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import client_context
 
 _CORDONED_ANNOTATION = "talos.dev/cordoned"
@@ -115,10 +115,12 @@ async def _set_cordoned(session: BootContext, *, cordoned: bool) -> bool:
 
 async def _request(
     session: BootContext, path: str, method: str = "GET", body: object = None, headers: Mapping[str, str] | None = None
-) -> Answer | None:
+) -> Response | None:
     for address, context in _servers(session):
         try:
-            return await ask(address, KUBERNETES_API_PORT, context, path, method=method, body=body, headers=headers)
+            return await send_request(
+                address, KUBERNETES_API_PORT, context, path, method=method, body=body, headers=headers
+            )
         except (OSError, TimeoutError):
             continue
     return None
@@ -127,5 +129,5 @@ async def _request(
 def _servers(session: BootContext) -> Iterator[tuple[str, ssl.SSLContext]]:
     for peer in session.control_planes():
         authority = peer.settings.kubernetes_ca
-        pair = authority.issue("talos", [CLIENT], organization="system:masters")
+        pair = authority.issue("talos", [CLIENT_AUTH], organization="system:masters")
         yield peer.address, client_context(authority.crt, pair)

@@ -15,7 +15,7 @@ from talos_stacks.simulator.registry import Registry
 
 
 @dataclass
-class MachineWorld:
+class Simulation:
     """The environment of every machine. It keeps the list of machines and monitors the invariants."""
 
     clock: Clock
@@ -73,7 +73,7 @@ class MachineWorld:
 
     async def stop(self) -> None:
         """Power off and delete every machine. Invariants are not checked from here on."""
-        self.invariants.off()
+        self.invariants.disable()
         await asyncio.gather(*(machine.delete() for machine in list(self.machines.values())))
 
     def _on_fault_change(self, name: str, fault: str, on: bool) -> None:

@@ -6,8 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.clients.talos.address_map import written
-from talos_stacks.simulator.machine.http import Answer, Client
+from talos_stacks.clients.talos.address_map import format_host_port
+from talos_stacks.simulator.machine.http import Client, Response
 
 CLIENT_PORT = 2379
 PEER_PORT = 2380
@@ -39,7 +39,7 @@ class Member:
     is_learner: bool
 
 
-class Gateway:
+class EtcdClient:
     """Calls the etcd members at ``hosts`` in order, until one succeeds. Calls raise EtcdError."""
 
     def __init__(self, hosts: Sequence[str], client: Client, headers: Mapping[str, str] | None = None) -> None:
@@ -47,9 +47,9 @@ class Gateway:
         self._http = client
         self._headers = headers
 
-    def requiring_leader(self) -> "Gateway":
+    def requiring_leader(self) -> "EtcdClient":
         """Return a client whose calls fail immediately, instead of waiting, on a member that has no leader."""
-        return Gateway(self.hosts, self._http, _REQUIRE_LEADER)
+        return EtcdClient(self.hosts, self._http, _REQUIRE_LEADER)
 
     async def call(self, path: str, body: Mapping[str, Any] | None = None, timeout: float = _TIMEOUT) -> dict[str, Any]:
         """Make a unary call and return the response."""
@@ -109,23 +109,27 @@ class Gateway:
 
     async def header(self) -> dict[str, Any]:
         """Return the header of a linearizable read: cluster ID, member ID and revision."""
-        header: dict[str, Any] = (await self.call("/v3/kv/range", {"key": text("health")}))["header"]
+        header: dict[str, Any] = (await self.call("/v3/kv/range", {"key": to_base64("health")}))["header"]
         return header
 
     async def get(self, key: str) -> bytes | None:
         """Return the value of a key, or None."""
-        pairs = (await self.call("/v3/kv/range", {"key": text(key)})).get("kvs", ())
+        pairs = (await self.call("/v3/kv/range", {"key": to_base64(key)})).get("kvs", ())
         return base64.b64decode(pairs[0].get("value", "")) if pairs else None
 
     async def range(self, prefix: str) -> dict[str, bytes]:
         """Return the keys and values below ``prefix``, which must end in a slash."""
         end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
-        pairs = (await self.call("/v3/kv/range", {"key": text(prefix), "range_end": text(end)})).get("kvs", ())
+        pairs = (await self.call("/v3/kv/range", {"key": to_base64(prefix), "range_end": to_base64(end)})).get(
+            "kvs", ()
+        )
         return {base64.b64decode(kv["key"]).decode(): base64.b64decode(kv.get("value", "")) for kv in pairs}
 
     async def put(self, key: str, value: bytes, lease: str = "0") -> None:
         """Write one value, optionally attached to a lease."""
-        await self.call("/v3/kv/put", {"key": text(key), "value": base64.b64encode(value).decode(), "lease": lease})
+        await self.call(
+            "/v3/kv/put", {"key": to_base64(key), "value": base64.b64encode(value).decode(), "lease": lease}
+        )
 
     async def update(self, key: str, change: Callable[[bytes | None], bytes | None]) -> None:
         """Replace a value atomically. ``change`` gets the current value or None, and returns None to write nothing.
@@ -133,28 +137,28 @@ class Gateway:
         If another client writes in between, ``change`` is called again with the new value.
         """
         while True:
-            (stored,) = (await self.call("/v3/kv/range", {"key": text(key)})).get("kvs") or [{}]
+            (stored,) = (await self.call("/v3/kv/range", {"key": to_base64(key)})).get("kvs") or [{}]
             value = change(base64.b64decode(stored.get("value", "")) if stored else None)
             if value is None:
                 return
             transaction = {
-                "compare": [{"key": text(key), "target": "MOD", "mod_revision": stored.get("mod_revision", "0")}],
-                "success": [{"request_put": {"key": text(key), "value": base64.b64encode(value).decode()}}],
+                "compare": [{"key": to_base64(key), "target": "MOD", "mod_revision": stored.get("mod_revision", "0")}],
+                "success": [{"request_put": {"key": to_base64(key), "value": base64.b64encode(value).decode()}}],
             }
             if (await self.call("/v3/kv/txn", transaction)).get("succeeded"):
                 return
 
     async def delete(self, key: str) -> None:
         """Delete one key."""
-        await self.call("/v3/kv/deleterange", {"key": text(key)})
+        await self.call("/v3/kv/deleterange", {"key": to_base64(key)})
 
     async def claim(self, key: str, value: str, lease: str) -> str:
         """Write ``value`` unless the key exists, and return the key's resulting value."""
-        put = {"key": text(key), "value": text(value), "lease": lease}
+        put = {"key": to_base64(key), "value": to_base64(value), "lease": lease}
         body = {
-            "compare": [{"key": text(key), "target": "CREATE", "create_revision": "0"}],
+            "compare": [{"key": to_base64(key), "target": "CREATE", "create_revision": "0"}],
             "success": [{"request_put": put}],
-            "failure": [{"request_range": {"key": text(key)}}],
+            "failure": [{"request_range": {"key": to_base64(key)}}],
         }
         response = await self.call("/v3/kv/txn", body)
         if response.get("succeeded"):
@@ -162,16 +166,16 @@ class Gateway:
         pairs = response["responses"][0]["response_range"].get("kvs", ())
         return base64.b64decode(pairs[0].get("value", "")).decode() if pairs else ""
 
-    async def _post(self, path: str, body: Mapping[str, Any], timeout: float) -> Answer:
+    async def _post(self, path: str, body: Mapping[str, Any], timeout: float) -> Response:
         unreachable = EtcdUnreachableError("no etcd endpoint is known")
         rejection = None
         for host in self.hosts:
             try:
-                response = await self._http.ask(
+                response = await self._http.request(
                     host, CLIENT_PORT, path, method="POST", body=body, headers=self._headers, timeout=timeout
                 )
             except OSError as error:
-                endpoint = written(host, CLIENT_PORT)
+                endpoint = format_host_port(host, CLIENT_PORT)
                 unreachable = EtcdUnreachableError(f"etcd at {endpoint} does not answer ({type(error).__name__})")
                 continue
             if response.status == 200:
@@ -180,17 +184,17 @@ class Gateway:
         raise rejection or unreachable
 
 
-def text(value: str) -> str:
+def to_base64(value: str) -> str:
     """Encode text in base64, as the gateway expects for bytes fields."""
     return base64.b64encode(value.encode()).decode()
 
 
-def _json(response: Answer) -> dict[str, Any]:
+def _json(response: Response) -> dict[str, Any]:
     value = response.json()
     return value if isinstance(value, dict) else {}
 
 
-def _error_from(response: Answer) -> EtcdError:
+def _error_from(response: Response) -> EtcdError:
     try:
         body = response.json()
         return EtcdError(str(body.get("message") or body.get("error")), int(body.get("code", 2)))

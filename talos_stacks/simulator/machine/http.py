@@ -14,7 +14,7 @@ from typing import Any, TypeAlias
 
 import h11
 
-from talos_stacks.clients.talos.address_map import written
+from talos_stacks.clients.talos.address_map import format_host_port
 
 _MAX_BODY = 64 * 1024 * 1024  # bytes
 _READ_SIZE = 64 * 1024  # bytes
@@ -23,7 +23,7 @@ _Head: TypeAlias = h11.Request | h11.Response
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     """An HTTP response."""
 
     status: int
@@ -33,7 +33,7 @@ class Answer:
     """Headers other than the content type and length."""
 
     @classmethod
-    def of(cls, value: object, status: int = 200) -> "Answer":
+    def of(cls, value: object, status: int = 200) -> "Response":
         """Return a response with a JSON body."""
         return cls(status, json.dumps(value).encode())
 
@@ -54,11 +54,11 @@ class Request:
     organizations: tuple[str, ...] = ()
 
 
-async def ask(host: str, port: int, context: ssl.SSLContext, path: str, **options: Any) -> Answer:
+async def send_request(host: str, port: int, context: ssl.SSLContext, path: str, **options: Any) -> Response:
     """Send one request on a new connection. ``options`` are the keyword arguments of ``Client.ask``."""
     client = Client(context)
     try:
-        return await client.ask(host, port, path, **options)
+        return await client.request(host, port, path, **options)
     finally:
         client.close()
 
@@ -73,7 +73,7 @@ class Client:
         self._context = context
         self._idle: dict[tuple[str, int, str], list[_Connection]] = {}
 
-    async def ask(
+    async def request(
         self,
         host: str,
         port: int,
@@ -84,13 +84,13 @@ class Client:
         headers: Mapping[str, str] | None = None,
         timeout: float = 5.0,
         server_name: str | None = None,
-    ) -> Answer:
+    ) -> Response:
         """Send one request, within ``timeout`` real seconds. Raises OSError or TimeoutError.
 
         The server's certificate must be valid for ``server_name``, which defaults to ``host``.
         """
         data = b"" if body is None else json.dumps(body).encode()
-        server_address = written(host, port)
+        server_address = format_host_port(host, port)
         fields = {"host": server_address, "content-length": str(len(data)), **(headers or {})}
         request = h11.Request(method=method, target=path, headers=list(fields.items()))
         idle = self._idle.setdefault((host, port, server_name or host), [])
@@ -133,7 +133,7 @@ class _Connection:
         """Whether the connection can take another request, as far as is known."""
         return self._protocol.our_state is h11.IDLE and not (self._reader.at_eof() or self._writer.is_closing())
 
-    async def exchange(self, request: h11.Request, data: bytes) -> Answer | None:
+    async def exchange(self, request: h11.Request, data: bytes) -> Response | None:
         """Send a request and return the response, or None if the peer closed the connection instead."""
         _send(self._protocol, self._writer, request, data)
         await self._writer.drain()
@@ -142,7 +142,7 @@ class _Connection:
             return None
         if self._protocol.our_state is self._protocol.their_state is h11.DONE:
             self._protocol.start_next_cycle()
-        return Answer(response.status_code, content)
+        return Response(response.status_code, content)
 
     def abort(self) -> None:
         self._writer.transport.abort()
@@ -171,10 +171,10 @@ async def _receive(connection: h11.Connection, reader: asyncio.StreamReader) -> 
             return head, bytes(body)
 
 
-class WebServer:
+class HttpServer:
     """An HTTPS server that passes every request to ``handler`` and tracks its connections."""
 
-    def __init__(self, handler: Callable[[Request], Awaitable[Answer]]) -> None:
+    def __init__(self, handler: Callable[[Request], Awaitable[Response]]) -> None:
         self._handler = handler
         self._servers: list[asyncio.Server] = []
         self._writers: set[asyncio.StreamWriter] = set()

@@ -46,7 +46,7 @@ class Invariants:
         self._enabled = True
         journal.watch(self._handle_entry)
 
-    def off(self) -> None:
+    def disable(self) -> None:
         """Stop checking, because the lab is shutting down."""
         self._enabled = False
 

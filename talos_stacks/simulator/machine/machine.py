@@ -10,7 +10,7 @@ from talos_stacks.simulator.machine.api.dispatch import serve
 from talos_stacks.simulator.machine.api.handlers import HANDLERS
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.describe import describe
-from talos_stacks.simulator.machine.environment import MachineWorld
+from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.machine_state import MachineState
 from talos_stacks.simulator.machine.session_ends import SHUTDOWN
@@ -20,7 +20,7 @@ from talos_stacks.simulator.machine.system_disk import BootEntry
 class Machine(MachineState):
     """A Talos machine. While it is powered on, it runs one boot session after another."""
 
-    def __init__(self, hardware: Hardware, simulation: MachineWorld) -> None:
+    def __init__(self, hardware: Hardware, simulation: Simulation) -> None:
         """Add the machine, powered off. Raises ValueError if another machine has its UUID, name or address."""
         super().__init__(hardware, simulation)
         self.session: BootSession | None = None

@@ -3,7 +3,7 @@
 import shutil
 from pathlib import Path
 
-from talos_stacks.simulator.machine.environment import MachineWorld
+from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.powered import PoweredMachine
 from talos_stacks.simulator.machine.settings import Settings
@@ -13,7 +13,7 @@ from talos_stacks.simulator.machine.system_disk import BootEntry, SystemDisk, im
 class MachineState(PoweredMachine):
     """The part of a machine that a boot session reads and writes. ``Machine`` adds the boot loop."""
 
-    def __init__(self, hardware: Hardware, simulation: MachineWorld) -> None:
+    def __init__(self, hardware: Hardware, simulation: Simulation) -> None:
         super().__init__(hardware.name, simulation)
         self.hardware = hardware
         self.disk = SystemDisk()
@@ -42,7 +42,7 @@ class MachineState(PoweredMachine):
     def track_config(self, settings: Settings) -> None:
         """Remember the configuration's cluster and role, and have the journal redact its secrets."""
         self.cluster, self.role = settings.cluster_key, settings.role
-        self.simulation.journal.keep_secret(settings.secrets())
+        self.simulation.journal.add_secrets(settings.secrets())
 
     def persist(self, text: str) -> None:
         """Write a configuration to the disk. Does nothing if Talos is not installed."""
@@ -62,7 +62,7 @@ class MachineState(PoweredMachine):
 
     def pull_error(self, image: str) -> str:
         """Return why an image cannot be pulled, or an empty string."""
-        return f"{image}: not found" if self.fault("image-missing") else self.simulation.registry.missing(image)
+        return f"{image}: not found" if self.fault("image-missing") else self.simulation.registry.pull_error(image)
 
     def wipe(self) -> None:
         """Wipe the whole system disk."""

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from talos_stacks.clients.talos.tls import load_identity
 from talos_stacks.machinery import KeyPair, pki
-from talos_stacks.machinery.pki import issue, named
+from talos_stacks.machinery.pki import issue_certificate, subject_name
 
 CURVE = "prime256v1"
 """The curve for TLS handshakes in the lab. Some systems prefer P-384, which takes fifteen times as long."""
@@ -23,7 +23,7 @@ _SLACK = timedelta(minutes=5)
 
 
 @dataclass(frozen=True)
-class Pair:
+class CertKeyPair:
     """A certificate and its key, both PEM. The key is excluded from ``repr``."""
 
     crt: bytes
@@ -31,7 +31,7 @@ class Pair:
 
 
 @dataclass(frozen=True)
-class Authority:
+class CertificateAuthority:
     """A CA from a configuration, in PEM. Workers do not have the key."""
 
     crt: bytes
@@ -50,7 +50,7 @@ class Authority:
         organization: str = "",
         hosts: Sequence[str] = (),
         skew: float = 0.0,
-    ) -> Pair:
+    ) -> CertKeyPair:
         """Issue a certificate for ``hosts`` (addresses or names). ``skew`` is the machine's clock offset in seconds.
 
         Raises ValueError if the CA's key is missing or invalid.
@@ -59,10 +59,10 @@ class Authority:
             raise ValueError("this certificate authority has no key")
         not_before = datetime.now(UTC) + timedelta(seconds=skew) - _SLACK
         ca, key = KeyPair(self.crt.decode(), self.key.decode()), ec.generate_private_key(ec.SECP256R1())
-        issued = issue(
-            ca, key, named(organization, name), usages, now=not_before, lifetime=_SLACK + _VALIDITY, hosts=hosts
+        issued = issue_certificate(
+            ca, key, subject_name(organization, name), usages, now=not_before, lifetime=_SLACK + _VALIDITY, hosts=hosts
         )
-        return Pair(issued.crt.encode(), issued.key.encode())
+        return CertKeyPair(issued.crt.encode(), issued.key.encode())
 
 
 @lru_cache(maxsize=4096)
@@ -76,13 +76,15 @@ def issued_by(certificate: bytes, authorities: bytes) -> bool:
     return False
 
 
-def new_authority(organization: str) -> Authority:
+def new_authority(organization: str) -> CertificateAuthority:
     """Generate a self-signed CA."""
-    generated = pki.new_authority(ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC), organization)
-    return Authority(generated.crt.encode(), generated.key.encode())
+    generated = pki.create_ca(ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC), organization)
+    return CertificateAuthority(generated.crt.encode(), generated.key.encode())
 
 
-def server_context(pair: Pair, clients: bytes = b"", *, required: bool = False, h2: bool = False) -> ssl.SSLContext:
+def server_context(
+    pair: CertKeyPair, clients: bytes = b"", *, required: bool = False, h2: bool = False
+) -> ssl.SSLContext:
     """Return a server TLS context. ``clients`` holds the PEM CAs that client certificates are verified against."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -97,7 +99,7 @@ def server_context(pair: Pair, clients: bytes = b"", *, required: bool = False, 
     return context
 
 
-def client_context(authority: bytes, pair: Pair | None = None, *, h2: bool = False) -> ssl.SSLContext:
+def client_context(authority: bytes, pair: CertKeyPair | None = None, *, h2: bool = False) -> ssl.SSLContext:
     """Return a client TLS context that trusts the PEM CAs in ``authority``."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.set_ecdh_curve(CURVE)

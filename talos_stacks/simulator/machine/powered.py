@@ -4,13 +4,13 @@ import asyncio
 from collections.abc import Coroutine
 from typing import Any
 
-from talos_stacks.simulator.machine.environment import MachineWorld
+from talos_stacks.simulator.machine.environment import Simulation
 
 
 class PoweredMachine:
     """A machine with a task that runs while the power is on. ``name`` is its name in the lab."""
 
-    def __init__(self, name: str, simulation: MachineWorld) -> None:
+    def __init__(self, name: str, simulation: Simulation) -> None:
         self.name, self.simulation = name, simulation
         self.stage = "off"
         self._task: asyncio.Task[None] | None = None
@@ -21,7 +21,7 @@ class PoweredMachine:
 
     def fault(self, name: str) -> bool:
         """Return whether a fault is active on this machine."""
-        return self.simulation.faults.on(self.name, name)
+        return self.simulation.faults.is_active(self.name, name)
 
     def fault_value(self, name: str, argument: str) -> float:
         """Return an argument of a fault, or 0 if the fault is not active."""

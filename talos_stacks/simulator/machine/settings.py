@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from functools import cached_property
 from urllib.parse import urlsplit
 
-from talos_stacks.machinery.encryption import ENCRYPTION, IDENTITY, config_of
+from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, encryption_config
 from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.simulator.machine import links
-from talos_stacks.simulator.machine.documents import Document, authority, find_secrets, section
-from talos_stacks.simulator.machine.pki import Authority
+from talos_stacks.simulator.machine.documents import Document, decode_ca, find_secrets, section
+from talos_stacks.simulator.machine.pki import CertificateAuthority
 
 
 @dataclass(frozen=True, repr=False)
@@ -53,9 +53,9 @@ class Settings:
         return next((str(name) for name in (static, *named) if name), None)
 
     @cached_property
-    def os_ca(self) -> Authority:
+    def os_ca(self) -> CertificateAuthority:
         """The CA of the Talos API."""
-        return authority(self.machine.get("ca"))
+        return decode_ca(self.machine.get("ca"))
 
     @cached_property
     def accepted_cas(self) -> bytes:
@@ -63,14 +63,14 @@ class Settings:
         return _ca_bundle(self.machine)
 
     @cached_property
-    def etcd_ca(self) -> Authority:
+    def etcd_ca(self) -> CertificateAuthority:
         """The etcd CA, which only control plane nodes have."""
-        return authority(section(self.cluster.get("etcd")).get("ca"))
+        return decode_ca(section(self.cluster.get("etcd")).get("ca"))
 
     @cached_property
-    def kubernetes_ca(self) -> Authority:
+    def kubernetes_ca(self) -> CertificateAuthority:
         """The Kubernetes CA."""
-        return authority(self.cluster.get("ca"))
+        return decode_ca(self.cluster.get("ca"))
 
     @cached_property
     def accepted_kubernetes_cas(self) -> bytes:
@@ -171,11 +171,11 @@ class Settings:
     @property
     def encryption(self) -> Document:
         """The API server's configuration for encryption at rest. Empty if nothing is encrypted."""
-        for document in self.kind(ENCRYPTION):
+        for document in self.kind(ENCRYPTION_KIND):
             return section(document.get("config"))
         secret = self.cluster.get("secretboxEncryptionSecret")
         key = {"name": SECRETBOX_KEY, "secret": secret}
-        return config_of([{"secretbox": {"keys": [key]}}, {IDENTITY: {}}]) if secret else {}
+        return encryption_config([{"secretbox": {"keys": [key]}}, {IDENTITY: {}}]) if secret else {}
 
     @cached_property
     def vips(self) -> tuple[str, ...]:
@@ -204,5 +204,5 @@ class Settings:
 
 
 def _ca_bundle(config: Document) -> bytes:
-    accepted = (authority(entry).crt for entry in config.get("acceptedCAs") or ())
-    return b"\n".join([authority(config.get("ca")).crt, *accepted])
+    accepted = (decode_ca(entry).crt for entry in config.get("acceptedCAs") or ())
+    return b"\n".join([decode_ca(config.get("ca")).crt, *accepted])

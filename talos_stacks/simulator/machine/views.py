@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
 from talos_stacks.simulator.machine.documents import Document
-from talos_stacks.simulator.machine.etcd_client import Gateway
+from talos_stacks.simulator.machine.etcd_client import EtcdClient
 from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.pods import Container, Pod
 from talos_stacks.simulator.machine.settings import Settings
@@ -27,10 +27,10 @@ class EtcdView(Protocol):
     def alive(self) -> bool:
         """Whether the process is running."""
 
-    def local(self) -> Gateway:
+    def local(self) -> EtcdClient:
         """Return a client for this member."""
 
-    def cluster(self) -> Gateway:
+    def cluster(self) -> EtcdClient:
         """Return a client for all running members."""
 
 

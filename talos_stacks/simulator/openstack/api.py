@@ -13,12 +13,12 @@ from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.openstack import existing
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
 from talos_stacks.simulator.fake_providers.store import Store
-from talos_stacks.simulator.kubeadm.cluster import Cluster
-from talos_stacks.simulator.machine.http import Answer, Request, WebServer
+from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
+from talos_stacks.simulator.machine.http import HttpServer, Request, Response
 from talos_stacks.simulator.openstack.compute import Compute, Machine
 from talos_stacks.simulator.openstack.networking import (
-    Change,
     Service,
+    Transaction,
     error_response,
     handle_load_balancer,
     handle_network,
@@ -33,13 +33,13 @@ _UNAUTHORIZED = "The request you have made requires authentication."
 
 
 class Api:
-    """Issues and checks tokens. ``url`` is the API's base URL, and ``services`` has the handlers by service type."""
+    """Issues and checks tokens. ``url`` is the API's base URL, and ``build_services`` has the handlers by service type."""
 
     def __init__(self, url: str, region: str, services: Mapping[str, Service]) -> None:
         self._url, self._region, self._services = url, region, services
         self._tokens: set[str] = set()
 
-    async def answer(self, request: Request) -> Answer:
+    async def answer(self, request: Request) -> Response:
         """Handle a request."""
         if (request.method, request.path) == ("POST", "/v3/auth/tokens"):
             return self._log_in(request)
@@ -48,7 +48,7 @@ class Api:
         kind, _, path = request.path.removeprefix("/").partition("/")
         return self._services[kind](request.method, path, json.loads(request.body or b"null"))
 
-    def _log_in(self, request: Request) -> Answer:
+    def _log_in(self, request: Request) -> Response:
         if not _is_complete(json.loads(request.body).get("auth") or {}):
             return error_response(HTTPStatus.UNAUTHORIZED, "error", _UNAUTHORIZED)
         self._tokens.add(token := secrets.token_urlsafe())
@@ -57,12 +57,12 @@ class Api:
             {"type": kind, "endpoints": [{**endpoint, "url": f"{self._url}/{kind}{_VERSIONS.get(kind, '')}"}]}
             for kind in self._services
         ]
-        response = Answer.of({"token": {"catalog": catalog}}, HTTPStatus.CREATED)
-        return Answer(response.status, response.body, headers={"x-subject-token": token})
+        response = Response.of({"token": {"catalog": catalog}}, HTTPStatus.CREATED)
+        return Response(response.status, response.body, headers={"x-subject-token": token})
 
 
-def services(
-    servers: Mapping[str, Machine], stop: Callable[[str], Awaitable[object]], change: Change
+def build_services(
+    servers: Mapping[str, Machine], stop: Callable[[str], Awaitable[object]], change: Transaction
 ) -> Mapping[str, Service]:
     """Return the handlers by service type. ``servers`` has the machines by server id, and ``stop`` powers one off."""
     return {
@@ -72,19 +72,19 @@ def services(
     }
 
 
-async def serve(run: Run, stack: StackFile, cluster: Cluster, stop: Callable[[str], Awaitable[object]]) -> None:
+async def serve(run: Run, stack: StackFile, cluster: KubeadmCluster, stop: Callable[[str], Awaitable[object]]) -> None:
     """Listen at the stack's ``authUrl``, if it has one."""
     if not stack.identity_service:
         return
     ids = {str(node["server"]): f"kubeadm-{node['name']}" for node in stack.kubeadm if node.get("server")}
     servers = {server: machine for server, uuid in ids.items() if (machine := cluster.find(uuid))}
     store = Store("openstack", ("things",), run.folder / "openstack.json")
-    change = Cloud(SimulatorClient(), store, lambda: existing.from_cluster(stack.cluster)).change
+    change = Cloud(SimulatorClient(), store, lambda: existing.from_cluster(stack.cluster)).transaction
     url = urlsplit(stack.identity_service)
-    api = Api(f"{url.scheme}://{url.netloc}", stack.openstack_region, services(servers, stop, change))
+    api = Api(f"{url.scheme}://{url.netloc}", stack.openstack_region, build_services(servers, stop, change))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(run.folder / "factory.pem")
-    await WebServer(api.answer).listen(stack.cloud_address, url.port or 443, context)
+    await HttpServer(api.answer).listen(stack.cloud_address, url.port or 443, context)
 
 
 def _is_complete(auth: Mapping[str, Any]) -> bool:

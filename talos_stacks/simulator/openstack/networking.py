@@ -6,28 +6,28 @@ from http import HTTPStatus
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
-from talos_stacks.simulator.fake_providers.cloud import Things
-from talos_stacks.simulator.machine.http import Answer
+from talos_stacks.simulator.fake_providers.cloud import Inventory
+from talos_stacks.simulator.machine.http import Response
 
-Change = Callable[[], AbstractContextManager[Things]]
+Transaction = Callable[[], AbstractContextManager[Inventory]]
 """Opens a transaction on the cloud's inventory."""
 
 
-Service = Callable[[str, str, Any], Answer]
+Service = Callable[[str, str, Any], Response]
 """Handles a method, a path and a body. The path starts with the API version and may have a query."""
 
 
-def error_response(status: HTTPStatus, kind: str, message: str) -> Answer:
+def error_response(status: HTTPStatus, kind: str, message: str) -> Response:
     """Return an error in the format that most OpenStack services use."""
-    return Answer.of({kind: {"code": int(status), "message": message}}, status)
+    return Response.of({kind: {"code": int(status), "message": message}}, status)
 
 
-def forbidden() -> Answer:
+def forbidden() -> Response:
     """Reject a request that the program should never send."""
     return error_response(HTTPStatus.FORBIDDEN, "forbidden", "Policy doesn't allow this to be performed.")
 
 
-def handle_network(change: Change, method: str, path: str, _: Any) -> Answer:
+def handle_network(change: Transaction, method: str, path: str, _: Any) -> Response:
     """List ports by id or address, or delete a port, even an attached one."""
     url = urlsplit(path)
     with change() as inventory:
@@ -38,13 +38,13 @@ def handle_network(change: Change, method: str, path: str, _: Any) -> Answer:
                 for key, entry in inventory.items()
                 if entry["kind"] == "port" and filters <= _matching_filters(key, entry)
             ]
-            return Answer.of(
+            return Response.of(
                 {"ports": [{"id": port, "device_id": _attached_server(port, inventory)} for port in ports]}
             )
         return _delete(method, url.path.removeprefix("v2.0/ports/"), "port", inventory)
 
 
-def handle_load_balancer(change: Change, method: str, path: str, _: Any) -> Answer:
+def handle_load_balancer(change: Transaction, method: str, path: str, _: Any) -> Response:
     """List a pool's members by address, or remove a member."""
     url = urlsplit(path)
     pool, _, member = url.path.removeprefix("v2.0/lbaas/pools/").partition("/members")
@@ -56,22 +56,22 @@ def handle_load_balancer(change: Change, method: str, path: str, _: Any) -> Answ
                 for resource_id, entry in inventory.items()
                 if entry["kind"] == "member" and entry["member"][:2] == [pool, address]
             ]
-            return Answer.of({"members": [{"id": resource_id, "address": address} for resource_id in members]})
+            return Response.of({"members": [{"id": resource_id, "address": address} for resource_id in members]})
         return _delete(method, member.removeprefix("/"), "member", inventory)
 
 
-def mark_deleted(inventory: Things, resource_id: str) -> None:
+def mark_deleted(inventory: Inventory, resource_id: str) -> None:
     """Leave a tombstone for a resource. Without one, a resource that the stack file names would reappear."""
     inventory[resource_id] = {"kind": "nothing", "name": resource_id, "uses": []}
     for entry in inventory.values():
         entry["uses"] = [used for used in entry["uses"] if used != resource_id]
 
 
-def _delete(method: str, resource_id: str, kind: str, inventory: Things) -> Answer:
+def _delete(method: str, resource_id: str, kind: str, inventory: Inventory) -> Response:
     if method != "DELETE" or inventory.get(resource_id, {}).get("kind") != kind:
         return forbidden()
     mark_deleted(inventory, resource_id)
-    return Answer(HTTPStatus.NO_CONTENT)
+    return Response(HTTPStatus.NO_CONTENT)
 
 
 def _matching_filters(resource_id: str, port: Mapping[str, Any]) -> set[tuple[str, str]]:
@@ -80,6 +80,6 @@ def _matching_filters(resource_id: str, port: Mapping[str, Any]) -> set[tuple[st
     return {("id", resource_id), ("fixed_ips", f"ip_address={port['address']}"), *subnets}
 
 
-def _attached_server(port: str, inventory: Things) -> str:
+def _attached_server(port: str, inventory: Inventory) -> str:
     servers = (key for key, entry in inventory.items() if entry["kind"] == "server" and port in entry["uses"])
     return next(servers, "")

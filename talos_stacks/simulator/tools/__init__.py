@@ -13,28 +13,28 @@ ETCD = Tool(
     package="go.etcd.io/etcd/server/v3",
     module="go.etcd.io/etcd/server/v3",
     oldest=(3, 6, 0),  # what the simulated Talos versions run
-    question=("--version",),
+    version_arguments=("--version",),
     folder=Path(__file__).parent / "etcd",
 )
-OLDER_ETCD = replace(ETCD, oldest=(3, 5, 26), alike=2, folder=Path(__file__).parent / "etcd-3.5")
+OLDER_ETCD = replace(ETCD, oldest=(3, 5, 26), fixed_components=2, folder=Path(__file__).parent / "etcd-3.5")
 """The etcd of kubeadm clusters created before Kubernetes 1.34. Earlier 3.5 releases cannot upgrade to 3.6."""
 ETCDUTL = Tool(
     name="etcdutl",
     package="go.etcd.io/etcd/etcdutl/v3",
     module="go.etcd.io/etcd/etcdutl/v3",
     oldest=(3, 6, 0),
-    question=("version",),
+    version_arguments=("version",),
     folder=Path(__file__).parent / "etcdutl",
-    duration="half a minute",
+    build_time="half a minute",
 )
 VERSITYGW = Tool(
     name="versitygw",
     package="github.com/versity/versitygw/cmd/versitygw",
     module="github.com/versity/versitygw",
     oldest=(1, 8, 0),
-    question=("--version",),
+    version_arguments=("--version",),
     folder=Path(__file__).parent / "versitygw",
-    linker="-X main.Version=v{version}",
+    linker_flags="-X main.Version=v{version}",
 )
 """The S3 server for clouds that import boot images from object storage."""
 TOOLS = {tool.name: tool for tool in (PULUMI, ETCD, ETCDUTL, HELM, VERSITYGW)}

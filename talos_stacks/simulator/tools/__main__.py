@@ -2,7 +2,7 @@
 
 import sys
 
-from talos_stacks.pulumi_cli.tools import ToolError, binary
+from talos_stacks.pulumi_cli.tools import ToolError, ensure_tool
 from talos_stacks.simulator.tools import TOOLS
 
 
@@ -13,7 +13,7 @@ def main(names: list[str]) -> int:
             sys.stderr.write(f"unknown tool {name}; choose from {', '.join(TOOLS)}\n")
             return 2
         try:
-            sys.stdout.write(f"{binary(TOOLS[name], report=lambda line: print(line, file=sys.stderr))}\n")  # noqa: T201
+            sys.stdout.write(f"{ensure_tool(TOOLS[name], report=lambda line: print(line, file=sys.stderr))}\n")  # noqa: T201
         except ToolError as error:
             sys.stderr.write(f"{error}\n")
             return 1

@@ -13,5 +13,5 @@ def check_bucket_settings(topology: Topology) -> Iterator[Finding]:
         return
     for key, value in (("endpoint", backup.endpoint), ("region", backup.region)):
         if value is not None:
-            cure = "remove it, or set backup.to to s3://bucket/prefix"
-            yield Finding.at(("backup", key), value, "applies only to a bucket, but backup.to is a directory", cure)
+            hint = "remove it, or set backup.to to s3://bucket/prefix"
+            yield Finding.at(("backup", key), value, "applies only to a bucket, but backup.to is a directory", hint)

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from talos_stacks.findings import Finding
 from talos_stacks.topology.kubeadm import machine_address_path
-from talos_stacks.topology.rules.network import own_addresses
+from talos_stacks.topology.rules.network import node_addresses
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import AnyAddress, AnyNetwork
 from talos_stacks.versions import Contract
@@ -22,8 +22,8 @@ def check_primary_family(topology: Topology) -> Iterator[Finding]:
             message = (
                 f"is IPv{node.address.version}, but the first address of {first.name} is IPv{first.address.version}"
             )
-            cure = f"list an IPv{first.address.version} address first"
-            yield Finding.at(("nodes", index, "address"), node.address, message, cure, also)
+            hint = f"list an IPv{first.address.version} address first"
+            yield Finding.at(("nodes", index, "address"), node.address, message, hint, also)
 
 
 def check_vip_family(topology: Topology) -> Iterator[Finding]:
@@ -52,8 +52,8 @@ def check_dual_stack_nodes(topology: Topology) -> Iterator[Finding]:
     for index, node in enumerate(topology.nodes):
         if len(node.addresses) == 1:
             message = f"is the only address of {node.name}, but {dual_stack.name} and the pods also have IPv{second}"
-            cure = f"add an IPv{second} address after it, or remove IPv{second} from podSubnets and serviceSubnets"
-            yield Finding.at(("nodes", index, "address"), node.address, message, cure)
+            hint = f"add an IPv{second} address after it, or remove IPv{second} from podSubnets and serviceSubnets"
+            yield Finding.at(("nodes", index, "address"), node.address, message, hint)
 
 
 def check_platform_ipv6_support(topology: Topology) -> Iterator[Finding]:
@@ -64,7 +64,7 @@ def check_platform_ipv6_support(topology: Topology) -> Iterator[Finding]:
     for index, network in enumerate(topology.network.nodes):
         if network.version == 6:
             yield Finding.at(("network", "nodes", index), network, message, _ipv4_hint(topology.network.nodes))
-    for path, address, node in own_addresses(topology):
+    for path, address, node in node_addresses(topology):
         if address.version == 6:
             yield Finding.at(path, address, message, _ipv4_hint(node.addresses))
 
@@ -78,5 +78,5 @@ def check_second_vip(topology: Topology) -> Iterator[Finding]:
     talos = topology.versions.talos
     if len(topology.network.vips) > 1 and talos.contract < _VIP_DOCUMENTS:
         message = f"is a second VIP, but Talos {talos} supports only one per interface"
-        cure = f"remove it, or upgrade to Talos {_VIP_DOCUMENTS}"
-        yield Finding.at(("network", "vip"), topology.network.vips[1], message, cure)
+        hint = f"remove it, or upgrade to Talos {_VIP_DOCUMENTS}"
+        yield Finding.at(("network", "vip"), topology.network.vips[1], message, hint)

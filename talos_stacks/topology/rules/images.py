@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.compatibility import SUPPORT
-from talos_stacks.findings import NOTHING, Finding, near
+from talos_stacks.findings import NOTHING, Finding, did_you_mean
 from talos_stacks.topology.extensions import EXTENSIONS
 from talos_stacks.topology.overlays import OVERLAYS
 from talos_stacks.topology.topology import DEFAULT_IMAGE, Topology
@@ -13,9 +13,9 @@ def check_images_declared(topology: Topology) -> Iterator[Finding]:
     """Require each node's image to be declared in ``images``."""
     for index, node in enumerate(topology.nodes):
         if node.image not in topology.images:
-            cure = f"add it to images{near(node.image, topology.images)}, or remove the key to use default"
+            hint = f"add it to images{did_you_mean(node.image, topology.images)}, or remove the key to use default"
             message = f"is the image of {node.name}, but is not declared"
-            yield Finding.at(("nodes", index, "image"), node.image, message, cure)
+            yield Finding.at(("nodes", index, "image"), node.image, message, hint)
 
 
 def check_unused_images(topology: Topology) -> Iterator[Finding]:
@@ -50,11 +50,11 @@ def check_extensions(topology: Topology) -> Iterator[Finding]:
         for name in settings.extensions:
             since = EXTENSIONS.get(name)
             if since is None:
-                cure = f"check the name{near(name, known)}, or upgrade talos-stacks if the extension is new"
-                yield Finding.at(("images", image, "extensions"), name, "is not a known system extension", cure)
+                hint = f"check the name{did_you_mean(name, known)}, or upgrade talos-stacks if the extension is new"
+                yield Finding.at(("images", image, "extensions"), name, "is not a known system extension", hint)
             elif since > talos.minor:
-                cure = f"remove it, or use Talos v1.{since}.0 or later"
-                yield Finding.at(("images", image, "extensions"), name, f"is not available for Talos {talos}", cure)
+                hint = f"remove it, or use Talos v1.{since}.0 or later"
+                yield Finding.at(("images", image, "extensions"), name, f"is not available for Talos {talos}", hint)
 
 
 def check_overlays(topology: Topology) -> Iterator[Finding]:
@@ -66,11 +66,11 @@ def check_overlays(topology: Topology) -> Iterator[Finding]:
         boards = OVERLAYS.get(overlay.image, {})
         since = boards.get(overlay.name)
         if not boards:
-            cure = f"check the name{near(overlay.image, OVERLAYS)}, unless your Image Factory provides it"
-            yield Finding.at((*place, "image"), overlay.image, "is not a known overlay", cure)
+            hint = f"check the name{did_you_mean(overlay.image, OVERLAYS)}, unless your Image Factory provides it"
+            yield Finding.at((*place, "image"), overlay.image, "is not a known overlay", hint)
         elif since is None:
-            cure = f"check the name{near(overlay.name, boards)}, unless your Image Factory provides it"
-            yield Finding.at((*place, "name"), overlay.name, f"is not a known board of {overlay.image}", cure)
+            hint = f"check the name{did_you_mean(overlay.name, boards)}, unless your Image Factory provides it"
+            yield Finding.at((*place, "name"), overlay.name, f"is not a known board of {overlay.image}", hint)
         elif since > talos.minor:
-            cure = f"use Talos v1.{since}.0 or later"
-            yield Finding.at((*place, "name"), overlay.name, f"is not available for Talos {talos}", cure)
+            hint = f"use Talos v1.{since}.0 or later"
+            yield Finding.at((*place, "name"), overlay.name, f"is not available for Talos {talos}", hint)

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import NOTHING, Finding, Path, near
+from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean
 from talos_stacks.topology.kubeadm import machine_address_path
 from talos_stacks.topology.topology import Topology
 
@@ -31,8 +31,10 @@ def check_replaces(topology: Topology) -> Iterator[Finding]:
             continue
         place, name = ("nodes", index, "replaces"), node.replaces
         if name not in old:
-            cure = f"use a listed name{near(name, old)}" if old else "remove it: the stack has no kubeadm section"
-            yield Finding.at(place, name, "is not in kubeadm.nodes", cure)
+            hint = (
+                f"use a listed name{did_you_mean(name, old)}" if old else "remove it: the stack has no kubeadm section"
+            )
+            yield Finding.at(place, name, "is not in kubeadm.nodes", hint)
         elif old[name].is_controlplane is not node.is_controlplane:
             message = f"is a {old[name].role}, but {node.name} is a {node.machine_type}"
             yield Finding.at(place, name, message, "replace a machine with a node of the same type")
@@ -53,8 +55,8 @@ def check_up_to(topology: Topology) -> Iterator[Finding]:
     name = topology.kubeadm.up_to if topology.kubeadm else None
     order = [node.name for node in topology.move.order] if topology.move else []
     if name is not None and name not in order:
-        cure = f"use one of {', '.join(order)}{near(name, order)}"
-        yield Finding.at((*_SECTION, "upTo"), name, "is not a node that joins the cluster", cure)
+        hint = f"use one of {', '.join(order)}{did_you_mean(name, order)}"
+        yield Finding.at((*_SECTION, "upTo"), name, "is not a node that joins the cluster", hint)
 
 
 def check_address_reuse(topology: Topology) -> Iterator[Finding]:
@@ -66,8 +68,8 @@ def check_address_reuse(topology: Topology) -> Iterator[Finding]:
             also = (machine_address_path(machine_index),)
             reuses, owned = node.address == machine.address, f"belongs to {machine.name}"
             if reuses and node.replaces != machine.name:
-                cure = f"set `replaces: {machine.name}`, or give {node.name} another address"
-                yield Finding.at(path, node.address, owned, cure, also)
+                hint = f"set `replaces: {machine.name}`, or give {node.name} another address"
+                yield Finding.at(path, node.address, owned, hint, also)
             elif reuses and topology.platform.kind not in _ADDRESS_REUSE_PLATFORMS:
                 message = f"{owned}, which is still running when {node.name} is created"
                 yield Finding.at(path, node.address, message, "use another address", also)
@@ -76,8 +78,8 @@ def check_address_reuse(topology: Topology) -> Iterator[Finding]:
                 yield Finding.at(path, node.address, message, "use another address", also)
             elif node.name == machine.name and not reuses:
                 message = f"is also the name of kubeadm machine {machine.address}, whose etcd member would be removed"
-                cure = f"use another name, or the address {machine.address}"
-                yield Finding.at(("nodes", index, "name"), node.name, message, cure, also=(path, *also))
+                hint = f"use another name, or the address {machine.address}"
+                yield Finding.at(("nodes", index, "name"), node.name, message, hint, also=(path, *also))
 
 
 def check_server_ids(topology: Topology) -> Iterator[Finding]:
@@ -86,9 +88,9 @@ def check_server_ids(topology: Topology) -> Iterator[Finding]:
     for index, node in enumerate(topology.kubeadm.nodes if topology.kubeadm else ()):
         place = (*_SECTION, "nodes", index, "server")
         if node.server and topology.platform.kind != "openstack":
-            cure = "remove it: the update will ask you to power the machine off"
+            hint = "remove it: the update will ask you to power the machine off"
             message = f"is an OpenStack server, but the platform is {topology.platform.kind}"
-            yield Finding.at(place, node.server, message, cure)
+            yield Finding.at(place, node.server, message, hint)
         elif node.server in seen:
             yield Finding.at(place, node.server, "already belongs to another machine", "use this machine's server ID")
         seen.add(node.server or "")
@@ -97,8 +99,8 @@ def check_server_ids(topology: Topology) -> Iterator[Finding]:
 def check_imported_secrets(topology: Topology) -> Iterator[Finding]:
     """Require imported, unrotated secrets, because nodes can join only with the cluster's own CAs."""
     if topology.kubeadm and topology.secrets.generate:
-        message, cure = "creates new CAs, with which no node can join", "use importFrom with the cluster's PKI"
-        yield Finding.at(("secrets", "generate"), True, message, cure)
+        message, hint = "creates new CAs, with which no node can join", "use importFrom with the cluster's PKI"
+        yield Finding.at(("secrets", "generate"), True, message, hint)
     if topology.kubeadm and topology.secrets.rotations:
         message = "would give the nodes different secrets than the kubeadm machines have"
         yield Finding.at(("secrets", "rotations"), NOTHING, message, "rotate after removing the `kubeadm` section")
@@ -109,19 +111,19 @@ def check_migration_encryption(topology: Topology) -> Iterator[Finding]:
     mode = topology.api_server.encryption
     if topology.kubeadm and mode == "writes":
         message = "encrypts Secrets that the kubeadm API servers could not read"
-        cure = f"use {topology.versions.plain} until you remove the `kubeadm` section"
-        yield Finding.at(("apiServer", "encryption"), mode, message, cure)
+        hint = f"use {topology.versions.plain} until you remove the `kubeadm` section"
+        yield Finding.at(("apiServer", "encryption"), mode, message, hint)
 
 
 def check_no_bootstrap(topology: Topology) -> Iterator[Finding]:
     """Reject bootstrap settings, because bootstrapping next to an existing etcd would create a second cluster."""
     if topology.kubeadm is None:
         return
-    cure = "remove it: the cluster in the `kubeadm` section is already running"
+    hint = "remove it: the cluster in the `kubeadm` section is already running"
     if topology.bootstrap_node is not None:
-        yield Finding.at(("bootstrapNode",), topology.bootstrap_node, "applies only to a new cluster", cure)
+        yield Finding.at(("bootstrapNode",), topology.bootstrap_node, "applies only to a new cluster", hint)
     if topology.bootstrap_given is not None:
-        yield Finding.at(("bootstrap",), NOTHING, "applies only to a new cluster", cure)
+        yield Finding.at(("bootstrap",), NOTHING, "applies only to a new cluster", hint)
 
 
 def check_migration_endpoint(topology: Topology) -> Iterator[Finding]:
@@ -134,8 +136,8 @@ def check_migration_endpoint(topology: Topology) -> Iterator[Finding]:
     for index, node in enumerate(topology.kubeadm.nodes if topology.endpoint_given else ()):
         if topology.endpoint.address == node.address:
             message = f"is the address of {node.name}, which will be removed"
-            cure = "first put a load balancer or DNS name in front, and renew kubeadm's certificates and kubeconfigs"
-            yield Finding.at(("endpoint",), topology.endpoint, message, cure, also=(machine_address_path(index),))
+            hint = "first put a load balancer or DNS name in front, and renew kubeadm's certificates and kubeconfigs"
+            yield Finding.at(("endpoint",), topology.endpoint, message, hint, also=(machine_address_path(index),))
 
 
 def check_no_retirement(topology: Topology) -> Iterator[Finding]:

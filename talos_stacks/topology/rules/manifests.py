@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.topology.manifests import ASKED, INSTALLERS, KUBERNETES, texts
+from talos_stacks.topology.manifests import BUILT_IN_NAMESPACES, INSTALLERS, SECRET_REFERENCE, iter_strings
 from talos_stacks.topology.topology import Topology
 
 
@@ -19,11 +19,11 @@ def check_folder_names(topology: Topology) -> Iterator[Finding]:
 def check_chart_secrets(topology: Topology) -> Iterator[Finding]:
     """Reject a secret reference with an invalid name."""
     for name, chart in topology.manifests.charts.items():
-        for path, text in texts(chart.values):
-            if re.search(r"\bsecret\(\s*[\"']", ASKED.sub("", text)):
-                cure = 'use secret("name"), with only letters, digits, - and _ in the name'
+        for path, text in iter_strings(chart.values):
+            if re.search(r"\bsecret\(\s*[\"']", SECRET_REFERENCE.sub("", text)):
+                hint = 'use secret("name"), with only letters, digits, - and _ in the name'
                 message = "refers to a secret whose name is not a valid config key"
-                yield Finding.at(("manifests", "charts", name, "values", *path), NOTHING, message, cure)
+                yield Finding.at(("manifests", "charts", name, "values", *path), NOTHING, message, hint)
 
 
 def check_pod_security_conflicts(topology: Topology) -> Iterator[Finding]:
@@ -40,7 +40,7 @@ def check_pod_security_conflicts(topology: Topology) -> Iterator[Finding]:
 def check_pod_security_namespace(topology: Topology) -> Iterator[Finding]:
     """Reject a Pod Security level for a built-in namespace, which is not created with the chart."""
     for name, chart in topology.manifests.charts.items():
-        if chart.pod_security and chart.namespace in KUBERNETES:
+        if chart.pod_security and chart.namespace in BUILT_IN_NAMESPACES:
             message = f"has no effect on the built-in namespace {chart.namespace}"
             path = ("manifests", "charts", name, "podSecurity")
             yield Finding.at(path, chart.pod_security, message, "remove it, or give the chart its own namespace")
@@ -54,8 +54,8 @@ def check_gitops_installed(topology: Topology) -> Iterator[Finding]:
     tool = manifests.gitops.tool
     installer, _ = INSTALLERS[tool]
     if installer not in {chart.chart or name for name, chart in manifests.charts.items()}:
-        cure = f"add the chart {installer} to manifests.charts, or its manifests to manifests.folders"
-        yield Finding.at(("manifests", "gitops", "tool"), tool, "is not installed by any chart or folder", cure)
+        hint = f"add the chart {installer} to manifests.charts, or its manifests to manifests.folders"
+        yield Finding.at(("manifests", "gitops", "tool"), tool, "is not installed by any chart or folder", hint)
 
 
 def check_known_hosts(topology: Topology) -> Iterator[Finding]:
@@ -65,8 +65,8 @@ def check_known_hosts(topology: Topology) -> Iterator[Finding]:
         return
     path = ("manifests", "gitops", "knownHosts")
     if gitops.tool == "flux" and gitops.is_over_ssh and not gitops.known_hosts:
-        cure = "add the output of `ssh-keyscan` for the host, after verifying it with the host's owner"
-        yield Finding.at(path, NOTHING, "is required for Flux to trust the host over SSH", cure)
+        hint = "add the output of `ssh-keyscan` for the host, after verifying it with the host's owner"
+        yield Finding.at(path, NOTHING, "is required for Flux to trust the host over SSH", hint)
     elif gitops.known_hosts and (gitops.tool != "flux" or not gitops.is_over_ssh):
-        cure = "remove it; Argo CD takes host keys in its chart values (configs.ssh.extraHosts)"
-        yield Finding.at(path, NOTHING, "applies only to Flux with an SSH repository", cure)
+        hint = "remove it; Argo CD takes host keys in its chart values (configs.ssh.extraHosts)"
+        yield Finding.at(path, NOTHING, "applies only to Flux with an SSH repository", hint)

@@ -19,8 +19,8 @@ def check_mirror_source(topology: Topology) -> Iterator[Finding]:
             message = f"conflicts with the registryMirrors of {name}"
             yield Finding.at(("zones", name, "registryMirrorsOf"), source, message, "remove one of them")
         elif source not in sources:
-            cure = f"use {' or '.join(sources)}" if sources else "remove it"
-            yield Finding.at(("zones", name, "registryMirrorsOf"), source, "is not a zone with registryMirrors", cure)
+            hint = f"use {' or '.join(sources)}" if sources else "remove it"
+            yield Finding.at(("zones", name, "registryMirrorsOf"), source, "is not a zone with registryMirrors", hint)
 
 
 def check_mixed_mirror_paths(topology: Topology) -> Iterator[Finding]:
@@ -32,8 +32,8 @@ def check_mixed_mirror_paths(topology: Topology) -> Iterator[Finding]:
             for index, mirror in enumerate(mirrors):
                 if not path_of(mirror):
                     message = f"has no path but {with_path} does, so containerd appends /v2 to neither"
-                    cure = f"use https://{urlsplit(mirror).netloc}/v2"
-                    yield Finding.at((*loc, "registryMirrors", registry, index), mirror, message, cure)
+                    hint = f"use https://{urlsplit(mirror).netloc}/v2"
+                    yield Finding.at((*loc, "registryMirrors", registry, index), mirror, message, hint)
 
 
 def check_mirror_path_v2(topology: Topology) -> Iterator[Finding]:
@@ -44,5 +44,5 @@ def check_mirror_path_v2(topology: Topology) -> Iterator[Finding]:
                 if (path := path_of(mirror)) and "v2" not in path.split("/"):
                     host = urlsplit(mirror).netloc
                     message = "has a path without /v2, and containerd does not append it"
-                    cure = f"use https://{host}{path}/v2 or https://{host}/v2{path}, as the mirror's documentation says"
-                    yield Finding.at((*loc, "registryMirrors", registry, index), mirror, message, cure)
+                    hint = f"use https://{host}{path}/v2 or https://{host}/v2{path}, as the mirror's documentation says"
+                    yield Finding.at((*loc, "registryMirrors", registry, index), mirror, message, hint)

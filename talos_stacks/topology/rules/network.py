@@ -5,8 +5,8 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from itertools import combinations
 
 from talos_stacks.findings import NOTHING, Finding, Path
-from talos_stacks.topology.addresses import overlap, unusable
-from talos_stacks.topology.ip_families import is_beside
+from talos_stacks.topology.addresses import overlap, unroutable_range
+from talos_stacks.topology.ip_families import is_on_link
 from talos_stacks.topology.network import DEFAULT_SUBNETS
 from talos_stacks.topology.node import Node
 from talos_stacks.topology.topology import Topology
@@ -19,8 +19,8 @@ def check_endpoint_present(topology: Topology) -> Iterator[Finding]:
     """Require an endpoint or a VIP when there are several control plane nodes."""
     if topology.endpoint_given is None and topology.network.vip is None and len(topology.controlplanes) > 1:
         message = f"is required for {len(topology.controlplanes)} control plane nodes without a VIP"
-        cure = "set network.vip, or set this to a load balancer URL such as https://k8s.example.net:6443"
-        yield Finding.at(("endpoint",), NOTHING, message, cure)
+        hint = "set network.vip, or set this to a load balancer URL such as https://k8s.example.net:6443"
+        yield Finding.at(("endpoint",), NOTHING, message, hint)
 
 
 def check_endpoint_not_a_node(topology: Topology) -> Iterator[Finding]:
@@ -32,8 +32,8 @@ def check_endpoint_not_a_node(topology: Topology) -> Iterator[Finding]:
         is_node = topology.endpoint_given.address in node.every_address or topology.endpoint_given.host == node.name
         if is_node and not is_only:
             message = f"points only to the node {node.name}"
-            cure = "use a load balancer address, a DNS name or network.vip instead"
-            yield Finding.at(("endpoint",), topology.endpoint_given, message, cure, also=(_address_path(index),))
+            hint = "use a load balancer address, a DNS name or network.vip instead"
+            yield Finding.at(("endpoint",), topology.endpoint_given, message, hint, also=(_address_path(index),))
 
 
 def check_network_overlap(topology: Topology) -> Iterator[Finding]:
@@ -46,25 +46,25 @@ def check_network_overlap(topology: Topology) -> Iterator[Finding]:
     ]
     for (first, one), (second, other) in combinations(named, 2):
         is_same_key = first[1] == second[1] != "nodes"
-        is_reported_elsewhere = is_same_key or unusable(one) or unusable(other)
+        is_reported_elsewhere = is_same_key or unroutable_range(one) or unroutable_range(other)
         if overlap(one, other) and not is_reported_elsewhere:
-            cure = "use separate ranges for nodes, pods and services"
+            hint = "use separate ranges for nodes, pods and services"
             message = f"overlaps {other}{_default_note(second[1], other)} in {'.'.join(map(str, second[:2]))}"
-            yield Finding.at(first, one, message, cure)
+            yield Finding.at(first, one, message, hint)
 
 
 def check_ipip_with_firewall(topology: Topology) -> Iterator[Finding]:
     """Reject IP-in-IP with the firewall, because Talos's firewall can allow only TCP, UDP and ICMP."""
     if topology.firewall and topology.network.cni_ports and topology.network.cni_ports.ipip:
         message = "cannot work with the Talos firewall, which blocks IP-in-IP"
-        cure = "configure the CNI to use VXLAN, or remove `firewall`"
-        yield Finding.at(("network", "cniPorts", "ipip"), True, message, cure)
+        hint = "configure the CNI to use VXLAN, or remove `firewall`"
+        yield Finding.at(("network", "cniPorts", "ipip"), True, message, hint)
 
 
 def check_gateway_network(topology: Topology) -> Iterator[Finding]:
     """Require the gateway to be on-link for a node network."""
     for gateway in topology.network.gateways:
-        if not any(is_beside(gateway, network) for network in topology.network.nodes):
+        if not any(is_on_link(gateway, network) for network in topology.network.nodes):
             message = f"is outside the node network {_alternatives(topology.network.nodes)}"
             yield Finding.at(("network", "gateway"), gateway, message, "use a gateway inside it")
 
@@ -72,22 +72,22 @@ def check_gateway_network(topology: Topology) -> Iterator[Finding]:
 def check_vip_network(topology: Topology) -> Iterator[Finding]:
     """Require the VIP and all control plane nodes to share a subnet, because a layer-2 VIP cannot cross a router."""
     for vip in topology.network.vips:
-        vip_subnet = topology.home_of(vip)
+        vip_subnet = topology.subnet_of(vip)
         if vip_subnet is None:
             message = f"is outside the node network {_alternatives(topology.network.nodes)}"
             yield Finding.at(("network", "vip"), vip, message, "use a free address inside it")
             continue
         for node in topology.controlplanes:
             address = next((address for address in node.addresses if address.version == vip.version), None)
-            node_subnet = topology.home_of(address) if address else None
+            node_subnet = topology.subnet_of(address) if address else None
             also = (_address_path(topology.nodes.index(node)),)
             if address is None:
                 message = f"is IPv{vip.version}, but control plane node {node.name} has no IPv{vip.version} address"
                 yield Finding.at(("network", "vip"), vip, message, f"give {node.name} one, or remove this VIP", also)
             elif node_subnet is not None and node_subnet != vip_subnet:
                 message = f"is in {vip_subnet} and cannot cross a router to {node.name} in {node_subnet}"
-                cure = "put all control plane nodes in the VIP's network, or use a load balancer and endpoint instead"
-                yield Finding.at(("network", "vip"), vip, message, cure, also)
+                hint = "put all control plane nodes in the VIP's network, or use a load balancer and endpoint instead"
+                yield Finding.at(("network", "vip"), vip, message, hint, also)
 
 
 def check_shared_addresses(topology: Topology) -> Iterator[Finding]:
@@ -139,7 +139,7 @@ def _parse_address(target: object) -> IPv4Address | IPv6Address | None:
 def check_unique_addresses(topology: Topology) -> Iterator[Finding]:
     """Reject an address that two nodes have."""
     first: dict[object, tuple[Path, str]] = {}
-    for loc, address, node in own_addresses(topology):
+    for loc, address, node in node_addresses(topology):
         if address in first:
             other_path, other = first[address]
             message = f"is also the address of {other}"
@@ -149,14 +149,14 @@ def check_unique_addresses(topology: Topology) -> Iterator[Finding]:
 
 def check_node_network(topology: Topology) -> Iterator[Finding]:
     """Require every node address to be in a node network."""
-    for loc, address, node in own_addresses(topology):
-        if topology.home_of(address) is None:
+    for loc, address, node in node_addresses(topology):
+        if topology.subnet_of(address) is None:
             message = f"({node.name}) is outside the node network {_alternatives(topology.network.nodes)}"
-            cure = "fix the address, or add its network to network.nodes"
-            yield Finding.at(loc, address, message, cure)
+            hint = "fix the address, or add its network to network.nodes"
+            yield Finding.at(loc, address, message, hint)
 
 
-def own_addresses(topology: Topology) -> Iterator[tuple[Path, IPv4Address | IPv6Address, Node]]:
+def node_addresses(topology: Topology) -> Iterator[tuple[Path, IPv4Address | IPv6Address, Node]]:
     """Yield each node's primary link addresses, with their path and node."""
     for index, node in enumerate(topology.nodes):
         yield from ((_address_path(index), address, node) for address in node.addresses)
@@ -166,12 +166,12 @@ def check_host_addresses(topology: Topology) -> Iterator[Finding]:
     """Reject the network or broadcast address for a node, VIP, gateway, server, load balancer or endpoint."""
     endpoint = topology.endpoint_given
     addresses: list[tuple[Path, IPv4Address | IPv6Address | None, str]] = [
-        *((loc, address, f"({node.name}) ") for loc, address, node in own_addresses(topology)),
+        *((loc, address, f"({node.name}) ") for loc, address, node in node_addresses(topology)),
         *((loc, _parse_address(target), "") for loc, target in (*_shared(topology), *_servers(topology))),
         (("endpoint",), endpoint.address if endpoint else None, ""),
     ]
     for loc, address, owner in addresses:
-        subnet = topology.home_of(address) if address else None
+        subnet = topology.subnet_of(address) if address else None
         if (
             subnet is not None
             and subnet.num_addresses > 2
@@ -223,8 +223,8 @@ def check_external_servers(topology: Topology) -> Iterator[Finding]:
             continue
         for owner, subnet in inside:
             if address in subnet:
-                cure = f"use an address outside it, or change the {owner} subnet"
-                yield Finding.at(loc, target, f"is in the {owner} subnet {subnet}", cure)
+                hint = f"use an address outside it, or change the {owner} subnet"
+                yield Finding.at(loc, target, f"is in the {owner} subnet {subnet}", hint)
 
 
 def check_routable_networks(topology: Topology) -> Iterator[Finding]:
@@ -241,9 +241,9 @@ def check_routable_networks(topology: Topology) -> Iterator[Finding]:
         *((("zones", name, "network"), network) for name, zone in topology.zones.items() for network in zone.networks),
     ]
     for loc, subnet in subnets:
-        if (special := unusable(subnet)) and not (is_simulated and loc[0] == "zones"):
-            cure = "use part of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8"
-            yield Finding.at(loc, subnet, f"overlaps {special}", cure)
+        if (special := unroutable_range(subnet)) and not (is_simulated and loc[0] == "zones"):
+            hint = "use part of a private range, such as 10.0.0.0/8, 192.168.0.0/16 or fd00::/8"
+            yield Finding.at(loc, subnet, f"overlaps {special}", hint)
 
 
 def _with_paths(key: str, networks: tuple[AnyNetwork, ...]) -> list[tuple[Path, AnyNetwork]]:

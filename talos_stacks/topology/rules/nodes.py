@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import NOTHING, Finding, near, plural
+from talos_stacks.findings import NOTHING, Finding, did_you_mean, plural
 from talos_stacks.topology.topology import Topology
-from talos_stacks.topology.tpm import unsealed
+from talos_stacks.topology.tpm import tpm_error
 
 
 def check_unique_names(topology: Topology) -> Iterator[Finding]:
@@ -22,8 +22,8 @@ def check_unique_names(topology: Topology) -> Iterator[Finding]:
 def check_control_plane_present(topology: Topology) -> Iterator[Finding]:
     """Require a control plane node."""
     if not topology.controlplanes:
-        cure = "give one or three nodes the role controlplane"
-        yield Finding.at(("nodes",), NOTHING, "has no control plane node", cure)
+        hint = "give one or three nodes the role controlplane"
+        yield Finding.at(("nodes",), NOTHING, "has no control plane node", hint)
 
 
 def check_control_plane_count(topology: Topology) -> Iterator[Finding]:
@@ -74,8 +74,8 @@ def check_bootstrap_node(topology: Topology) -> Iterator[Finding]:
         state = "is retiring" if any(node.name == name and node.retire for node in topology.nodes) else "is a worker"
         yield Finding.at(loc, name, f"{state}, so it cannot bootstrap etcd", f"use {' or '.join(controlplanes)}")
     else:
-        cure = f"use a control plane node{near(name, controlplanes)}, or remove the key to use the first one"
-        yield Finding.at(loc, name, "is not a node in this cluster", cure)
+        hint = f"use a control plane node{did_you_mean(name, controlplanes)}, or remove the key to use the first one"
+        yield Finding.at(loc, name, "is not a node in this cluster", hint)
 
 
 def check_retiring_control_planes(topology: Topology) -> Iterator[Finding]:
@@ -91,12 +91,12 @@ def check_zones_declared(topology: Topology) -> Iterator[Finding]:
     """Require node zones to be declared and, if the stack has zones, every node to be in one."""
     for index, node in enumerate(topology.nodes):
         if node.zone is None and topology.zones:
-            cure = f"use one of {', '.join(topology.zones)}"
-            yield Finding.at(("nodes", index, "zone"), node.name, "has no zone, but the stack has zones", cure)
+            hint = f"use one of {', '.join(topology.zones)}"
+            yield Finding.at(("nodes", index, "zone"), node.name, "has no zone, but the stack has zones", hint)
         elif node.zone is not None and node.zone not in topology.zones:
-            cure = f"add it to zones{near(node.zone, topology.zones)}"
+            hint = f"add it to zones{did_you_mean(node.zone, topology.zones)}"
             message = f"is the zone of {node.name}, but is not declared"
-            yield Finding.at(("nodes", index, "zone"), node.zone, message, cure)
+            yield Finding.at(("nodes", index, "zone"), node.zone, message, hint)
 
 
 def check_waiver_nodes(topology: Topology) -> Iterator[Finding]:
@@ -104,14 +104,14 @@ def check_waiver_nodes(topology: Topology) -> Iterator[Finding]:
     known = {node.name for node in topology.nodes}
     for index, waiver in enumerate(topology.waivers):
         if waiver.node is not None and waiver.node not in known:
-            cure = f"use a node's name{near(waiver.node, known)}, or remove the key to cover all nodes"
-            yield Finding.at(("waivers", index, "node"), waiver.node, "is not a node in this cluster", cure)
+            hint = f"use a node's name{did_you_mean(waiver.node, known)}, or remove the key to cover all nodes"
+            yield Finding.at(("waivers", index, "node"), waiver.node, "is not a node in this cluster", hint)
 
 
 def check_tpm_keys(topology: Topology) -> Iterator[Finding]:
     """Require a TPM and a Secure Boot image for a TPM-sealed key."""
     for index, node in enumerate(topology.nodes):
-        if node.disk_encryption and node.disk_encryption.tpm and (problem := unsealed(topology, node)):
+        if node.disk_encryption and node.disk_encryption.tpm and (problem := tpm_error(topology, node)):
             yield Finding.at(("nodes", index, "diskEncryption", "tpm"), True, *problem)
 
 

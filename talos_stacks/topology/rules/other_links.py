@@ -41,8 +41,8 @@ def check_links_exist(topology: Topology) -> Iterator[Finding]:
         for position, port in enumerate(link.bridge.ports if link.bridge and interfaces else ()):
             if port not in interfaces and port not in node.other_links:
                 message = f"is not an interface of {node.name}, which has {', '.join(interfaces)}"
-                cure = "use one of those or a link in otherLinks, or add an interface to the node"
-                yield Finding.at((*loc, "bridge", "ports", position), port, message, cure)
+                hint = "use one of those or a link in otherLinks, or add an interface to the node"
+                yield Finding.at((*loc, "bridge", "ports", position), port, message, hint)
 
 
 def check_link_names(topology: Topology) -> Iterator[Finding]:
@@ -51,8 +51,8 @@ def check_link_names(topology: Topology) -> Iterator[Finding]:
         if name in _RESERVED_NAMES:
             yield Finding.at(loc, name, "is a link that Talos or Kubernetes creates", "use another name")
         elif link.port and re.fullmatch(_KERNEL_NAME, name):
-            cure = "name it after its purpose, such as storage"
-            yield Finding.at(loc, name, "is a name that the kernel may give to another port", cure)
+            hint = "name it after its purpose, such as storage"
+            yield Finding.at(loc, name, "is a name that the kernel may give to another port", hint)
 
 
 def check_port_reuse(topology: Topology) -> Iterator[Finding]:
@@ -103,8 +103,8 @@ def check_link_addresses(topology: Topology) -> Iterator[Finding]:
     for loc, destination in _destinations(topology):
         for label, subnet in reserved:
             if overlap(subnet, destination):
-                cure = "route only the networks behind the gateway"
-                yield Finding.at(loc, destination, f"overlaps the {label} {subnet}", cure)
+                hint = "route only the networks behind the gateway"
+                yield Finding.at(loc, destination, f"overlaps the {label} {subnet}", hint)
 
 
 def _primary_ports(topology: Topology, node: Node) -> Iterator[tuple[str, str]]:

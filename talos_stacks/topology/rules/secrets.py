@@ -13,8 +13,8 @@ def check_secrets_source(topology: Topology) -> Iterator[Finding]:
     """
     secrets = topology.secrets
     if secrets.generate and secrets.import_from is not None:
-        cure = "remove generate to import the secrets, or remove importFrom to generate them"
-        yield Finding.at(("secrets", "importFrom"), secrets.import_from, "conflicts with generate: true", cure)
+        hint = "remove generate to import the secrets, or remove importFrom to generate them"
+        yield Finding.at(("secrets", "importFrom"), secrets.import_from, "conflicts with generate: true", hint)
     if not secrets.generate and secrets.import_from is None and not secrets.rotations:
-        cure = "set generate: true, or set importFrom to the path of a secrets.yaml"
-        yield Finding.at(("secrets",), NOTHING, "has no source", cure)
+        hint = "set generate: true, or set importFrom to the path of a secrets.yaml"
+        yield Finding.at(("secrets",), NOTHING, "has no source", hint)

@@ -19,8 +19,8 @@ def check_pod_families_on_nodes(topology: Topology) -> Iterator[Finding]:
         if subnet.version != topology.family:
             pod_family = f"IPv{subnet.version}"
             message = f"is {pod_family}, but the nodes have only {node_family}, over which {support} carry it"
-            cure = f"give the nodes {pod_family} addresses, remove the {pod_family} subnets, or use a CNI that can"
-            yield Finding.at(("network", "podSubnets", index), subnet, message, cure)
+            hint = f"give the nodes {pod_family} addresses, remove the {pod_family} subnets, or use a CNI that can"
+            yield Finding.at(("network", "podSubnets", index), subnet, message, hint)
 
 
 def check_subnet_families(topology: Topology) -> Iterator[Finding]:
@@ -28,16 +28,16 @@ def check_subnet_families(topology: Topology) -> Iterator[Finding]:
     subnets_by_key = {"podSubnets": topology.network.pod_subnets, "serviceSubnets": topology.network.service_subnets}
     families = {key: [subnet.version for subnet in subnets] for key, subnets in subnets_by_key.items()}
     first, second = (4, 6) if topology.family == 4 else (6, 4)
-    cure = f"use one IPv{first} network, optionally followed by one IPv{second} network"
+    hint = f"use one IPv{first} network, optionally followed by one IPv{second} network"
     for key, versions in families.items():
         listed = ", ".join(map(str, subnets_by_key[key]))
         repeated = next((version for version in versions if versions.count(version) > 1), None)
         if repeated is not None:
             message = f"has more than one IPv{repeated} network: {listed}"
-            yield Finding.at(("network", key), NOTHING, message, cure)
+            yield Finding.at(("network", key), NOTHING, message, hint)
         elif versions not in ([first], [first, second]):
             message = f"has {listed}, but the nodes' first addresses are IPv{first}"
-            yield Finding.at(("network", key), NOTHING, message, cure)
+            yield Finding.at(("network", key), NOTHING, message, hint)
     pods, services = (sorted(set(versions)) for versions in families.values())
     if len(pods) != len(services):  # both start with the primary family, so only their lengths can differ
         message = f"has {_family_names(services)}, but podSubnets has {_family_names(pods)}"
@@ -55,6 +55,6 @@ def check_service_subnet_size(topology: Topology) -> Iterator[Finding]:
         longest, shortest = (subnet.max_prefixlen - bound for bound in (_SERVICE_BITS[0], _SERVICE_BITS[-1]))
         if bits not in _SERVICE_BITS:
             size = "large" if bits > _SERVICE_BITS[-1] else "small"
-            cure = f"use a prefix length from /{shortest} to /{longest}"
+            hint = f"use a prefix length from /{shortest} to /{longest}"
             loc: Path = ("network", "serviceSubnets", index)
-            yield Finding.at(loc, subnet, f"is too {size} for kube-apiserver", cure)
+            yield Finding.at(loc, subnet, f"is too {size} for kube-apiserver", hint)

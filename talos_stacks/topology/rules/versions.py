@@ -32,8 +32,8 @@ def check_image_versions(topology: Topology) -> Iterator[Finding]:
     oldest = topology.versions.talos
     for place, talos in _releases(topology):
         if talos < oldest:
-            cure = f"set versions.talos to {talos}, and set talos to {oldest} in the other images"
-            yield Finding.at(place, talos, f"is older than versions.talos ({oldest})", cure)
+            hint = f"set versions.talos to {talos}, and set talos to {oldest} in the other images"
+            yield Finding.at(place, talos, f"is older than versions.talos ({oldest})", hint)
 
 
 def _releases(topology: Topology) -> Iterator[tuple[Path, Version]]:
@@ -49,11 +49,11 @@ def check_contract(topology: Topology) -> Iterator[Finding]:
     talos, contract = topology.versions.talos, topology.versions.contract
     if contract > talos.contract:
         message = f"is newer than Talos {talos}, which supports contracts {OLDEST_CONTRACT} to {talos.contract}"
-        cure = f"use {talos.contract}, or the older contract that the cluster was created with"
-        yield Finding.at(("versions", "contract"), contract, message, cure)
+        hint = f"use {talos.contract}, or the older contract that the cluster was created with"
+        yield Finding.at(("versions", "contract"), contract, message, hint)
     if contract < OLDEST_CONTRACT:
-        cure = "use the Talos minor version that the cluster was created with"
-        yield Finding.at(("versions", "contract"), contract, f"is older than {OLDEST_CONTRACT}", cure)
+        hint = "use the Talos minor version that the cluster was created with"
+        yield Finding.at(("versions", "contract"), contract, f"is older than {OLDEST_CONTRACT}", hint)
 
 
 def check_encryption_mode(topology: Topology) -> Iterator[Finding]:
@@ -61,5 +61,5 @@ def check_encryption_mode(topology: Topology) -> Iterator[Finding]:
     mode, talos = topology.api_server.encryption, topology.versions.talos
     if mode == "reads" and not topology.versions.encryption_in_steps:
         message = f"requires Talos {ENCRYPTION_IN_STEPS}; on {talos}, an API server with a key always encrypts with it"
-        cure = "use none, or switch to writes during a quiet period (docs/kubeadm.md, Encryption at rest)"
-        yield Finding.at(("apiServer", "encryption"), mode, message, cure)
+        hint = "use none, or switch to writes during a quiet period (docs/kubeadm.md, Encryption at rest)"
+        yield Finding.at(("apiServer", "encryption"), mode, message, hint)

@@ -5,7 +5,7 @@ from itertools import combinations, product
 
 from talos_stacks.findings import NOTHING, Finding, plural
 from talos_stacks.topology.addresses import overlap
-from talos_stacks.topology.ip_families import is_beside
+from talos_stacks.topology.ip_families import is_on_link
 from talos_stacks.topology.topology import Topology
 
 
@@ -16,18 +16,18 @@ def check_zone_quorum(topology: Topology) -> Iterator[Finding]:
             continue
         limit = loss.total - loss.majority
         if len(topology.losses) < 3 or not limit:
-            cure = "use three zones with a control plane node in each, or remove the zones"
+            hint = "use three zones with a control plane node in each, or remove the zones"
         else:
-            cure = f"put at most {limit} of the {loss.total} in any one zone"
-        yield Finding.at(("zones", loss.zone), NOTHING, loss.words("control plane nodes"), cure)
+            hint = f"put at most {limit} of the {loss.total} in any one zone"
+        yield Finding.at(("zones", loss.zone), NOTHING, loss.words("control plane nodes"), hint)
 
 
 def check_storage_quorum(topology: Topology) -> Iterator[Finding]:
     """Require the storage cluster to keep quorum when any one zone is lost. Each storage zone has one vote."""
     for loss in topology.storage_losses:
         if not loss.survives:
-            cure = "use three storage zones, one of which may be only a tiebreaker"
-            yield Finding.at(("zones", loss.zone, "storage"), NOTHING, loss.words("storage votes"), cure)
+            hint = "use three storage zones, one of which may be only a tiebreaker"
+            yield Finding.at(("zones", loss.zone, "storage"), NOTHING, loss.words("storage votes"), hint)
 
 
 def check_storage_zone_count(topology: Topology) -> Iterator[Finding]:
@@ -57,8 +57,8 @@ def check_zone_networks(topology: Topology) -> Iterator[Finding]:
     for (one, first), (other, second) in combinations(zones, 2):
         if overlap(first, second):
             message = f"overlaps {first} of zone {one}"
-            cure = "give each zone its own subnet, or remove the network key if the zones share one"
-            yield Finding.at(("zones", other, "network"), second, message, cure)
+            hint = "give each zone its own subnet, or remove the network key if the zones share one"
+            yield Finding.at(("zones", other, "network"), second, message, hint)
 
 
 def check_zone_gateways(topology: Topology) -> Iterator[Finding]:
@@ -66,7 +66,7 @@ def check_zone_gateways(topology: Topology) -> Iterator[Finding]:
     for name, zone in topology.zones.items():
         networks = zone.networks or topology.network.nodes
         for gateway in zone.gateways:
-            if not any(is_beside(gateway, network) for network in networks):
+            if not any(is_on_link(gateway, network) for network in networks):
                 message = f"is outside the network of zone {name}, {' or '.join(map(str, networks))}"
                 yield Finding.at(("zones", name, "gateway"), gateway, message, "use a gateway inside it")
         own_families = {gateway.version for gateway in zone.gateways}
@@ -74,7 +74,7 @@ def check_zone_gateways(topology: Topology) -> Iterator[Finding]:
             if (
                 shared.version == network.version
                 and shared.version not in own_families
-                and not is_beside(shared, network)
+                and not is_on_link(shared, network)
             ):
                 message = f"is required because network.gateway {shared} is outside {network}"
                 yield Finding.at(("zones", name, "gateway"), NOTHING, message, f"set the gateway of zone {name}")
@@ -97,8 +97,8 @@ def check_load_balancer_endpoint(topology: Topology) -> Iterator[Finding]:
         return
     if topology.endpoint_given is None:
         message = "is required because apiServer.loadBalancers is set"
-        cure = "set the URL that resolves to the load balancers, such as https://k8s.example.net:6443"
-        yield Finding.at(("endpoint",), NOTHING, message, cure)
+        hint = "set the URL that resolves to the load balancers, such as https://k8s.example.net:6443"
+        yield Finding.at(("endpoint",), NOTHING, message, hint)
     for index, address in enumerate(topology.api_server.load_balancers):
         if address in topology.network.vips:
             yield Finding.at(("apiServer", "loadBalancers", index), address, "is also the VIP", "remove one of them")

@@ -8,10 +8,10 @@ from talos_stacks.topology.stackfile.reading import (
     KEYS,
     PARTS,
     NoStackError,
+    StackFileContents,
     StackFileError,
-    Written,
+    missing_cluster_error,
     names,
     path_of,
     read,
-    without_cluster,
 )

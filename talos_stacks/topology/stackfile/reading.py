@@ -8,10 +8,11 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks import findings
-from talos_stacks.findings import Finding, FindingsError, Place, nearest
+from talos_stacks.deprecated import renamed
+from talos_stacks.findings import Finding, FindingsError, Location, nearest
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import Problem
-from talos_stacks.machinery.yaml.entries import Entry, roots
+from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
 from talos_stacks.project import PROJECT
 from talos_stacks.topology.stackfile.values import Reader, keys_of
@@ -25,11 +26,12 @@ _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")
 """The stack names that Pulumi accepts."""
 
 
+@renamed(cure="hint")
 class StackFileError(FindingsError):
     """A file cannot be read as a stack file. ``line`` starts at 1."""
 
-    def __init__(self, file: str, line: int | None, message: str, cure: str = "fix the file") -> None:
-        super().__init__([Finding(Place(file, line), message, cure)])
+    def __init__(self, file: str, line: int | None, message: str, hint: str = "fix the file") -> None:
+        super().__init__([Finding(Location(file, line), message, hint)])
 
 
 class NoStackError(Exception):
@@ -37,7 +39,7 @@ class NoStackError(Exception):
 
 
 @dataclass(frozen=True)
-class Written:
+class StackFileContents:
     """The contents of a stack file."""
 
     name: str
@@ -66,7 +68,7 @@ def path_of(name: str, folder: Path) -> Path:
     return path
 
 
-def read(name: str, folder: Path) -> Written:
+def read(name: str, folder: Path) -> StackFileContents:
     """Read a stack's file. Raise NoStackError if it is missing, or StackFileError if it is invalid."""
     path = path_of(name, folder)
     if not _NAME.fullmatch(name):
@@ -88,14 +90,14 @@ def _describe_non_file(path: Path) -> str:
     return "is a directory, not a file" if path.is_dir() else "is not a regular file"
 
 
-def _read(name: str, path: Path) -> Written:
+def _read(name: str, path: Path) -> StackFileContents:
     top = _top_level_entries(path)
     keys = _config_entries(path, top)
     parts = Reader()
     config = {
         key: parts.value(entry, PARTS[key]) if key in PARTS else Reader().value(entry) for key, entry in keys.items()
     }
-    return Written(
+    return StackFileContents(
         name,
         path,
         config,
@@ -112,7 +114,7 @@ def _read(name: str, path: Path) -> Written:
 def _top_level_entries(path: Path) -> dict[str, Entry]:
     """Return the file's top-level keys and their values."""
     try:
-        documents = roots(path.read_text(encoding="utf-8-sig"))
+        documents = parse_entries(path.read_text(encoding="utf-8-sig"))
     except UnicodeDecodeError:
         raise StackFileError(path.name, None, "is not UTF-8 text") from None
     root = documents[0] if documents else None
@@ -138,13 +140,13 @@ def _config_entries(path: Path, top: Mapping[str, Entry]) -> dict[str, Entry]:
     return entries
 
 
-def without_cluster(written: Written) -> StackFileError:
+def missing_cluster_error(written: StackFileContents) -> StackFileError:
     """Return the error for a stack file that defines no cluster."""
     if "config" not in written.top:
         typo = nearest("config", written.top)
-        cure = f"rename {typo} to config" if typo else "add it"
-        return StackFileError(written.path.name, None, "has no key config", cure)
+        hint = f"rename {typo} to config" if typo else "add it"
+        return StackFileError(written.path.name, None, "has no key config", hint)
     lines = {str(path[0]): line for path, line in written.lines.items() if ":" in str(path[0])}
     typo = nearest(CLUSTER, lines)
-    cure = f"rename the unused key {typo} to {CLUSTER}" if typo else "add it, with the topology below it"
-    return StackFileError(written.path.name, lines.get(typo), f"has no key {CLUSTER}", cure)
+    hint = f"rename the unused key {typo} to {CLUSTER}" if typo else "add it, with the topology below it"
+    return StackFileError(written.path.name, lines.get(typo), f"has no key {CLUSTER}", hint)

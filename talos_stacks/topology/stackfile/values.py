@@ -15,7 +15,7 @@ from talos_stacks.findings import Finding, Path
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import Problem
 from talos_stacks.machinery.yaml.entries import Entry
-from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, ScalarNode, SequenceNode, plain
+from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, ScalarNode, SequenceNode, scalar_value
 
 _STANDARD = "tag:yaml.org,2002:"
 _DATE = re.compile(r"[0-9]{4}-[0-9]{1,2}-[0-9]{1,2}(?:[Tt ].*)?")
@@ -91,12 +91,12 @@ class Reader:
         if node.tag != PLAIN and (node.tag.endswith(":binary") or not node.tag.startswith(_STANDARD)):
             raise ConfigError(Problem(f"the tag {node.tag} is not supported", line=line))
         try:
-            return plain(node)
+            return scalar_value(node)
         except ConfigError as error:
             raise ConfigError(replace(error.problems[0], line=line)) from None
 
-    def _report(self, loc: Path, text: str, message: str, cure: str) -> None:
-        self.misread.append(Finding.at(loc, text, message, cure))
+    def _report(self, loc: Path, text: str, message: str, hint: str) -> None:
+        self.misread.append(Finding.at(loc, text, message, hint))
 
 
 def keys_of(entry: Entry, node: MappingNode) -> dict[str, tuple[Entry, ScalarNode]]:

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from talos_stacks.cli.html_report import Lane, Mark, Page, Span, grouped, html
-from talos_stacks.cli.html_report.timeline import Axis, clock
-from talos_stacks.simulator.timeline import lanes
+from talos_stacks.cli.html_report.timeline import Axis, format_duration
+from talos_stacks.simulator.timeline import build_lanes
 from tests.checkout import ROOT
 
 JOURNAL = [json.loads(line) for line in (Path(__file__).parent / "journal.jsonl").read_text().splitlines()]
@@ -57,14 +57,14 @@ def page(**overrides: Any) -> str:
         "findings": ["lab-worker-02: the fault delay is switched on"],
         "changes": grouped({"node": name, "only": None, "changes": [PROXY]} for name in names),
         "compared": "Machine configurations, compared with those of main",
-        "lanes": lanes(JOURNAL),
+        "lanes": build_lanes(JOURNAL),
         "unit": "Simulated time, 20 times as fast as real time",
     }
     return html(Page(**{**defaults, **overrides}))
 
 
 def test_timeline_reflects_the_journal() -> None:
-    by_name = {lane.name: lane for lane in lanes(JOURNAL)}
+    by_name = {lane.name: lane for lane in build_lanes(JOURNAL)}
     assert list(by_name)[:2] == ["etcd", "Kubernetes API"] and len(by_name) == 7
     labels = [span.says for span in by_name["etcd"].spans]
     assert labels == ["1 of 1 voters", "2 of 2 voters", *["3 of 3 voters", "2 of 3 voters"] * 4, "3 of 3 voters"]
@@ -80,7 +80,7 @@ def test_timeline_reflects_the_journal() -> None:
 def test_timeline_shows_quorum_loss_and_api_outage() -> None:
     events = ["etcd-bootstrap", "etcd-up", "apiserver-up", "etcd-down", "etcd-up", "apiserver-up"]
     entries = [{"at": 10.0 * number, "machine": "one", "event": event} for number, event in enumerate(events)]
-    etcd, api = lanes(entries)
+    etcd, api = build_lanes(entries)
     assert [(span.start, span.state) for span in etcd.spans] == [(10, "running"), (30, "lost"), (40, "running")]
     assert [(span.start, span.state) for span in api.spans] == [(20, "running"), (30, "lost"), (50, "running")]
 
@@ -88,7 +88,7 @@ def test_timeline_shows_quorum_loss_and_api_outage() -> None:
 def test_axis_collapses_long_gaps() -> None:
     axis = Axis([Lane("one", (Span(0, 100, "running", ""), Span(8000, 8070, "running", "")))])
     assert (axis.at(0), axis.at(100), axis.at(8000), axis.at(8070)) == (0, 50, 65, 100)
-    assert clock(8070) == "2:14:30"
+    assert format_duration(8070) == "2:14:30"
 
 
 def test_nodes_with_identical_changes_are_grouped() -> None:

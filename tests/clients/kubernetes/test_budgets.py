@@ -20,7 +20,7 @@ def api(*pdbs: dict[str, Any]) -> Api:
 
 async def blocking(server: Api, *addresses: str) -> list[str]:
     async with server.client() as client:
-        return [str(blocker) for blocker in await budgets.used_up(client, addresses)]
+        return [str(blocker) for blocker in await budgets.blocking_budgets(client, addresses)]
 
 
 @pytest.mark.parametrize(

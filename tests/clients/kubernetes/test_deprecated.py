@@ -1,6 +1,6 @@
 """Finding stored objects that the next Kubernetes release cannot read."""
 
-from talos_stacks.clients.kubernetes.deprecated import still_stored
+from talos_stacks.clients.kubernetes.deprecated import stored_removed_resources
 from talos_stacks.kubernetes_removals import resources_removed_by
 from talos_stacks.versions import Contract
 from tests.clients.kubernetes.server import Api
@@ -10,6 +10,6 @@ async def test_removed_resource_is_reported_only_if_it_has_objects() -> None:
     removed = resources_removed_by(Contract(1, 37))
     api = Api()
     async with api.client() as client:
-        assert await still_stored(client, removed) == [], "they are not served"
+        assert await stored_removed_resources(client, removed) == [], "they are not served"
         api.others = {"podgroups": [], "workloads": [{"metadata": {"name": "training"}}]}
-        assert await still_stored(client, removed) == ["workloads of scheduling.k8s.io/v1alpha2"]
+        assert await stored_removed_resources(client, removed) == ["workloads of scheduling.k8s.io/v1alpha2"]

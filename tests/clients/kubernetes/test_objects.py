@@ -4,7 +4,7 @@ import pytest
 
 from talos_stacks.clients.kubernetes import KubernetesError, inventory, managers, rollouts
 from talos_stacks.clients.kubernetes.client import Cause
-from talos_stacks.clients.kubernetes.content import held
+from talos_stacks.clients.kubernetes.content import find_contained_object
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from tests.clients.kubernetes.store import Json, Store
 
@@ -32,13 +32,13 @@ HELLO = Reference("ConfigMap", "default", "hello_there")
 )
 async def test_manifest_resolves_to_its_api_path(manifest: Json, path: str) -> None:
     async with Store().client() as client:
-        reference, resource = await Objects(client).place(manifest)
+        reference, resource = await Objects(client).locate(manifest)
     assert resource and resource.path(reference.namespace, reference.name) == path
 
 
 async def test_unknown_kind_has_no_resource() -> None:
     async with Store().client() as client:
-        location = await Objects(client).place(
+        location = await Objects(client).locate(
             {"apiVersion": "cilium.io/v2", "kind": "Pool", "metadata": {"name": "a"}}
         )
     assert location == (Reference("Pool", "", "a", "cilium.io"), None)
@@ -71,10 +71,10 @@ def test_only_talos_update_entries_are_merged_into_apply() -> None:
         "metadata": {"managedFields": [entry("talos", "Update", "a"), entry("talosctl-linux-amd64", "Update", "b")]}
     }
     live["metadata"]["managedFields"] += [entry("talos", "Apply", "c"), entry("kubectl-edit", "Update", "d")]
-    theirs, ours = managers.united(live) or []
+    theirs, ours = managers.upgrade_managed_fields(live) or []
     assert theirs == entry("kubectl-edit", "Update", "d")
     assert ours["operation"] == "Apply" and set(ours["fieldsV1"]["f:data"]) == {"f:a", "f:b", "f:c"}
-    assert managers.united({"metadata": {"managedFields": [theirs, ours]}}) is None
+    assert managers.upgrade_managed_fields({"metadata": {"managedFields": [theirs, ours]}}) is None
 
 
 def test_rollout_restart_and_status_updates_are_not_ownership() -> None:
@@ -83,8 +83,8 @@ def test_rollout_restart_and_status_updates_are_not_ownership() -> None:
         entry("kubelet", "Update", subresource="status"),
         entry("talos", "Apply"),
     ]
-    assert managers.others({"metadata": {"managedFields": entries}}) == []
-    assert managers.others({"metadata": {"managedFields": [*entries, entry("helm", "Update")]}}) == ["helm"]
+    assert managers.other_managers({"metadata": {"managedFields": entries}}) == []
+    assert managers.other_managers({"metadata": {"managedFields": [*entries, entry("helm", "Update")]}}) == ["helm"]
 
 
 def test_conflicts_are_grouped_by_field_manager() -> None:
@@ -99,9 +99,9 @@ async def test_namespace_content_ignores_builtin_and_owned_objects() -> None:
     store.put(f"{root}/kube-root-ca.crt", "ConfigMap")
     store.put(f"{root}/owned", "ConfigMap", metadata={"ownerReferences": [{"name": "it"}]})
     async with store.client() as client:
-        assert await held(client, store.objects["/api/v1/namespaces/web"]) == ""
+        assert await find_contained_object(client, store.objects["/api/v1/namespaces/web"]) == ""
         store.put(f"{root}/precious", "ConfigMap")
-        assert await held(client, store.objects["/api/v1/namespaces/web"]) == "ConfigMap precious"
+        assert await find_contained_object(client, store.objects["/api/v1/namespaces/web"]) == "ConfigMap precious"
 
 
 def deployment(updated: int, available: int, observed: int = 2) -> Json:
@@ -121,4 +121,7 @@ def deployment(updated: int, available: int, observed: int = 2) -> Json:
     ],
 )
 def test_rollout_status_allows_for_unavailable_nodes(workload: Json, down: int, serves: bool, expected: str) -> None:
-    assert rollouts.rolls_out(workload) and rollouts.behind(workload, down=down, serves=serves) == expected
+    assert (
+        rollouts.has_rolling_update(workload)
+        and rollouts.pending_reason(workload, down=down, require_available=serves) == expected
+    )

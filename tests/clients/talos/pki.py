@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from talos_stacks.machinery.pki import CLIENT, SERVER, issue, named, new_authority
+from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH, create_ca, issue_certificate, subject_name
 
 _DAY = timedelta(days=1)
 
@@ -23,7 +23,7 @@ class Authority:
     """A CA that issues server and client certificates."""
 
     def __init__(self, name: str = "talos") -> None:
-        self._pair = new_authority(Ed25519PrivateKey.generate(), datetime.now(UTC) - _DAY, name)
+        self._pair = create_ca(Ed25519PrivateKey.generate(), datetime.now(UTC) - _DAY, name)
         self.pem = self._pair.crt.encode()
 
     def server(self, *addresses: str, age: timedelta = timedelta()) -> Pair:
@@ -35,6 +35,12 @@ class Authority:
         return self._issue("os:admin", (), timedelta())
 
     def _issue(self, organization: str, hosts: Sequence[str], age: timedelta) -> Pair:
-        key, begin, usage = Ed25519PrivateKey.generate(), datetime.now(UTC) - age - _DAY, SERVER if hosts else CLIENT
-        pair = issue(self._pair, key, named(organization), [usage], now=begin, lifetime=2 * _DAY, hosts=hosts)
+        key, begin, usage = (
+            Ed25519PrivateKey.generate(),
+            datetime.now(UTC) - age - _DAY,
+            SERVER_AUTH if hosts else CLIENT_AUTH,
+        )
+        pair = issue_certificate(
+            self._pair, key, subject_name(organization), [usage], now=begin, lifetime=2 * _DAY, hosts=hosts
+        )
         return Pair(pair.crt.encode(), pair.key.encode())

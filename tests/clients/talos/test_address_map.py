@@ -6,8 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from talos_stacks.clients.talos import Client, TalosError, address_map, https
-from talos_stacks.clients.talos.conditions import ANSWERS, KUBERNETES
-from talos_stacks.clients.talos.polling import Patience, wait
+from talos_stacks.clients.talos.conditions import API_RESPONDS, KUBERNETES
+from talos_stacks.clients.talos.polling import WaitOptions, wait
 from tests.clients.talos import machines
 
 
@@ -22,8 +22,8 @@ async def test_all_clients_use_the_address_map() -> None:
         (machine,) = cluster.machines
         targets = {50000: cluster.ports.talos, 6443: cluster.ports.kubernetes}
         address_map.use({f"10.9.0.1:{port}": f"{machine.address}:{target}" for port, target in targets.items()})
-        checks = [(SimpleNamespace(name="cp-1", address="10.9.0.1"), [ANSWERS, KUBERNETES])]
-        await wait(checks, cluster.credentials, patience=Patience(timeout=60))
+        checks = [(SimpleNamespace(name="cp-1", address="10.9.0.1"), [API_RESPONDS, KUBERNETES])]
+        await wait(checks, cluster.credentials, wait_options=WaitOptions(timeout=60))
         assert await https.certificate("10.9.0.1", 50000)
         assert address_map.url("10.9.0.1", 6443) == f"https://{machine.address}:{cluster.ports.kubernetes}"
 

@@ -9,7 +9,7 @@ from talos_stacks.clients.talos import cluster as gates
 from talos_stacks.clients.talos.conditions import WORKER, rebooted, unless_in_maintenance
 from tests.clients.talos import machines
 from tests.clients.talos.pki import Authority
-from tests.clients.talos.test_conditions import ONE_POLL, patience
+from tests.clients.talos.test_conditions import ONE_POLL, wait_options
 
 
 def down(call: str) -> None:
@@ -20,28 +20,37 @@ async def test_control_plane_that_never_joined_does_not_block() -> None:
     async with machines.cluster() as cluster:
         del cluster.etcd.members[0xA3]
         cluster.machines[2].before = down
-        await gates.wait_others(cluster.machines[0], cluster.machines, cluster.credentials, patience=patience(cluster))
-        await gates.wait_member(cluster.machines[0], cluster.machines, cluster.credentials, patience=patience(cluster))
+        await gates.wait_for_other_control_planes(
+            cluster.machines[0], cluster.machines, cluster.credentials, wait_options=wait_options(cluster)
+        )
+        await gates.wait_for_member(
+            cluster.machines[0], cluster.machines, cluster.credentials, wait_options=wait_options(cluster)
+        )
 
 
 async def test_down_member_blocks_changing_another() -> None:
     async with machines.cluster() as cluster:
         cluster.machines[2].before = down
         with pytest.raises(NotReady, match=r"(?m)^cp-3 .*node is down"):
-            await gates.wait_others(
-                cluster.machines[0], cluster.machines, cluster.credentials, patience=patience(cluster, pace=ONE_POLL)
+            await gates.wait_for_other_control_planes(
+                cluster.machines[0],
+                cluster.machines,
+                cluster.credentials,
+                wait_options=wait_options(cluster, backoff=ONE_POLL),
             )
 
 
 async def test_pool_caches_kubeconfig_until_it_is_rejected() -> None:
     async with machines.cluster(2) as cluster:
         one, other = cluster.machines
-        options = patience(cluster, pace=ONE_POLL)
-        pool = options.fleet(cluster.credentials)
+        options = wait_options(cluster, backoff=ONE_POLL)
+        pool = options.client_pool(cluster.credentials)
 
         async def kubeconfig_calls() -> int:
-            async with pool as fleet:
-                await gates.wait_others(one, cluster.machines, cluster.credentials, patience=options.over(fleet))
+            async with pool as client_pool:
+                await gates.wait_for_other_control_planes(
+                    one, cluster.machines, cluster.credentials, wait_options=options.with_pool(client_pool)
+                )
             return other.calls.count("Kubeconfig")
 
         assert [await kubeconfig_calls(), await kubeconfig_calls()] == [1, 1]
@@ -60,17 +69,21 @@ async def test_member_failing_during_the_wait_blocks_the_change() -> None:
         def meanwhile(_: str) -> None:
             late.readyz, dying.before = 200, down
 
-        options = replace(patience(cluster), timeout=3, report=meanwhile)
+        options = replace(wait_options(cluster), timeout=3, report=meanwhile)
         with pytest.raises(NotReady, match="cannot list the etcd members on cp-3"):
-            await gates.wait_others(changing, cluster.machines, cluster.credentials, patience=options)
+            await gates.wait_for_other_control_planes(
+                changing, cluster.machines, cluster.credentials, wait_options=options
+            )
 
 
 async def test_split_member_lists_block_the_change() -> None:
     async with machines.cluster() as cluster:
         cluster.machines[2].etcd = machines.Etcd({0xA3: ("cp-3", False)})
         with pytest.raises(NotReady, match="cp-3 does not list cp-2 as a member"):
-            options = patience(cluster, pace=ONE_POLL)
-            await gates.wait_others(cluster.machines[0], cluster.machines, cluster.credentials, patience=options)
+            options = wait_options(cluster, backoff=ONE_POLL)
+            await gates.wait_for_other_control_planes(
+                cluster.machines[0], cluster.machines, cluster.credentials, wait_options=options
+            )
 
 
 async def test_gate_fails_without_any_member_list() -> None:
@@ -79,8 +92,11 @@ async def test_gate_fails_without_any_member_list() -> None:
             machine.before = down
         expected = "no control plane returned the etcd member list; the state of cp-1 is unknown: node is down"
         with pytest.raises(NotReady, match=expected):
-            await gates.wait_others(
-                cluster.machines[0], cluster.machines, cluster.credentials, patience=patience(cluster, pace=ONE_POLL)
+            await gates.wait_for_other_control_planes(
+                cluster.machines[0],
+                cluster.machines,
+                cluster.credentials,
+                wait_options=wait_options(cluster, backoff=ONE_POLL),
             )
 
 
@@ -90,8 +106,8 @@ async def test_removal_is_suggested_only_for_unreachable_members() -> None:
 
         async def error() -> str:
             with pytest.raises(NotReady) as caught:
-                options = patience(cluster, pace=ONE_POLL)
-                await gates.wait_to_join(first, cluster.machines, cluster.credentials, patience=options)
+                options = wait_options(cluster, backoff=ONE_POLL)
+                await gates.wait_to_join(first, cluster.machines, cluster.credentials, wait_options=options)
             return str(caught.value)
 
         last.services["etcd"] = ("Failed", False)
@@ -116,7 +132,7 @@ async def test_reboot_is_detected_by_a_new_boot_id() -> None:
 
         machine.before = reboot
         checks = [(machine, [rebooted(before)])]
-        await polling.wait(checks, cluster.credentials, patience=patience(cluster, attempts=1))
+        await polling.wait(checks, cluster.credentials, wait_options=wait_options(cluster, attempts=1))
         assert len(machine.calls) == 4
 
 
@@ -127,10 +143,10 @@ async def test_wait_skips_maintenance_mode_but_not_unhealthy_workers() -> None:
         context = machines.server_context(None, Authority().server(fresh.address))
         async with machines.serve_talos(fresh, context, cluster.ports.talos):
             checks = [(machine, [unless_in_maintenance(*WORKER)]) for machine in cluster.machines]
-            await polling.wait(checks, cluster.credentials, patience=patience(cluster))
+            await polling.wait(checks, cluster.credentials, wait_options=wait_options(cluster))
             unhealthy.services["kubelet"] = ("Waiting", False)
             with pytest.raises(NotReady, match=r"^cp-1 .*kubelet is Waiting"):
-                await polling.wait(checks, cluster.credentials, patience=patience(cluster, pace=ONE_POLL))
+                await polling.wait(checks, cluster.credentials, wait_options=wait_options(cluster, backoff=ONE_POLL))
 
 
 async def test_maintenance_mode_does_not_count_as_unhealthy() -> None:
@@ -141,5 +157,7 @@ async def test_maintenance_mode_does_not_count_as_unhealthy() -> None:
         context = machines.server_context(None, Authority().server(fresh.address))
         async with machines.serve_talos(fresh, context, cluster.ports.talos):
             checks = [(machine, [unless_in_maintenance(*WORKER)]) for machine in (healthy, unhealthy, fresh)]
-            failures = await polling.not_ready(checks, cluster.credentials, patience=patience(cluster, pace=ONE_POLL))
+            failures = await polling.not_ready(
+                checks, cluster.credentials, wait_options=wait_options(cluster, backoff=ONE_POLL)
+            )
         assert set(failures) == {unhealthy.name}

@@ -8,32 +8,34 @@ from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
 from talos_stacks.clients.talos import NotReady, kubernetes, polling
-from talos_stacks.clients.talos.cluster import wait_cluster
+from talos_stacks.clients.talos.cluster import wait_for_healthy_cluster
 from talos_stacks.clients.talos.conditions import WORKER, control_plane
 from talos_stacks.clients.talos.gen import resources_pb2
-from talos_stacks.clients.talos.polling import Pace, Patience
+from talos_stacks.clients.talos.polling import Backoff, WaitOptions
 from tests.clients.talos import machines
 from tests.clients.talos.machines import FakeCluster
 from tests.clients.talos.pki import Authority
 
-QUICK = Pace(first=0.01, factor=1.0, longest=0.01)
-ONE_POLL = Pace(first=1000.0)  # the second poll would be after the deadline
+QUICK = Backoff(first=0.01, factor=1.0, longest=0.01)
+ONE_POLL = Backoff(first=1000.0)  # the second poll would be after the deadline
 
 
-def patience(cluster: FakeCluster, **options: object) -> Patience:
-    options = {"timeout": 60.0, "pace": QUICK, **options}
-    return Patience(ports=cluster.ports, **options)  # type: ignore[arg-type]
+def wait_options(cluster: FakeCluster, **options: object) -> WaitOptions:
+    options = {"timeout": 60.0, "backoff": QUICK, **options}
+    return WaitOptions(ports=cluster.ports, **options)  # type: ignore[arg-type]
 
 
 async def wait(cluster: FakeCluster, **options: object) -> None:
     first, *peers = cluster.machines
-    await polling.wait([(first, control_plane(peers))], cluster.credentials, patience=patience(cluster, **options))
+    await polling.wait(
+        [(first, control_plane(peers))], cluster.credentials, wait_options=wait_options(cluster, **options)
+    )
 
 
 async def unmet(cluster: FakeCluster, **options: object) -> NotReady:
     """Return the error from a single poll of the first node."""
     with pytest.raises(NotReady) as caught:
-        await wait(cluster, pace=ONE_POLL, **options)
+        await wait(cluster, backoff=ONE_POLL, **options)
     return caught.value
 
 
@@ -46,7 +48,7 @@ async def test_healthy_control_plane_passes_in_one_poll() -> None:
 async def test_worker_is_ready_without_etcd() -> None:
     async with machines.cluster(1) as cluster:
         del cluster.machines[0].services["etcd"]
-        await polling.wait([(cluster.machines[0], WORKER)], cluster.credentials, patience=patience(cluster))
+        await polling.wait([(cluster.machines[0], WORKER)], cluster.credentials, wait_options=wait_options(cluster))
 
 
 async def test_wait_reports_each_condition_until_healthy() -> None:
@@ -180,7 +182,7 @@ async def test_maintenance_mode_is_not_ready() -> None:
         async with machines.serve_talos(machine, context, cluster.ports.talos):
             problem = await unmet(cluster)
     assert problem.seen.startswith("certificate verification failed: ")
-    assert "maintenance mode" in problem.cure
+    assert "maintenance mode" in problem.hint
 
 
 async def test_slow_node_in_maintenance_mode_is_still_detected() -> None:
@@ -195,10 +197,10 @@ async def test_slow_node_in_maintenance_mode_is_still_detected() -> None:
         machine.before = busy
         context = machines.server_context(None, Authority().server(machine.address))
         async with machines.serve_talos(machine, context, cluster.ports.talos):
-            options = patience(cluster, attempts=1)
-            assert await polling.wait_for_answer(machine, cluster.credentials, patience=options)
+            options = wait_options(cluster, attempts=1)
+            assert await polling.wait_for_api(machine, cluster.credentials, wait_options=options)
         assert len(machine.calls) == 3
-        assert not await polling.wait_for_answer(running, cluster.credentials, patience=options)
+        assert not await polling.wait_for_api(running, cluster.credentials, wait_options=options)
 
 
 async def test_not_yet_valid_certificate_reports_both_times() -> None:
@@ -211,7 +213,7 @@ async def test_not_yet_valid_certificate_reports_both_times() -> None:
             problem = await unmet(cluster)
     times = re.search(r"the certificate is valid from (.*) UTC, local time is (.*) UTC$", problem.seen)
     assert times and timedelta(days=1) < datetime.fromisoformat(times[1]) - datetime.fromisoformat(times[2])
-    assert problem.cure.startswith("fix the node's time")
+    assert problem.hint.startswith("fix the node's time")
 
 
 async def test_unsynchronized_clock_reports_both_times() -> None:
@@ -223,7 +225,7 @@ async def test_unsynchronized_clock_reports_both_times() -> None:
 
 
 async def test_long_wait_reports_heartbeats(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(polling, "SAY_EVERY", 0.01)
+    monkeypatch.setattr(polling, "HEARTBEAT_INTERVAL", 0.01)
     reports: list[str] = []
     async with machines.cluster() as cluster:
         machine = cluster.machines[0]
@@ -247,11 +249,15 @@ async def test_cluster_gate_names_every_unready_node() -> None:
     async with machines.cluster(4) as cluster:
         *control_planes, worker = cluster.machines
         del cluster.etcd.members[worker.member_id]
-        await wait_cluster(control_planes, [worker], cluster.credentials, patience=patience(cluster))
+        await wait_for_healthy_cluster(
+            control_planes, [worker], cluster.credentials, wait_options=wait_options(cluster)
+        )
         control_planes[1].services["etcd"] = ("Failed", False)
         worker.services["kubelet"] = ("Waiting", False)
         with pytest.raises(NotReady) as caught:
-            await wait_cluster(control_planes, [worker], cluster.credentials, patience=patience(cluster, pace=ONE_POLL))
+            await wait_for_healthy_cluster(
+                control_planes, [worker], cluster.credentials, wait_options=wait_options(cluster, backoff=ONE_POLL)
+            )
     first, second = str(caught.value).splitlines()
     assert first.startswith("cp-2 (127.7.0.2): waited")
     assert second.startswith("cp-4 (127.7.0.4): waited")
@@ -262,7 +268,9 @@ async def test_unknown_member_is_named_with_its_id() -> None:
         cluster.etcd.members[0xBEEF] = ("cp-old", False)
         expected = r"unknown member cp-old at 127\.7\.0\.15 \(000000000000beef\).*does not respond.*etcd remove-member"
         with pytest.raises(NotReady, match=expected):
-            await wait_cluster(cluster.machines, [], cluster.credentials, patience=patience(cluster, pace=ONE_POLL))
+            await wait_for_healthy_cluster(
+                cluster.machines, [], cluster.credentials, wait_options=wait_options(cluster, backoff=ONE_POLL)
+            )
 
 
 async def test_wait_can_be_canceled() -> None:

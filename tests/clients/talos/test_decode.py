@@ -6,7 +6,7 @@ from pathlib import Path
 
 from talos_stacks.clients.talos import decode
 from talos_stacks.clients.talos.gen import lifecycle_pb2, resources_pb2
-from talos_stacks.clients.talos.models import Installed
+from talos_stacks.clients.talos.models import InstallResult
 
 
 def layer(name: str, version: str) -> bytes:
@@ -26,12 +26,12 @@ def test_layers_are_decoded_and_invalid_ones_skipped() -> None:
 
 def test_installer_result_has_exit_code_and_last_lines() -> None:
     output = ["one", "two", " ", "three\n", "four"]
-    assert decode.installed(progress(*output, 6)) == Installed(6, ("two", "three", "four"))
-    assert decode.installed(progress("done", 0)) == Installed(0, ("done",))
+    assert decode.installed(progress(*output, 6)) == InstallResult(6, ("two", "three", "four"))
+    assert decode.installed(progress("done", 0)) == InstallResult(0, ("done",))
 
 
 def test_missing_installer_exit_code_is_none() -> None:
-    assert decode.installed(progress("writing")) == Installed(None, ("writing",))
+    assert decode.installed(progress("writing")) == InstallResult(None, ("writing",))
 
 
 def test_kubeconfig_is_read_from_the_unterminated_tar_of_real_talos():

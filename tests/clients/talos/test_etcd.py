@@ -8,12 +8,12 @@ from grpclib.exceptions import GRPCError
 
 from talos_stacks.clients.talos import NotReady, etcd
 from talos_stacks.clients.talos.etcd import Existence
-from talos_stacks.clients.talos.polling import Pace
-from talos_stacks.clients.talos.quorum import Decision, Step
+from talos_stacks.clients.talos.polling import Backoff
+from talos_stacks.clients.talos.quorum import Decision, MemberOperation
 from tests.clients.talos import machines
 from tests.clients.talos.machines import FakeCluster, FakeMachine
 from tests.clients.talos.pki import Authority
-from tests.clients.talos.test_conditions import ONE_POLL, patience
+from tests.clients.talos.test_conditions import ONE_POLL, wait_options
 
 
 def down(call: str) -> None:
@@ -21,16 +21,16 @@ def down(call: str) -> None:
 
 
 async def existence(cluster: FakeCluster, **options: object) -> Existence:
-    return await etcd.existence(cluster.machines, cluster.credentials, patience=patience(cluster, **options))
+    return await etcd.existence(cluster.machines, cluster.credentials, wait_options=wait_options(cluster, **options))
 
 
 async def may_go_down(cluster: FakeCluster, machine: FakeMachine, **options: object) -> Decision:
-    return await etcd.wait_until_it_may(
-        Step.GOES_DOWN,
+    return await etcd.wait_for_quorum_check(
+        MemberOperation.GOES_DOWN,
         machine,
         cluster.machines,
         cluster.credentials,
-        patience=patience(cluster, **options),
+        wait_options=wait_options(cluster, **options),
         accept_loss=False,
     )
 
@@ -41,14 +41,14 @@ async def test_etcd_exists_if_any_node_runs_it() -> None:
         cluster.machines[0].before = lambda call: forever.wait()
         cluster.machines[1].services["etcd"] = ("Preparing", False)
         result = await existence(cluster)
-        assert result.where is cluster.machines[2] and result.yes is True
+        assert result.where is cluster.machines[2] and result.exists is True
 
 
 async def test_etcd_exists_if_a_stopped_member_has_data() -> None:
     async with machines.cluster(1) as cluster:
         cluster.machines[0].services["etcd"] = ("Failed", False)
         cluster.machines[0].etcd_data = True
-        assert (await existence(cluster)).yes is True
+        assert (await existence(cluster)).exists is True
 
 
 async def test_no_etcd_if_all_nodes_are_unconfigured_or_unbootstrapped() -> None:
@@ -58,7 +58,7 @@ async def test_no_etcd_if_all_nodes_are_unconfigured_or_unbootstrapped() -> None
         fresh.address = "127.7.0.9"
         context = machines.server_context(None, Authority().server(fresh.address))
         async with machines.serve_talos(fresh, context, cluster.ports.talos):
-            assert (await existence(cluster)).yes is False
+            assert (await existence(cluster)).exists is False
 
 
 @pytest.mark.parametrize("kind", ["refuses", "hangs", "another cluster", "boots", "waits"])
@@ -81,7 +81,7 @@ async def test_one_node_in_unknown_state_makes_existence_unknown(kind: str) -> N
         where = quiet if kind == "another cluster" else FakeMachine("else", "127.7.0.10", cluster.etcd, 1)
         async with machines.serve_talos(where, context, cluster.ports.talos if where is quiet else 0):
             result = await existence(cluster, timeout=2.0, call_timeout=0.2, attempts=1)
-        assert result.yes is None
+        assert result.exists is None
         unknown = next(error for error in result.unknown if error.node.startswith("cp-2 (127.7.0."))
         assert "the node to report its etcd state, since a second bootstrap could split" in str(unknown)
 
@@ -96,12 +96,12 @@ async def test_existence_check_waits_for_a_booting_node() -> None:
                 machine.services["etcd"] = ("Preparing", False)
 
         machine.before = boot
-        assert (await existence(cluster)).yes is False
+        assert (await existence(cluster)).exists is False
 
 
 async def test_one_of_three_may_reboot_but_not_one_of_two() -> None:
     async with machines.cluster() as cluster:
-        assert (await may_go_down(cluster, cluster.machines[0])).yes
+        assert (await may_go_down(cluster, cluster.machines[0])).allowed
     async with machines.cluster(2) as cluster:
         with pytest.raises(NotReady, match=r"etcd has 2 voters \(cp-1, cp-2\), 2 up, quorum is 2 of 2"):
             await may_go_down(cluster, cluster.machines[0], timeout=600)
@@ -112,27 +112,27 @@ async def test_removed_member_blocks_rebooting_the_other_two() -> None:
         del cluster.etcd.members[0xA3]
         cluster.machines[2].services["etcd"] = ("Waiting", False)
         with pytest.raises(NotReady, match=r"not voters: cp-3 \(etcd is Waiting.*make cp-3 a voter first") as caught:
-            await may_go_down(cluster, cluster.machines[0], pace=ONE_POLL)
+            await may_go_down(cluster, cluster.machines[0], backoff=ONE_POLL)
         assert "remove-member" not in str(caught.value)
-        assert (await may_go_down(cluster, cluster.machines[2])).yes
+        assert (await may_go_down(cluster, cluster.machines[2])).allowed
 
 
 async def test_unknown_member_is_probed_before_suggesting_removal() -> None:
     async with machines.cluster(3) as cluster:
         unknown = cluster.machines.pop()
         with pytest.raises(NotReady, match=r"unknown member cp-3 at 127.7.0.3 .* and responds") as caught:
-            await may_go_down(cluster, cluster.machines[0], pace=ONE_POLL)
+            await may_go_down(cluster, cluster.machines[0], backoff=ONE_POLL)
         assert "remove-member" not in str(caught.value) and "put it back into the stack file" in str(caught.value)
         unknown.before = down
         with pytest.raises(NotReady, match=r"does not respond \(node is down\).*etcd remove-member 00000000000000a3"):
-            await may_go_down(cluster, cluster.machines[0], pace=ONE_POLL)
+            await may_go_down(cluster, cluster.machines[0], backoff=ONE_POLL)
 
 
 async def test_changed_control_plane_address_gets_its_own_hint() -> None:
     async with machines.cluster(3) as cluster:
         cluster.machines[2] = FakeMachine("cp-3", "127.7.0.9", cluster.etcd, 0xA3)
         with pytest.raises(NotReady, match=r"a node is identified by its address: put 127\.7\.0\.3 back") as caught:
-            await may_go_down(cluster, cluster.machines[0], pace=ONE_POLL)
+            await may_go_down(cluster, cluster.machines[0], backoff=ONE_POLL)
         assert "remove-member" not in str(caught.value)
 
 
@@ -141,6 +141,6 @@ async def test_down_member_gets_time_to_recover_when_others_are_down() -> None:
         _, second, third = cluster.machines
         second.services["etcd"] = third.services["etcd"] = ("Failed", False)
         with pytest.raises(NotReady, match="etcd is not running on cp-3"):
-            await may_go_down(cluster, third, pace=ONE_POLL)
-        decision = await may_go_down(cluster, third, timeout=8.0, pace=Pace(0.5, 1.0, 0.5))
-        assert decision.yes and decision.while_down
+            await may_go_down(cluster, third, backoff=ONE_POLL)
+        decision = await may_go_down(cluster, third, timeout=8.0, backoff=Backoff(0.5, 1.0, 0.5))
+        assert decision.allowed and decision.while_down

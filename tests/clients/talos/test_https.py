@@ -49,41 +49,41 @@ async def server(response):
 )
 async def test_body_is_read_with_any_framing(response):
     async with server(response) as port:
-        assert await https.ask(ADDRESS, port, client_context(), "/", timeout=60) == https.Response(200, b"ok")
+        assert await https.fetch(ADDRESS, port, client_context(), "/", timeout=60) == https.Response(200, b"ok")
 
 
 async def test_proxy_variables_are_ignored(monkeypatch):
     async with server(OK) as port, server(b"") as proxy:
         monkeypatch.setenv("https_proxy", f"http://{ADDRESS}:{proxy}")
         monkeypatch.setenv("no_proxy", "")
-        assert (await https.ask(ADDRESS, port, client_context(), "/", timeout=60)).status == 200
+        assert (await https.fetch(ADDRESS, port, client_context(), "/", timeout=60)).status == 200
 
 
 @pytest.mark.parametrize("response", [b"", OK[:-1], b"SSH-2.0\r\n\r\n"], ids=["empty", "truncated", "not HTTP"])
 async def test_invalid_response_raises_value_error(response):
     async with server(response) as port:
         with pytest.raises(ValueError, match="invalid HTTP response"):
-            await https.ask(ADDRESS, port, client_context(), "/", timeout=60)
+            await https.fetch(ADDRESS, port, client_context(), "/", timeout=60)
 
 
 async def test_oversized_body_is_rejected(monkeypatch):
     monkeypatch.setattr(https, "_MAX_BODY", 1)
     async with server(OK) as port:
         with pytest.raises(ValueError, match="too large"):
-            await https.ask(ADDRESS, port, client_context(), "/", timeout=60)
+            await https.fetch(ADDRESS, port, client_context(), "/", timeout=60)
 
 
 async def test_untrusted_certificate_raises_the_ssl_error():
     async with server(OK) as port:
         with pytest.raises(ssl.SSLCertVerificationError):
-            await https.ask(ADDRESS, port, client_context(Authority("other")), "/", timeout=60)
+            await https.fetch(ADDRESS, port, client_context(Authority("other")), "/", timeout=60)
 
 
 async def test_closed_port_raises_connection_refused():
     async with server(OK) as port:
         context = client_context()
     with pytest.raises(ConnectionRefusedError):
-        await https.ask(ADDRESS, port, context, "/", timeout=60)
+        await https.fetch(ADDRESS, port, context, "/", timeout=60)
 
 
 async def test_stream_from_silent_server_times_out():

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from talos_stacks.clients.talos import Code, TalosError, decode, kubernetes
-from talos_stacks.clients.talos.pool import Fleet
+from talos_stacks.clients.talos.pool import ClientPool
 from tests.clients.talos import machines
 
 
@@ -15,16 +15,16 @@ def every_response_is_late(monkeypatch):
 
 
 def pool_for(cluster, call_timeout=10):
-    return Fleet(cluster.credentials, ports=cluster.ports, call_timeout=call_timeout, attempts=1)
+    return ClientPool(cluster.credentials, ports=cluster.ports, call_timeout=call_timeout, attempts=1)
 
 
-async def is_ready(fleet, machine):
-    context = await fleet.kubernetes_context(machine)
-    return (await kubernetes.readyz(machine.address, context, port=fleet.ports.kubernetes, timeout=10)).ready
+async def is_ready(client_pool, machine):
+    context = await client_pool.kubernetes_context(machine)
+    return (await kubernetes.readyz(machine.address, context, port=client_pool.ports.kubernetes, timeout=10)).ready
 
 
 async def test_the_stored_kubeconfig_is_used_while_talos_generates_a_key():
-    async with machines.cluster(1) as cluster, pool_for(cluster) as fleet:
+    async with machines.cluster(1) as cluster, pool_for(cluster) as client_pool:
         (machine,) = cluster.machines
         machine.stored_kubeconfig = decode.kubeconfig(machine.kubeconfig)
         generating = asyncio.Event()
@@ -35,27 +35,27 @@ async def test_the_stored_kubeconfig_is_used_while_talos_generates_a_key():
 
         machine.before = lambda call: generate_forever() if call == "Kubeconfig" else generating.wait()
 
-        assert await is_ready(fleet, machine)
-        fleet.forget_kubernetes(machine)
-        assert await is_ready(fleet, machine)
+        assert await is_ready(client_pool, machine)
+        client_pool.forget_kubernetes(machine)
+        assert await is_ready(client_pool, machine)
         assert machine.calls.count("Kubeconfig") == 1, "polling must not make Talos generate more keys"
 
 
 async def test_a_late_kubeconfig_is_awaited_if_none_is_stored():
-    async with machines.cluster(1) as cluster, pool_for(cluster) as fleet:
+    async with machines.cluster(1) as cluster, pool_for(cluster) as client_pool:
         (machine,) = cluster.machines
         queried = asyncio.Event()
         machine.before = lambda call: queried.wait() if call == "Kubeconfig" else queried.set()
 
-        assert await is_ready(fleet, machine)
+        assert await is_ready(client_pool, machine)
         assert sorted(machine.calls) == ["Get", "Kubeconfig"]
 
 
 async def test_node_that_responds_to_neither_call_times_out():
-    async with machines.cluster(1) as cluster, pool_for(cluster, call_timeout=1) as fleet:
+    async with machines.cluster(1) as cluster, pool_for(cluster, call_timeout=1) as client_pool:
         (machine,) = cluster.machines
         machine.before = lambda _: asyncio.Event().wait()
 
         with pytest.raises(TalosError) as caught:
-            await fleet.kubernetes_context(machine)
+            await client_pool.kubernetes_context(machine)
         assert caught.value.code is Code.DEADLINE_EXCEEDED

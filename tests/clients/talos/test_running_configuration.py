@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.clients.talos import Client, NotReady, crashes, vip
-from talos_stacks.clients.talos.conditions import KUBERNETES, SERVES, WORKER, first_unmet
+from talos_stacks.clients.talos.conditions import KUBERNETES, RUNS_KUBERNETES, WORKER, first_unmet
 from talos_stacks.clients.talos.models import Resource
-from talos_stacks.clients.talos.polling import Patience, wait
+from talos_stacks.clients.talos.polling import WaitOptions, wait
 from talos_stacks.clients.talos.propagation import is_pending
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.machinery.pki import new_token
@@ -18,7 +18,7 @@ from talos_stacks.simulator.machine.mini_apiserver import server as kubeapi
 from tests.simulator.machine.lab import until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
-WAIT_OPTIONS = Patience(timeout=90)
+WAIT_OPTIONS = WaitOptions(timeout=90)
 
 
 class Node:
@@ -27,17 +27,17 @@ class Node:
     def __init__(self, lab, name):
         self.lab, self.simulated = lab, lab.named(name)
         self.machine = Machine(name, self.simulated.hardware.address)
-        self.role, self.gate = ("worker", WORKER) if name == "w1" else ("controlplane", SERVES)
+        self.role, self.gate = ("worker", WORKER) if name == "w1" else ("controlplane", RUNS_KUBERNETES)
 
     async def apply(self, *patches):
         await self.lab.apply(self.simulated, self.lab.configuration(self.machine.name, self.role, *patches, vip=True))
 
     async def unmet(self, *conditions):
-        async with WAIT_OPTIONS.fleet(self.lab.credentials()) as fleet:
-            return await first_unmet(fleet, self.machine, conditions or self.gate)
+        async with WAIT_OPTIONS.client_pool(self.lab.credentials()) as client_pool:
+            return await first_unmet(client_pool, self.machine, conditions or self.gate)
 
     async def passes_gate(self):
-        await wait([(self.machine, self.gate)], self.lab.credentials(), patience=WAIT_OPTIONS)
+        await wait([(self.machine, self.gate)], self.lab.credentials(), wait_options=WAIT_OPTIONS)
 
     def containers(self):
         return {container.pod.name: container.id for container in self.simulated.session.containers}
@@ -69,7 +69,7 @@ async def revert(node):
 async def test_gate_waits_for_new_pods_while_the_old_api_server_is_ready(node, patch, restarts):
     await node.passes_gate()
     before = node.containers()
-    with node.lab.clock.held():
+    with node.lab.clock.paused():
         await node.apply(patch)
         assert await node.unmet(KUBERNETES) is None
         assert await node.unmet() is not None
@@ -80,7 +80,7 @@ async def test_gate_waits_for_new_pods_while_the_old_api_server_is_ready(node, p
 
 async def test_gate_passes_at_once_for_a_change_that_restarts_nothing(node):
     await node.passes_gate()
-    with node.lab.clock.held():
+    with node.lab.clock.paused():
         await node.apply("machine: {sysctls: {vm.swappiness: '10'}}")
         assert await node.unmet() is None
     await revert(node)
@@ -102,7 +102,7 @@ async def test_bad_flag_fails_the_gate_until_reverted(node, component, patch, er
     assert failure.value.seen.startswith(component)
     assert error in failure.value.seen
     assert (await node.unmet()).final
-    with node.lab.clock.held():
+    with node.lab.clock.paused():
         await node.apply()
         assert not (await node.unmet()).final, "the error of the old container must not fail the revert"
     await node.passes_gate()
@@ -126,7 +126,7 @@ async def test_gate_works_with_skip_node_registration(node, monkeypatch, mirror_
     await node.passes_gate()
     before = node.simulated.session.kubeapi.containers["kube-apiserver"]
     before.started -= 1  # start times are in whole seconds
-    with node.lab.clock.held():
+    with node.lab.clock.paused():
         await node.apply(hidden, "cluster: {apiServer: {extraArgs: {event-ttl: 2h}}}")
         assert "has not restarted" in (await node.unmet()).seen
     await node.passes_gate()
@@ -170,7 +170,7 @@ async def test_gate_waits_for_restarted_user_static_pod(cluster):
     worker = Node(cluster, "w1")
     await worker.passes_gate()
     for image, problem in (("proxy:1", "is not running"), ("proxy:2", "has not restarted")):
-        with cluster.clock.held():
+        with cluster.clock.paused():
             await worker.apply(pods(image))
             assert f"container proxy of the static pod default/edge {problem}" in (await worker.unmet()).seen
         await worker.passes_gate()
@@ -202,8 +202,8 @@ async def test_vip_stays_with_a_failed_api_server_unless_it_is_handed_off(cluste
     with pytest.raises(NotReady):
         await node.passes_gate()
     assert holder() == node.machine.name
-    async with WAIT_OPTIONS.fleet(cluster.credentials()) as fleet:
-        await vip.hand_off(fleet, node.machine, WAIT_OPTIONS)
+    async with WAIT_OPTIONS.client_pool(cluster.credentials()) as client_pool:
+        await vip.hand_off(client_pool, node.machine, WAIT_OPTIONS)
     await until(lambda: holder() not in (None, node.machine.name), "another holder")
     await revert(node)
 

@@ -27,14 +27,14 @@ async def test_powered_off_machine_is_reported_as_unreachable(monkeypatch):
     async with Client("127.7.0.1", None, timeout=0.05) as machine:
         error = await failure(machine.version())
     assert (error.code, error.message) == (Code.DEADLINE_EXCEEDED, "no connection to 127.7.0.1:50000 within 0.05 s")
-    assert "powered on" in error.cure and "accepts" not in error.cure
+    assert "powered on" in error.hint and "accepts" not in error.hint
 
 
 async def test_hanging_machine_is_reported_as_accepting_connections():
     with socket.create_server(("127.7.0.1", 0)) as listener:
         async with Client("127.7.0.1", None, port=listener.getsockname()[1], timeout=1) as machine:
             error = await failure(machine.version())
-    assert error.message.startswith("no response from") and "accepts connections but does not respond" in error.cure
+    assert error.message.startswith("no response from") and "accepts connections but does not respond" in error.hint
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ async def test_timeout_on_open_connection_does_not_suggest_reboot(call, hint):
         await machine.version()
         cluster.machines[0].before, machine._timeout = hang("Version", "EtcdStatus"), 0.05
         error = await failure(call(machine))
-    assert hint in error.cure and "reboot" not in error.cure
+    assert hint in error.hint and "reboot" not in error.hint
 
 
 @pytest.mark.parametrize(

@@ -10,17 +10,19 @@ import yaml
 
 from components.changes.analysis import Severity, analyze
 from components.changes.change import StackChange
-from components.nodes.base import Words
-from components.state.deployed import Record
+from components.nodes.base import PlatformMessages
+from components.state.deployed import DeployedState
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import Plan, make_plan
-from talos_stacks.machineconfig.checks.configuration import made
+from talos_stacks.machineconfig.checks.configuration import build_final_config
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.pulumi_state import SIGNATURE_KEY
 
 ROOT = Path(__file__).parents[3]
 PARENT = "urn:pulumi:lab::talos-stacks::talos-stacks:index:Cluster$talos-stacks:index:BringUp"
-PLATFORM = Words(leaves="; it is yours", readdressed="it keeps the old one", renamed="its pool is another one")
+PLATFORM = PlatformMessages(
+    after_removal="; it is yours", address_change="it keeps the old one", cluster_rename="its pool is another one"
+)
 
 Edit = Callable[[Any], Any]
 """Changes the ``cluster`` section of a stack file in place."""
@@ -56,7 +58,7 @@ def deployed_resources(
     for node in topology.nodes:
         if memberships:
             resources.append(resource("talos-lifecycle:index:Membership", node.name))
-        config = made(topology, node, plan.patches[node.name])
+        config = build_final_config(topology, node, plan.patches[node.name])
         assert not isinstance(config, Finding)
         plaintext = yaml.safe_dump(config.text, default_style='"', width=10**9).strip()
         secret = {SIGNATURE_KEY: "1b47061264138c4ac30d75fd1eb44270", "plaintext": plaintext}
@@ -76,8 +78,8 @@ def deployed_resources(
     return resources
 
 
-def read_state(resources: list[dict[str, Any]]) -> Record:
-    state = Record()
+def read_state(resources: list[dict[str, Any]]) -> DeployedState:
+    state = DeployedState()
     state.read(pulumi.StateMigrationArgs(PARENT, copy.deepcopy(resources)))
     return state
 

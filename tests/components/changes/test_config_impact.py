@@ -8,10 +8,10 @@ import pytest
 
 from components.changes.config_impact import ConfigImpactReporter
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.generation import arguments
+from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machineconfig.provenance import lookup
-from talos_stacks.machineconfig.provenance.lookup import Causes
+from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import ConfigError, generate_configuration
 from tests.components.changes.support import lab_plan
 
@@ -22,7 +22,7 @@ WIPE = "machine:\n  install:\n    wipe: true\n"
 def render(plan: Plan) -> dict[str, str]:
     bundle = placeholder_bundle()
     return {
-        name: generate_configuration(arguments(plan.topology, plan.topology.node(name), plan.patches[name], bundle))
+        name: generate_configuration(generate_args(plan.topology, plan.topology.node(name), plan.patches[name], bundle))
         for name in NODES
     }
 
@@ -35,7 +35,7 @@ def report(monkeypatch):
     monkeypatch.setattr("pulumi.ResourceHook", lambda name, callback, options: callback)
 
     def report(old: dict[str, str], plan: Plan) -> list[str]:
-        hook, new = ConfigImpactReporter(plan.topology, Causes(plan, "lab")).hook, render(plan)
+        hook, new = ConfigImpactReporter(plan.topology, SourceLookup(plan, "lab")).hook, render(plan)
         for name in NODES:
             old_inputs, new_inputs = ({"machineConfigurationInput": configs[name]} for configs in (old, new))
             asyncio.run(hook(SimpleNamespace(name=name, old_inputs=old_inputs, new_inputs=new_inputs)))
@@ -69,5 +69,5 @@ def test_warning_covers_stack_file_keys_and_removed_fields(report, patches):
 def test_no_file_is_named_if_tracing_needs_a_real_secret(report, patches, monkeypatch):
     old = render(lab_plan(patches=patches))
     (patches / "worker/70-own.yaml").write_text(WIPE)
-    monkeypatch.setattr(lookup, "origins", Mock(side_effect=ConfigError("not a number")))
+    monkeypatch.setattr(lookup, "trace_origins", Mock(side_effect=ConfigError("not a number")))
     assert report(old, lab_plan(patches=patches))[0] == "machine configuration (lab-worker-01): machine.install.wipe"

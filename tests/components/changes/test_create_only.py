@@ -8,7 +8,7 @@ from talos_stacks.machinery import GenerateArgs, generate_configuration, generat
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
 from tests.components.changes.support import Edit, change_of, lab_plan, notes, warnings, warnings_for
-from tests.migration.kubeadm.authorities import TOKEN, pki, write
+from tests.migration.kubeadm.fake_pki import TOKEN, pki, write
 
 
 def import_from(file: str) -> Edit:
@@ -29,13 +29,13 @@ def test_recover_from_warns_only_if_added_after_the_bootstrap():
 
 
 def test_import_warns_only_for_secrets_of_another_cluster():
-    other = SecretsSource(Path("other.yaml"), authorities=frozenset({"another", "one"}))
+    other = SecretsSource(Path("other.yaml"), ca_certificates=frozenset({"another", "one"}))
     assert warnings_for(import_from("other.yaml"), imported=other) == [
         "secrets.importFrom: other.yaml has different CAs than this cluster, which keeps its own secrets: nothing is"
         " imported; remove the key, or set it to the secrets that this cluster was created with"
     ]
-    own = replace(other, authorities=change_of().state.ca_certificates)
-    assert len(own.authorities) == 2 and warnings_for(import_from("own.yaml"), imported=own) == []
+    own = replace(other, ca_certificates=change_of().state.ca_certificates)
+    assert len(own.ca_certificates) == 2 and warnings_for(import_from("own.yaml"), imported=own) == []
 
 
 def test_removing_import_from_keeps_the_secrets():
@@ -50,13 +50,13 @@ def test_secrets_file_has_the_same_cas_as_its_configs(tmp_path):
     source = secrets_source(lab_plan(import_from("own.yaml")).topology, tmp_path, {})
     args = GenerateArgs("demo", "https://192.0.2.1:6443", "worker", secrets, talos_version="v1.13")
     applied = AppliedConfig("", "", generate_configuration(args))
-    assert source and source.authorities == applied.ca_certificates != frozenset()
+    assert source and source.ca_certificates == applied.ca_certificates != frozenset()
 
 
 def test_kubeadm_pki_is_identified_by_the_kubernetes_ca_only(tmp_path):
     write(pki(), tmp_path / "pki")
     source = secrets_source(lab_plan(import_from("pki")).topology, tmp_path, {"bootstrapToken": TOKEN})
-    assert source and len(source.authorities) == 1
+    assert source and len(source.ca_certificates) == 1
 
 
 def test_different_bootstrap_node_warns_that_it_has_no_effect():

@@ -5,7 +5,7 @@ from ipaddress import IPv4Address
 import pytest
 
 from components.changes import firewall_lockout
-from components.changes.firewall_lockout import locked_out, source_address
+from components.changes.firewall_lockout import check_firewall_lockout, source_address
 from tests.machineconfig.stacks import stack
 
 FIREWALL = {"talosApi": "10.1.0.0/16"}
@@ -17,19 +17,19 @@ def run_from(monkeypatch, address: str | None) -> None:
 
 def test_blocked_source_address_gets_a_warning(monkeypatch):
     run_from(monkeypatch, "10.2.0.5")
-    (warning,) = locked_out(stack(firewall=FIREWALL))
+    (warning,) = check_firewall_lockout(stack(firewall=FIREWALL))
     assert warning.startswith("firewall.talosApi: does not include 10.2.0.5, this host's address toward cp1: once the")
 
 
 @pytest.mark.parametrize("address", ["10.1.0.5", "192.168.1.7", None])
 def test_allowed_or_unknown_source_address_gets_no_warning(address, monkeypatch):
     run_from(monkeypatch, address)
-    assert locked_out(stack(firewall=FIREWALL)) == []
+    assert check_firewall_lockout(stack(firewall=FIREWALL)) == []
 
 
 def test_stack_without_a_firewall_gets_no_warning(monkeypatch):
     run_from(monkeypatch, "10.2.0.5")
-    assert locked_out(stack()) == []
+    assert check_firewall_lockout(stack()) == []
 
 
 def test_source_address_comes_from_the_route():

@@ -3,7 +3,7 @@
 import pytest
 
 from components.changes.change import StackChange
-from components.state.deployed import AppliedConfig, InstalledTalos, Record
+from components.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 from talos_stacks.machineconfig import NodeFacts, make_plan
 from talos_stacks.machineconfig.ingress import Ingress
 from tests.components.changes.support import PLATFORM, ROOT, errors, notes, unchanged
@@ -25,11 +25,11 @@ def migration(*joined: str, removed=(), reset=(), up_to=None, versions=None, vip
             del cluster["endpoint"]
             cluster["network"]["vip"] = vip
 
-    state = Record(
+    state = DeployedState(
         nodes={name: AppliedConfig(f"urn::{name}", "", "machine:\n    type: worker\n") for name in joined},
         releases={name: InstalledTalos("v1.13.9", "") for name in joined},
         kubernetes={name: {"kubelet": "ghcr.io/siderolabs/kubelet:v1.36.2"} for name in joined},
-        departures=set(removed),
+        removed_kubeadm_nodes=set(removed),
         reset_nodes=set(reset),
     )
     return StackChange(state, make_plan(valid("kubeadm", edit), patches=ROOT / "patches"), PLATFORM)
@@ -106,7 +106,11 @@ def test_kubeadm_section_is_required_while_its_control_planes_remain():
     plan = make_plan(valid("single-node", unchanged), patches=ROOT / "patches")
 
     def errors_after(removed):
-        return errors(StackChange(Record(kubeadm_control_planes=CONTROL_PLANES, departures=removed), plan, PLATFORM))
+        return errors(
+            StackChange(
+                DeployedState(kubeadm_control_planes=CONTROL_PLANES, removed_kubeadm_nodes=removed), plan, PLATFORM
+            )
+        )
 
     assert errors_after({"master-1"}) == [
         "kubeadm: is missing, but master-2 and master-3 are still voting etcd members; restore the section until its"

@@ -1,4 +1,4 @@
-"""Changing the counters in ``secrets.rotations``."""
+"""Changing the counters in ``secrets.started_rotations``."""
 
 import pytest
 
@@ -9,8 +9,8 @@ def rotation(counters, *, generated=None, completed=None, **options):
     """Return the change to these counters. By default, all ``generated`` secrets have reached all nodes."""
     secrets = {"generate": True, **({"rotations": counters} if counters else {})}
     change = change_of(lambda cluster: cluster.update(secrets=secrets), **options)
-    change.state.rotations = generated or {}
-    change.state.rotated = change.state.rotations if completed is None else completed
+    change.state.started_rotations = generated or {}
+    change.state.completed_rotations = change.state.started_rotations if completed is None else completed
     return change
 
 

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from components.state.deployed import InstalledTalos
-from talos_stacks.compatibility import refusal
+from talos_stacks.compatibility import upgrade_path_error
 from tests.components.changes.support import (
     Edit,
     change_of,
@@ -43,7 +43,7 @@ def test_canary_image_upgrades_only_its_nodes():
     (note,) = notes_for(canary("v1.14.0"))
     assert note.startswith("Talos v1.13.9 to v1.14.0 on lab-worker-02: ")
     assert errors_for(canary("v1.14.0"), talos="v1.12.4") == [
-        f"images.canary.talos: v1.14.0 cannot be installed on lab-worker-02; {refusal('v1.12.4', 'v1.14.0')}"
+        f"images.canary.talos: v1.14.0 cannot be installed on lab-worker-02; {upgrade_path_error('v1.12.4', 'v1.14.0')}"
     ]
 
 
@@ -62,7 +62,7 @@ def test_version_drift_found_by_a_refresh_is_corrected():
 
 @pytest.mark.parametrize(("running", "desired"), [("v1.11.6", "v1.13.9"), ("v1.14.2", "v1.12.9")])
 def test_unsupported_upgrade_path_is_rejected(running, desired):
-    edit, reason = versions(talos=desired, kubernetes="v1.34.1", contract="v1.12"), refusal(running, desired)
+    edit, reason = versions(talos=desired, kubernetes="v1.34.1", contract="v1.12"), upgrade_path_error(running, desired)
     assert running in reason and "minor version" in reason
     assert errors_for(edit, deployed=lab_plan(edit), talos=running, contract="v1.12") == [
         f"versions.talos: {desired} cannot be installed on {ALL_NODES}; {reason}"

@@ -11,12 +11,12 @@ from pulumi.runtime import rpc
 from components.rollout import dependencies
 from components.rollout.dependencies import MachineOrder, NodeOrder
 from components.rollout.registry import NodeRegistry
-from components.state.deployed import InstalledTalos, Record
+from components.state.deployed import DeployedState, InstalledTalos
 from talos_stacks.machineconfig.plan import unchecked_plan
 from tests.components.mocked import requests
 from tests.components.rollout.support import lab_topology, settle
 from tests.e2e.support.rehearsal import CHECKOUT
-from tests.e2e.support.small import small
+from tests.e2e.support.small import small_cluster
 
 
 def fake_rollout(probe, **registry):
@@ -71,7 +71,7 @@ async def test_upgrades_are_limited_to_two_batches_except_replaced_machines(prob
     probe.unconfigured.add("replaced")
     done = {name: asyncio.Event() for name in names}
     rollout = fake_rollout(probe, applies={name: resource(done[name]) for name in names})
-    order = NodeOrder(plan, rollout, Record(releases=dict.fromkeys(names, InstalledTalos("v1.13.0", ""))))
+    order = NodeOrder(plan, rollout, DeployedState(releases=dict.fromkeys(names, InstalledTalos("v1.13.0", ""))))
     first, second, third, replaced = (resolve(order.release_dependencies(node)) for node in workers)
     await asyncio.wait_for(asyncio.gather(first, second, replaced), 60)
     await settle()
@@ -88,7 +88,7 @@ async def test_state_decides_whether_workers_wait_if_etcd_is_unknown(probe, has_
     plan, _ = unchecked_plan(lab_topology(), CHECKOUT / "patches")
     probe.has_etcd, done = has_etcd, asyncio.Event()
     rollout = fake_rollout(probe, applies={node.name: resource(done) for node in plan.topology.nodes})
-    order = NodeOrder(plan, rollout, Record(lives=is_bootstrapped))
+    order = NodeOrder(plan, rollout, DeployedState(is_bootstrapped=is_bootstrapped))
     worker = resolve(order.release_dependencies(plan.topology.workers[0]))
     await settle()
     assert worker.done() is not waits
@@ -102,7 +102,7 @@ async def test_preview_and_update_agree_on_the_kubernetes_dependency(probe, upgr
     plan, _ = unchecked_plan(lab_topology(), CHECKOUT / "patches")
     node, image = plan.topology.controlplanes[0], f"kubelet:{plan.topology.versions.kubernetes}"
     running = {"kubelet": "kubelet:v1.1.1" if upgrades else image}
-    state = Record(nodes={node.name: None}, kubernetes={node.name: running})
+    state = DeployedState(nodes={node.name: None}, kubernetes={node.name: running})
     text = f"machine:\n    kubelet:\n        image: {image}\n"
     for is_preview in (True, False):
         monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda is_preview=is_preview: is_preview)
@@ -112,4 +112,6 @@ async def test_preview_and_update_agree_on_the_kubernetes_dependency(probe, upgr
 
 
 def test_preview_leaves_the_bootstrap_endpoint_unknown_for_update_plans():
-    assert requests(small("bare-metal"), preview=True)["Bootstrap", "bootstrap"].object["endpoint"] == rpc.UNKNOWN
+    assert (
+        requests(small_cluster("bare-metal"), preview=True)["Bootstrap", "bootstrap"].object["endpoint"] == rpc.UNKNOWN
+    )

@@ -4,9 +4,9 @@ import pulumi
 import pytest
 
 from components.rollout.first_configuration import choose_apply_mode, leave_maintenance_mode
-from components.state.deployed import AppliedConfig, Record
+from components.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.clients.talos import TalosError
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import Machine
 from tests.simulator.machine.conftest import lab
 from tests.simulator.machine.lab import until
@@ -15,13 +15,13 @@ __all__ = ["lab"]
 
 
 def deployed(mode, **fields):
-    return Record({"a": AppliedConfig("urn::a", "10.0.0.1", "old", mode=mode)}, **fields)
+    return DeployedState({"a": AppliedConfig("urn::a", "10.0.0.1", "old", mode=mode)}, **fields)
 
 
 @pytest.mark.parametrize(
     ("setting", "state", "text", "expected"),
     [
-        pytest.param("staged", Record(), "new", "auto", id="new node"),
+        pytest.param("staged", DeployedState(), "new", "auto", id="new node"),
         pytest.param("no_reboot", deployed("no_reboot", reset_nodes={"a"}), "old", "auto", id="reset node"),
         pytest.param("staged", deployed("auto"), "old", "auto", id="no diff after the first apply"),
         pytest.param("staged", deployed("staged"), "old", "staged", id="no diff after a change"),
@@ -39,14 +39,14 @@ async def test_apply_mode_depends_on_the_state_and_the_change(setting, state, te
 
 def test_apply_mode_is_read_from_the_state():
     apply = {"type": "talos:machine/configurationApply:ConfigurationApply", "urn": "urn::a"}
-    state = Record()
+    state = DeployedState()
     state.read(pulumi.StateMigrationArgs("urn::parent", [{**apply, "inputs": {"applyMode": "staged"}}]))
     assert state.nodes["a"].mode == "staged"
 
 
 async def configure(lab, machine, mode, configuration):
     inputs = {"applyMode": mode, "machineConfigurationInput": configuration}
-    await leave_maintenance_mode(Machine("a", machine.hardware.address), inputs, lab.credentials(), Patience())
+    await leave_maintenance_mode(Machine("a", machine.hardware.address), inputs, lab.credentials(), WaitOptions())
 
 
 @pytest.mark.parametrize(("version", "mode"), [("v1.12.11", "no_reboot"), ("v1.13.9", "staged")])

@@ -3,18 +3,18 @@
 from unittest.mock import AsyncMock
 
 from components.rollout import health
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.polling import WaitOptions
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, lab_topology
 
 
 async def test_slow_node_does_not_count_as_unhealthy(monkeypatch):
     slow, down, _ = CONTROL_PLANES
 
-    async def not_ready(checks, credentials, *, patience):
-        failing = {slow, down} if patience is health.QUICK_PROBE else {down}
+    async def not_ready(checks, credentials, *, wait_options):
+        failing = {slow, down} if wait_options is health.QUICK_PROBE else {down}
         return {node.name for node, _ in checks} & failing
 
     monkeypatch.setattr(health, "not_ready", not_ready)
     topology = lab_topology()
-    probe = health.HealthProbe(topology, (), AsyncMock(return_value=CREDENTIALS), Patience())
+    probe = health.HealthProbe(topology, (), AsyncMock(return_value=CREDENTIALS), WaitOptions())
     assert await probe.find_unhealthy(topology.controlplanes) == {down}

@@ -14,10 +14,10 @@ from components.rollout import scheduler
 from components.rollout.hooks import Rollout
 from components.rollout.scheduler import RolloutStopped
 from components.rollout.upgrade_preflight import UpgradePreflight
-from components.state.deployed import AppliedConfig, Record
+from components.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.clients.talos import Code, NotReady, TalosError, polling
-from talos_stacks.clients.talos.pool import Fleet
-from talos_stacks.lifecycle.node.quorum_lock import spare_vote
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.topology import load
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, WORKERS, lab_topology, settle
 from tests.topology.stacks import valid
@@ -184,7 +184,7 @@ async def test_failed_quorum_check_stops_the_rollout(probe):
 
 async def test_heartbeat_is_logged_while_the_provider_works(probe, monkeypatch):
     lines: asyncio.Queue[str] = asyncio.Queue()
-    monkeypatch.setattr(polling, "SAY_EVERY", 0.01)
+    monkeypatch.setattr(polling, "HEARTBEAT_INTERVAL", 0.01)
     monkeypatch.setattr(pulumi.log, "info", lines.put_nowait)
     probe.recovered.set()
     (change,) = machine_changes(probe, WORKER2)
@@ -217,7 +217,7 @@ async def test_migration_waits_only_for_unhealthy_workers_that_joined(probe, mon
     probe.unhealthy.add("worker-1")
     new = {"name": "worker-2", "role": "worker", "address": "192.168.1.132", "installDisk": {"serial": "W2"}}
     topology = load(valid("kubeadm", lambda raw: raw["nodes"].append(new)))
-    state = Record(nodes={name: AppliedConfig(f"urn::{name}", "", "") for name in joined})
+    state = DeployedState(nodes={name: AppliedConfig(f"urn::{name}", "", "") for name in joined})
     await MachineChange(new_rollout(probe, topology, state), "worker-2").start()
     assert probe.awaited_workers == joined
 
@@ -245,8 +245,8 @@ async def test_change_is_gated_unless_etcd_is_known_absent(probe, has_etcd, is_g
 async def pass_config_gate(probe, monkeypatch, name, *, applied, running, desired):
     """Call the gate before a config change, on a node whose API returns or raises ``running``."""
     client = SimpleNamespace(machine_configuration=AsyncMock(side_effect=[running] * 2), apply=AsyncMock())
-    monkeypatch.setattr(Fleet, "client", AsyncMock(return_value=client))
-    state = Record({name: AppliedConfig(name, str(lab_topology().node(name).address), applied)})
+    monkeypatch.setattr(ClientPool, "client", AsyncMock(return_value=client))
+    state = DeployedState({name: AppliedConfig(name, str(lab_topology().node(name).address), applied)})
     gates = new_rollout(probe, state=state, applyMode="no_reboot").configuration_gates(None)
     await gates.before_update[-1](SimpleNamespace(name=name, new_inputs={"machineConfigurationInput": desired}))
 
@@ -278,7 +278,7 @@ async def test_apply_does_not_revert_a_manual_kubernetes_upgrade(probe, monkeypa
 
 
 async def test_quorum_lock_excludes_member_removal_during_a_platform_reboot(probe):
-    removal_lock = partial(spare_vote, lab_topology().node(CP2), CREDENTIALS, polling.Patience(timeout=0.1))
+    removal_lock = partial(quorum_lock, lab_topology().node(CP2), CREDENTIALS, polling.WaitOptions(timeout=0.1))
     (change,) = machine_changes(probe, CP1)
     async with removal_lock():
         starting = asyncio.create_task(change.start())

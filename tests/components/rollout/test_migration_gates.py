@@ -9,7 +9,7 @@ import pytest
 from components.rollout import migration_gates, migration_preflight
 from components.rollout.migration_gates import MigrationGates
 from talos_stacks.clients.talos import NotReady, https
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.topology import load
 from tests.components.rollout.support import CREDENTIALS
 from tests.topology.stacks import valid
@@ -32,7 +32,7 @@ async def wait_for_vip(monkeypatch, certificates: dict[str, bytes]) -> None:
     monkeypatch.setattr(https, "certificate", certificate)
     topology = load(valid("kubeadm", use_vip))
     credentials = AsyncMock(side_effect=AssertionError("this check needs no credentials"))
-    gates = MigrationGates(topology, topology.members, credentials, Patience(timeout=0.1))
+    gates = MigrationGates(topology, topology.members, credentials, WaitOptions(timeout=0.1))
     await gates.wait_for_vip_release(topology.controlplanes[0])
 
 
@@ -60,6 +60,6 @@ async def test_preflight_and_snapshot_run_once_per_update(monkeypatch):
     monkeypatch.setattr(migration_preflight, "require_preflight", require_preflight)
     monkeypatch.setattr(migration_gates, "back_up_etcd", back_up_etcd)
     topology = load(valid("kubeadm"))
-    gates = MigrationGates(topology, topology.members, AsyncMock(return_value=CREDENTIALS), Patience())
+    gates = MigrationGates(topology, topology.members, AsyncMock(return_value=CREDENTIALS), WaitOptions())
     await asyncio.gather(*(gates.wait_until_can_join(worker) for worker in topology.workers), gates.start())
     assert steps == ["preflight through master-1", "snapshot before the migration"]

@@ -10,18 +10,18 @@ import pytest
 from components.rollout import migration_preflight
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.kubeadm import Access
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import KubeadmMachine
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.migration.kubeadm.preflight import Plan
+from talos_stacks.migration.kubeadm.preflight import MigrationTarget
 from talos_stacks.topology import load
-from tests.e2e.support.rehearsal import of_stack
+from tests.e2e.support.rehearsal import example_topology
 from tests.migration.kubeadm import golden
 from tests.topology.stacks import valid
 
 CONTROL_PLANE = KubeadmMachine("cp-1", "192.0.2.1")
-CREDENTIALS = Credentials(b"", b"", b"", kubeadm=Access.of(b"", b"", b"", b"", token="abcdef"))
+CREDENTIALS = Credentials(b"", b"", b"", kubeadm=KubeadmCredentials.of(b"", b"", b"", b"", token="abcdef"))
 
 
 @pytest.fixture
@@ -30,7 +30,7 @@ def namespace(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     kube_system: dict[str, Any] = {"metadata": {"name": "kube-system"}}
 
     async def ready_api(*_: object) -> Client:
-        return golden.living(kube_system)
+        return golden.mock_api_client(kube_system)
 
     async def certificates(_: object) -> dict[str, str]:
         return {}
@@ -44,7 +44,7 @@ def namespace(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
 async def start_migration(migrated: list[str], **kubeadm: Any) -> None:
     """Append to ``migrated`` if the preflight passes."""
     topology = load(valid("kubeadm", lambda raw: raw["kubeadm"].update(kubeadm)))
-    async with migration_preflight.require_preflight(topology, [CONTROL_PLANE], CREDENTIALS, Patience()):
+    async with migration_preflight.require_preflight(topology, [CONTROL_PLANE], CREDENTIALS, WaitOptions()):
         migrated.append("node")
 
 
@@ -67,15 +67,15 @@ async def test_all_findings_block_the_migration_until_waived(
     assert migrated == ["node"] * 2, "the preflight is not repeated"
 
 
-@pytest.mark.parametrize(("stack", "is_limited"), [(valid("kubeadm"), False), (of_stack("takeover"), True)])
+@pytest.mark.parametrize(("stack", "is_limited"), [(valid("kubeadm"), False), (example_topology("takeover"), True)])
 async def test_only_cloud_security_groups_limit_the_cni(
     namespace: dict[str, Any], monkeypatch: pytest.MonkeyPatch, stack: Any, is_limited: bool
 ) -> None:
-    plans: list[Plan] = []
+    plans: list[MigrationTarget] = []
     monkeypatch.setattr(migration_preflight, "preflight", lambda _, plan, *__: plans.append(plan))
     monkeypatch.setattr(migration_preflight, "_enforce", lambda _: None)
-    async with migration_preflight.require_preflight(load(stack), [CONTROL_PLANE], CREDENTIALS, Patience()):
-        assert [plan.opens_cilium_alone for plan in plans] == [is_limited]
+    async with migration_preflight.require_preflight(load(stack), [CONTROL_PLANE], CREDENTIALS, WaitOptions()):
+        assert [plan.opens_only_cilium_ports for plan in plans] == [is_limited]
 
 
 async def test_node_evidence_is_read_from_a_folder(

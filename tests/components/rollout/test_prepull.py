@@ -10,10 +10,10 @@ import pytest_asyncio
 from components.rollout import prepull
 from components.rollout.prepull import InstallerPullError, pull_installers
 from talos_stacks.clients.talos import Client, Code, TalosError
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.polling import WaitOptions
 from tests.lifecycle.talos_upgrade.test_image_pulls import HINT, shorten_pulls
 from tests.simulator.machine.lab import Lab, running
-from tests.simulator.machine.test_apply import of_version
+from tests.simulator.machine.test_apply import start_machine_with_version
 from tests.simulator.machine.test_upgrade import NEXT, SCHEMATIC
 
 
@@ -22,14 +22,14 @@ async def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[
     """A lab with the node `a`, which runs Talos 1.13 and is upgraded to 1.14."""
     monkeypatch.setattr(prepull, "NodeFacts", lambda *_: SimpleNamespace(installer=NEXT))
     async for lab in running(tmp_path):
-        await of_version(lab, "v1.13.9")
+        await start_machine_with_version(lab, "v1.13.9")
         yield lab
 
 
 async def pull(lab: Lab) -> dict[str, bool]:
     node = SimpleNamespace(name="a", address=lab.named("a").hardware.address)
     topology = SimpleNamespace(nodes=[node], installs=lambda _: True, talos_of=lambda _: "v1.14.1")
-    return dict(await pull_installers(topology, {"a": SCHEMATIC}, lab.credentials(), Patience(timeout=60)))
+    return dict(await pull_installers(topology, {"a": SCHEMATIC}, lab.credentials(), WaitOptions(timeout=60)))
 
 
 async def test_node_that_cannot_reach_the_registry_stops_the_upgrade(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -7,7 +7,7 @@ import pytest
 from components.rollout import upgrade_preflight
 from components.rollout.upgrade_preflight import UpgradePreflight
 from talos_stacks.clients.talos import NotReady, etcd
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.clients.talos.quorum import Decision
 from talos_stacks.lifecycle.talos_upgrade import disruption_budgets, interrupted
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, lab_topology
@@ -20,7 +20,7 @@ class FakeCluster:
         self.snapshots: list[str] = []
         self.interrupted_addresses: set[str] = set()
         self._can_reboot = can_reboot
-        monkeypatch.setattr(etcd, "wait_until_it_may", self._check_quorum)
+        monkeypatch.setattr(etcd, "wait_for_quorum_check", self._check_quorum)
         monkeypatch.setattr(upgrade_preflight, "pull_installers", self._pull_installers)
         monkeypatch.setattr(upgrade_preflight, "back_up_etcd", self._back_up_etcd)
         monkeypatch.setattr(interrupted, "unfinished", AsyncMock(return_value=self.interrupted_addresses))
@@ -40,7 +40,7 @@ class FakeCluster:
 async def run_preflight(drain_timeout: int = 0) -> list[str]:
     topology = lab_topology(rollout={"drain": {"timeout": drain_timeout}})
     return await UpgradePreflight(
-        topology, topology.controlplanes, {}, AsyncMock(return_value=CREDENTIALS), Patience()
+        topology, topology.controlplanes, {}, AsyncMock(return_value=CREDENTIALS), WaitOptions()
     ).run()
 
 
@@ -60,7 +60,7 @@ async def test_upgrade_starts_if_any_control_plane_can_reboot(monkeypatch):
 async def test_budget_used_up_by_an_interrupted_upgrade_does_not_block(monkeypatch):
     cluster = FakeCluster(monkeypatch, *CONTROL_PLANES)
     used_up = NotReady("node", "budgets", "default/db", "add replicas")
-    monkeypatch.setattr(disruption_budgets, "wait_until_pods_may_go", AsyncMock(side_effect=used_up))
+    monkeypatch.setattr(disruption_budgets, "wait_for_disruption_budgets", AsyncMock(side_effect=used_up))
     with pytest.raises(NotReady, match="default/db"):
         await run_preflight(drain_timeout=5)
     cluster.interrupted_addresses.add("127.0.10.22")

@@ -7,11 +7,11 @@ from typing import Any
 
 import pulumi
 
-from components.state.cert_renewal import Renewal
+from components.state.cert_renewal import CertRenewal
 from talos_stacks.lifecycle.rotation import generate
-from talos_stacks.lifecycle.rotation.spec import AUTHORITIES
+from talos_stacks.lifecycle.rotation.spec import CA_KINDS
 from talos_stacks.machinery import client_certificate, generate_secrets
-from talos_stacks.machinery.identity import end_of
+from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.pulumi_state import SIGNATURE_KEY
 
@@ -35,8 +35,8 @@ def secret(value: Any) -> dict[str, str]:
 def state(issued: datetime) -> list[dict[str, Any]]:
     """Return the state after a rotation of both CAs, with client certificates issued at that time."""
     originals = {"talosFirst": as_properties(BUNDLE.os), "kubernetesFirst": as_properties(BUNDLE.k8s)}
-    outputs = generate.made({}, {"talos": 1, "kubernetes": 1, "token": 0, "tokenFirst": "", **originals})
-    talos, kubernetes = (KeyPair(**outputs[f"{kind}Pairs"][1]) for kind in AUTHORITIES)
+    outputs = generate.generate_secrets({}, {"talos": 1, "kubernetes": 1, "token": 0, "tokenFirst": "", **originals})
+    talos, kubernetes = (KeyPair(**outputs[f"{kind}Pairs"][1]) for kind in CA_KINDS)
     client = client_certificate(talos, now=issued)
     outputs["talosClient"] = as_properties(client)
     outputs["kubernetesClient"] = as_properties(client_certificate(kubernetes, "system:masters", "admin", now=issued))
@@ -53,20 +53,20 @@ def state(issued: datetime) -> list[dict[str, Any]]:
 
 
 def test_rotated_client_certificates_are_renewed_everywhere_in_the_state() -> None:
-    renewal = Renewal()
+    renewal = CertRenewal()
     migrated = renewal.migrate(pulumi.StateMigrationArgs("urn", state(LONG_AGO)))
-    assert renewal.done and migrated is not None
+    assert renewal.has_renewed and migrated is not None
     rotated, applied = migrated.new_state
-    talos, kubernetes = (json.loads(rotated["outputs"][f"{kind}Client"]["plaintext"]) for kind in AUTHORITIES)
-    assert all(end_of(client["crt"]) > NOW + timedelta(days=364) for client in (talos, kubernetes))
+    talos, kubernetes = (json.loads(rotated["outputs"][f"{kind}Client"]["plaintext"]) for kind in CA_KINDS)
+    assert all(certificate_expiry(client["crt"]) > NOW + timedelta(days=364) for client in (talos, kubernetes))
     configuration = applied["inputs"]["clientConfiguration"]
     assert configuration["clientCertificate"] == encoded(talos["crt"])
     assert json.loads(configuration["clientKey"]["plaintext"]) == encoded(talos["key"])
 
 
 def test_fresh_certificates_are_not_renewed() -> None:
-    renewal = Renewal()
-    assert renewal.migrate(pulumi.StateMigrationArgs("urn", state(NOW))) is None and not renewal.done
+    renewal = CertRenewal()
+    assert renewal.migrate(pulumi.StateMigrationArgs("urn", state(NOW))) is None and not renewal.has_renewed
 
 
 def with_kubeconfig(ca: KeyPair) -> list[dict[str, Any]]:
@@ -95,14 +95,14 @@ def with_kubeconfig(ca: KeyPair) -> list[dict[str, Any]]:
 
 
 def test_kubeconfig_certificate_is_renewed_with_the_deployed_ca() -> None:
-    migrated = Renewal().migrate(pulumi.StateMigrationArgs("urn", with_kubeconfig(BUNDLE.k8s)))
+    migrated = CertRenewal().migrate(pulumi.StateMigrationArgs("urn", with_kubeconfig(BUNDLE.k8s)))
     assert migrated is not None
     outputs = migrated.new_state[1]["outputs"]
     certificate = json.loads(outputs["kubernetesClientConfiguration"]["plaintext"])["clientCertificate"]
-    assert end_of(base64.b64decode(certificate).decode()) > NOW + timedelta(days=364)
+    assert certificate_expiry(base64.b64decode(certificate).decode()) > NOW + timedelta(days=364)
     assert certificate in outputs["kubeconfigRaw"]["plaintext"]
 
 
 def test_kubeconfig_from_another_ca_is_not_renewed() -> None:
     other = generate_secrets("v1.6").k8s
-    assert Renewal().migrate(pulumi.StateMigrationArgs("urn", with_kubeconfig(other))) is None
+    assert CertRenewal().migrate(pulumi.StateMigrationArgs("urn", with_kubeconfig(other))) is None

@@ -7,7 +7,7 @@ from tests.components.changes.support import deployed_resources, lab_plan, read_
 def test_cluster_stays_bootstrapped_after_its_bootstrap_node_retires():
     resources = deployed_resources(lab_plan(), bootstrapped=False)
     resources[0]["outputs"] |= {"bootstrap": "machine_bootstrap"}
-    assert read_state(resources).lives
+    assert read_state(resources).is_bootstrapped
 
 
 def test_repr_of_the_state_contains_no_secret():
@@ -35,4 +35,4 @@ def test_refresh_results_mark_reverted_and_reset_nodes():
         ]
     ]
     state = read_state(resources)
-    assert state.departures == {"master-2"} and state.reset_nodes == {"cp-1"}
+    assert state.removed_kubeadm_nodes == {"master-2"} and state.reset_nodes == {"cp-1"}

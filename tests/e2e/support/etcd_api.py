@@ -4,9 +4,9 @@ import base64
 from pathlib import Path
 from typing import Any, TypedDict
 
-from talos_stacks.simulator.machine.etcd_client import Gateway, text
+from talos_stacks.simulator.machine.etcd_client import EtcdClient, to_base64
 from talos_stacks.simulator.machine.http import Client
-from talos_stacks.simulator.machine.pki import Pair, client_context
+from talos_stacks.simulator.machine.pki import CertKeyPair, client_context
 from tests.e2e.support.runner import is_stopped, signal_ready
 
 CANARIES_BEFORE_READY = 100
@@ -39,9 +39,9 @@ def talos_identity(lab_folder: Path) -> EtcdIdentity:
     return _read_identity(pki / "ca.crt", pki / "client")
 
 
-def _connect(identity: EtcdIdentity, address: str) -> Gateway:
-    pair = Pair(identity["crt"].encode(), identity["key"].encode())
-    return Gateway([address], Client(client_context(identity["ca"].encode(), pair)))
+def _connect(identity: EtcdIdentity, address: str) -> EtcdClient:
+    pair = CertKeyPair(identity["crt"].encode(), identity["key"].encode())
+    return EtcdClient([address], Client(client_context(identity["ca"].encode(), pair)))
 
 
 async def inventory(identity: EtcdIdentity, address: str, old_machines: list[str]) -> dict[str, Any]:
@@ -50,7 +50,7 @@ async def inventory(identity: EtcdIdentity, address: str, old_machines: list[str
     ``transient`` lists the keys that may disappear with ``old_machines``, which are names and addresses.
     ``unencrypted`` lists the Secrets that are stored in plaintext.
     """
-    request = {"key": text("/registry/"), "range_end": text("/registry0")}
+    request = {"key": to_base64("/registry/"), "range_end": to_base64("/registry0")}
     response = await _connect(identity, address).call("/v3/kv/range", request)
     values = {base64.b64decode(item["key"]).decode(): base64.b64decode(item["value"]) for item in response["kvs"]}
 

@@ -20,7 +20,7 @@ from typing import Any
 
 from talos_stacks.simulator import control
 from tests.e2e.support import runner
-from tests.e2e.support.rehearsal import LONGEST_RUN, UP, Rehearsal, name_of
+from tests.e2e.support.rehearsal import LONGEST_RUN, UP, Rehearsal, kind_and_name
 from tests.waiting import eventually
 
 _POLL_INTERVAL = 0.002
@@ -47,8 +47,8 @@ def _recorded_and_pending(state: bytes) -> tuple[frozenset[str], frozenset[str]]
     """Cached, because the state stays the same while the journal grows by hundreds of API calls."""
     latest = json.loads(state)["checkpoint"]["latest"] or {}
     return (
-        frozenset(name_of(resource["urn"]) for resource in latest.get("resources") or []),
-        frozenset(name_of(operation["resource"]["urn"]) for operation in latest.get("pending_operations") or []),
+        frozenset(kind_and_name(resource["urn"]) for resource in latest.get("resources") or []),
+        frozenset(kind_and_name(operation["resource"]["urn"]) for operation in latest.get("pending_operations") or []),
     )
 
 
@@ -146,7 +146,7 @@ def locks(rehearsal: Rehearsal) -> list[Path]:
 
 def orphaned_processes(rehearsal: Rehearsal) -> list[str]:
     """Return the command lines of the processes that run in the lab, except the simulator and its machines."""
-    variable = f"{control.VARIABLE}={rehearsal.run.socket}".encode()
+    variable = f"{control.SOCKET_VARIABLE}={rehearsal.run.socket}".encode()
     commands = []
     for entry in Path("/proc").iterdir():
         with suppress(OSError):  # The process has exited or belongs to another user.

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
 from talos_stacks.lifecycle.snapshots.keys import new_identity, recipient_of
-from talos_stacks.simulator.machine.kubernetes.arguments import NOTICING
+from talos_stacks.simulator.machine.kubernetes.arguments import NODE_MONITOR_ARGUMENTS
 from tests.e2e.support.etcd_api import inventory, kubeadm_identity
 from tests.e2e.support.killing import background_up, up_log
 from tests.e2e.support.kubernetes_api import pin_pods, unpin_pods
@@ -26,7 +26,9 @@ def cluster_configuration() -> Json:
         "apiVersion": "kubeadm.k8s.io/v1beta4",
         "kind": "ClusterConfiguration",
         "apiServer": {"certSANs": ["localhost", "127.0.0.1"]},
-        "controllerManager": {"extraArgs": [{"name": name, "value": value} for name, value in NOTICING.items()]},
+        "controllerManager": {
+            "extraArgs": [{"name": name, "value": value} for name, value in NODE_MONITOR_ARGUMENTS.items()]
+        },
     }
 
 

@@ -76,7 +76,7 @@ async def wait_for_missed_heartbeats(kubeconfig: str, name: str) -> None:
     async with asyncio.timeout(300):
         while True:
             with suppress(KubernetesError):
-                if any(node.name == name and not node.heard for node in await _all_nodes(kubeconfig)):
+                if any(node.name == name and not node.is_reporting for node in await _all_nodes(kubeconfig)):
                     return
             await asyncio.sleep(1)
 

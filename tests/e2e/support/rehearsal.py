@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from talos_stacks.simulator import control, lifecycle
-from talos_stacks.simulator.exec import entering
+from talos_stacks.simulator.exec import wrap_command
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
 from tests.checkout import ROOT
@@ -90,7 +90,7 @@ class Rehearsal:
             lifecycle.start(self.run, read(self.stack, self.project), print)
 
     @contextmanager
-    def living(self) -> Iterator["Rehearsal"]:
+    def deployed(self) -> Iterator["Rehearsal"]:
         """Start the lab, deploy the foundation and the cluster, and stop the lab when the block ends."""
         self.start()
         try:
@@ -108,7 +108,7 @@ class Rehearsal:
 
     def pulumi(self, *arguments: str, fails: bool = False) -> str:
         """Run Pulumi in the lab and return its output. It must succeed, or fail if ``fails`` is set."""
-        result = self.ended(*self.engine, *arguments)
+        result = self.execute(*self.engine, *arguments)
         output = result.stdout + result.stderr
         assert bool(result.returncode) is fails, (
             f"pulumi {' '.join(arguments)} exited with {result.returncode}:\n{output}"
@@ -117,16 +117,16 @@ class Rehearsal:
 
     def command(self, *command: str, fails: bool = False) -> str:
         """Run a command in the lab and return its standard output. With ``fails``, expect and include errors."""
-        result = self.ended(*command)
+        result = self.execute(*command)
         assert bool(result.returncode) is fails, (
             f"{' '.join(command)} exited with {result.returncode}:\n{result.stdout}{result.stderr}"
         )
         return result.stdout + (result.stderr if fails else "")
 
-    def ended(self, *command: str, stdin: str | None = None) -> "subprocess.CompletedProcess[str]":
+    def execute(self, *command: str, stdin: str | None = None) -> "subprocess.CompletedProcess[str]":
         """Run a command in the lab and return its result. This is `talos-stacks-lab run` without the start-up time."""
         return subprocess.run(
-            entering(self.run, command),
+            wrap_command(self.run, command),
             cwd=CHECKOUT,
             env=self.run.environment() | ENVIRONMENT,
             input=stdin,
@@ -139,7 +139,7 @@ class Rehearsal:
     def spawn(self, *command: str, **options: Any) -> "subprocess.Popen[Any]":
         """Start a command in the lab, with options for ``subprocess.Popen``."""
         environment = self.run.environment() | ENVIRONMENT
-        return subprocess.Popen(entering(self.run, command), cwd=CHECKOUT, env=environment, **options)
+        return subprocess.Popen(wrap_command(self.run, command), cwd=CHECKOUT, env=environment, **options)
 
     def cli(self, *arguments: str, fails: bool = False, stack: str = "") -> str:
         """Run ``talos-stacks`` on this project through ``command``, by default on this stack."""
@@ -147,14 +147,14 @@ class Rehearsal:
 
     def cli_result(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
         """Run ``talos-stacks`` on this stack and return its result."""
-        return self.ended(*self._cli_command(arguments, self.stack))
+        return self.execute(*self._cli_command(arguments, self.stack))
 
     def _cli_command(self, arguments: tuple[str, ...], stack: str) -> list[str]:
         return [sys.executable, "-m", "talos_stacks.cli", *arguments, "--project", str(self.project), "--stack", stack]
 
     def call(self, function: LabFunction, *arguments: Any) -> Any:
         """Run a function in the lab's network and return its result."""
-        result = self.ended(*_runner_command(function), stdin=json.dumps(arguments))
+        result = self.execute(*_runner_command(function), stdin=json.dumps(arguments))
         assert result.returncode == 0, f"{function.__name__} failed:\n{result.stderr}"
         return json.loads(result.stdout)
 
@@ -183,7 +183,9 @@ class Rehearsal:
         """Run a preview, and return the operation for each resource that would change, by ``Kind name``."""
         output = self.pulumi("preview", "--json", "--non-interactive", *arguments)
         steps = first_json(output)["steps"]
-        return {name_of(step["urn"]): step["op"] for step in steps if step["op"] not in {"same", "refresh", "read"}}
+        return {
+            kind_and_name(step["urn"]): step["op"] for step in steps if step["op"] not in {"same", "refresh", "read"}
+        }
 
     def node(self, name: str) -> Json:
         """Return a node of the stack file."""
@@ -200,7 +202,7 @@ class Rehearsal:
             resource for resource in self.state(show_secrets=True) if resource["type"].endswith(":ConfigurationApply")
         )
         return {
-            name_of(resource["urn"]).split()[1]: json.loads(
+            kind_and_name(resource["urn"]).split()[1]: json.loads(
                 resource["inputs"]["machineConfigurationInput"]["plaintext"]
             )
             for resource in applied
@@ -226,7 +228,7 @@ class Rehearsal:
 
     def machines(self) -> dict[str, Json]:
         """Return the simulator's description of each machine, by name."""
-        return {machine["name"]: machine for machine in control.machines(at=self.run.socket)}
+        return {machine["name"]: machine for machine in control.list_machines(at=self.run.socket)}
 
     def machines_with(self, event: str, since: int = 0) -> list[str]:
         """Return the machine of each event of one kind, in order, after the first ``since`` journal entries."""
@@ -244,7 +246,7 @@ class Rehearsal:
 
     def fault(self, machine: str, name: str, **arguments: float) -> None:
         """Inject a fault."""
-        control.fault(machine, name, arguments, at=self.run.socket)
+        control.inject_fault(machine, name, arguments, at=self.run.socket)
 
     def clear(self, machine: str, name: str) -> None:
         """Remove a fault."""
@@ -252,9 +254,9 @@ class Rehearsal:
 
     def power(self, machine: str, state: str) -> None:
         """Turn a machine ``on`` or ``off``, or ``cycle`` its power."""
-        control.power(machine, state, at=self.run.socket)
+        control.set_power(machine, state, at=self.run.socket)
 
-    def printed(self) -> Iterator[tuple[str, str]]:
+    def text_files(self) -> Iterator[tuple[str, str]]:
         """Yield the path and text of the lab's log, JSON and text files."""
         for file in sorted(self.run.folder.rglob("*")):
             if file.is_file() and file.suffix in {".log", ".jsonl", ".json", ".txt"} and "home" not in file.parts:
@@ -270,7 +272,7 @@ def _runner_command(function: LabFunction) -> list[str]:
     return [sys.executable, "-m", runner.__name__, function.__module__, function.__name__]
 
 
-def of_stack(name: str) -> Json:
+def example_topology(name: str) -> Json:
     """Return the topology of an example stack."""
     return yaml.safe_load((CHECKOUT / f"Pulumi.{name}.yaml").read_text())["config"]["talos-stacks:cluster"]
 
@@ -280,7 +282,7 @@ def first_json(output: str) -> Json:
     return json.JSONDecoder().raw_decode(output, output.index("{"))[0]
 
 
-def name_of(urn: str) -> str:
+def kind_and_name(urn: str) -> str:
     """Return ``Kind name`` of a URN."""
     kind, name = urn.split("::")[-2:]
     return f"{kind.split(':')[-1]} {name}"

@@ -42,7 +42,7 @@ _PLATFORMS: dict[str, dict[str, Any]] = {
 """For each platform: its settings, the settings of each node, and the manifest folders that it needs."""
 
 
-def small(kind: str) -> Any:
+def small_cluster(kind: str) -> Any:
     """Return the topology of the minimal cluster on a platform."""
     assert kind in _PLATFORMS, f"the parity tests do not cover {kind}; add it to tests/e2e/support/small.py"
     settings, cluster = copy.deepcopy(_PLATFORMS[kind]), copy.deepcopy(_CLUSTER)

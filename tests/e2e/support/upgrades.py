@@ -27,7 +27,7 @@ def cluster_on(talos: str, folder: Path) -> Iterator[Rehearsal]:
     del rehearsal.topology["network"]["vip"]
     add_load_balancer(rehearsal)
     rehearsal.save()
-    with rehearsal.living():
+    with rehearsal.deployed():
         yield rehearsal
 
 

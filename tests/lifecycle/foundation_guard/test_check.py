@@ -6,9 +6,9 @@ import httpx
 import pytest
 
 from talos_stacks.clients.scaleway import Client
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.foundation_guard import check
-from talos_stacks.lifecycle.foundation_guard.spec import marks_of
+from talos_stacks.lifecycle.foundation_guard.spec import tags_for_stack
 from talos_stacks.lifecycle.provider.resources.base import Call
 from talos_stacks.lifecycle.provider.resources.guard import GuardResource
 
@@ -38,12 +38,12 @@ async def test_guard_names_stacks_with_tagged_addresses(fake_api: FakeApi) -> No
 
     def handler(request: httpx.Request) -> httpx.Response:
         urls.append(request.url)
-        addresses = [{"tags": list(marks_of(stack))} for stack in ("shop", "blog", "shop")]
+        addresses = [{"tags": list(tags_for_stack(stack))} for stack in ("shop", "blog", "shop")]
         return httpx.Response(200, json={"ips": addresses, "total_count": 3})
 
     fake_api(handler)
-    with pytest.raises(Refused) as caught:
-        await check.nobody_stands_on(NETWORK, {"secretKey": "not-to-be-shown"})
+    with pytest.raises(OperationError) as caught:
+        await check.require_unused_network(NETWORK, {"secretKey": "not-to-be-shown"})
     assert str(caught.value) == (
         f"private network {NETWORK} is still used by stack blog (1 address) and stack shop (2 addresses); nothing was"
         " deleted. Destroy that stack first: `talos-stacks destroy --stack blog`"
@@ -55,17 +55,17 @@ async def test_guard_names_stacks_with_tagged_addresses(fake_api: FakeApi) -> No
 
 async def test_guard_allows_deleting_unused_network(fake_api: FakeApi) -> None:
     fake_api(lambda _: httpx.Response(200, json={"ips": [], "total_count": 0}))
-    await check.nobody_stands_on(NETWORK, {"secretKey": "k"})
+    await check.require_unused_network(NETWORK, {"secretKey": "k"})
 
 
 async def test_gateway_can_be_added_but_not_removed_while_in_use(fake_api: FakeApi) -> None:
-    addresses = [{"tags": list(marks_of("shop"))}]
+    addresses = [{"tags": list(tags_for_stack("shop"))}]
     fake_api(lambda _: httpx.Response(200, json={"ips": addresses, "total_count": len(addresses)}))
     guard, call = GuardResource(), Call(lambda: None, lambda _: None, {"secretKey": "k"})  # type: ignore[arg-type,return-value]
     without, with_one = {"network": NETWORK}, {"network": NETWORK, "gateway": "fr-par-1/g"}
     assert guard.diff(with_one, without).diffs == ["gateway"] and not guard.diff(with_one, with_one).changes
     await guard.update(without, with_one, call)
-    with pytest.raises(Refused, match=r"private network .* is still used by stack shop"):
+    with pytest.raises(OperationError, match=r"private network .* is still used by stack shop"):
         await guard.update(with_one, without, call)
     addresses.clear()
     await guard.update(with_one, without, call)
@@ -73,5 +73,5 @@ async def test_gateway_can_be_added_but_not_removed_while_in_use(fake_api: FakeA
 
 async def test_guard_blocks_deletion_if_the_lookup_fails(fake_api: FakeApi) -> None:
     fake_api(lambda _: httpx.Response(403, json={"message": "insufficient permissions"}))
-    with pytest.raises(Refused, match=r"^cannot check whether a cluster uses the foundation: Scaleway: insuff"):
-        await check.nobody_stands_on(NETWORK, {"secretKey": "k"})
+    with pytest.raises(OperationError, match=r"^cannot check whether a cluster uses the foundation: Scaleway: insuff"):
+        await check.require_unused_network(NETWORK, {"secretKey": "k"})

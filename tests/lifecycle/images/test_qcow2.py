@@ -4,7 +4,7 @@ import struct
 
 import pytest
 
-from talos_stacks.lifecycle.images.qcow2 import HEAD, fault
+from talos_stacks.lifecycle.images.qcow2 import HEADER_BYTES, import_problem
 from talos_stacks.simulator.images import FORMATS
 
 GB = 10**9
@@ -18,16 +18,16 @@ def changed(offset: int, form: str, value: int) -> bytes:
 
 
 def test_image_factory_qcow2_is_accepted() -> None:
-    assert fault(GOOD, 20 * GB) == ""
-    assert fault(changed(4, "I", 2), 20 * GB) == ""
+    assert import_problem(GOOD, 20 * GB) == ""
+    assert import_problem(changed(4, "I", 2), 20 * GB) == ""
 
 
 @pytest.mark.parametrize(
     ("head", "expected"),
     [
-        (FORMATS["raw"]()[:HEAD], "is a raw disk, but only qcow2 can be imported"),
+        (FORMATS["raw"]()[:HEADER_BYTES], "is a raw disk, but only qcow2 can be imported"),
         (FORMATS["raw.xz"](), "is compressed with xz, but only qcow2 can be imported"),
-        (FORMATS["raw.zst"]()[:HEAD], "is compressed with zstd, but only qcow2 can be imported"),
+        (FORMATS["raw.zst"]()[:HEADER_BYTES], "is compressed with zstd, but only qcow2 can be imported"),
         (b"\x1f\x8b\x08", "is compressed with gzip, but only qcow2 can be imported"),
         (b"KDMV\x01", "is a VMware disk, but only qcow2 can be imported"),
         (b"\n<!DOCTYPE html>", "is a web page, but only qcow2 can be imported"),
@@ -46,4 +46,4 @@ def test_image_factory_qcow2_is_accepted() -> None:
     ],
 )
 def test_each_problem_is_described(head: bytes, expected: str) -> None:
-    assert fault(head, 20 * GB) == expected
+    assert import_problem(head, 20 * GB) == expected

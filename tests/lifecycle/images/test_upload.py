@@ -9,16 +9,16 @@ from typing import Any
 import pytest
 
 from talos_stacks.clients.talos import polling
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.images.spec import ImageFile
 from talos_stacks.lifecycle.images.upload import remove, upload
-from talos_stacks.simulator.images import FORMATS, image
+from talos_stacks.simulator.images import FORMATS, build_image
 from tests.lifecycle.snapshots.files import Bucket, bucket
-from tests.serving import served
+from tests.serving import serve_in_thread
 
 KEYS = {"accessKey": "SCWXXXXXXXXXXXXXXXXX@project", "secretKey": "not-to-be-shown"}
 NAME = "talos.qcow2"
-IMAGE = (image("scaleway-amd64.qcow2") or b"") + bytes(12 << 20)  # large enough for a multipart upload
+IMAGE = (build_image("scaleway-amd64.qcow2") or b"") + bytes(12 << 20)  # large enough for a multipart upload
 
 
 class Server(ThreadingHTTPServer):
@@ -73,7 +73,7 @@ class Handler(BaseHTTPRequestHandler):
 @pytest.fixture
 def factory() -> Iterator[Server]:
     server = Server()
-    with served(server):
+    with serve_in_thread(server):
         yield server
 
 
@@ -107,7 +107,7 @@ async def test_image_is_uploaded_once_with_its_checksum(factory: Server, storage
 
 
 async def test_upload_reports_progress(factory: Server, storage: Bucket, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(polling, "SAY_EVERY", 0.01)
+    monkeypatch.setattr(polling, "HEARTBEAT_INTERVAL", 0.01)
     factory.resume.clear()
     messages: list[str] = []
 
@@ -129,7 +129,7 @@ async def test_file_with_wrong_size_is_uploaded_again(factory: Server, storage: 
 
 async def test_wrong_format_is_rejected_before_the_upload(factory: Server, storage: Bucket) -> None:
     factory.content = FORMATS["raw.zst"]()
-    with pytest.raises(Refused) as error:
+    with pytest.raises(OperationError) as error:
         await upload(file(factory, storage), KEYS, print)
     expected = f"{factory.url} is compressed with zstd, but only qcow2 can be imported; nothing was uploaded"
     assert str(error.value) == expected
@@ -138,7 +138,7 @@ async def test_wrong_format_is_rejected_before_the_upload(factory: Server, stora
 
 async def test_broken_download_leaves_no_file(factory: Server, storage: Bucket) -> None:
     factory.breaks = 8 << 20
-    with pytest.raises(Refused, match="run the same command again to retry"):
+    with pytest.raises(OperationError, match="run the same command again to retry"):
         await upload(file(factory, storage), KEYS, print)
     assert not storage.objects
     factory.breaks = None
@@ -148,7 +148,7 @@ async def test_broken_download_leaves_no_file(factory: Server, storage: Bucket) 
 
 async def test_bucket_error_is_one_line_without_the_key(factory: Server, storage: Bucket) -> None:
     storage.refuses = True
-    with pytest.raises(Refused, match=f"^s3://images/{NAME}: ") as error:
+    with pytest.raises(OperationError, match=f"^s3://images/{NAME}: ") as error:
         await upload(file(factory, storage), KEYS, print)
     assert KEYS["secretKey"] not in str(error.value) and "\n" not in str(error.value)
 

@@ -7,9 +7,9 @@ import pytest
 
 from talos_stacks.clients.openstack import Cloud, CloudError, Session
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos.polling import Pace, Patience
-from talos_stacks.lifecycle.errors import Refused
-from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import Place
+from talos_stacks.clients.talos.polling import Backoff, WaitOptions
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server
 from talos_stacks.lifecycle.node.spec import Machine
 from tests.clients.talos.test_conditions import ONE_POLL
@@ -42,9 +42,12 @@ def server_of(config: str, identity: str = ID, address: str = ADDRESS) -> Server
     return Server(Session(Cloud.of(config)), identity, address)
 
 
-def network_of(config: str, server: str = ID, pace: Pace | None = None) -> Place:
-    return Place(
-        Session(Cloud.of(config)), Machine("master-1", ADDRESS), server, Patience(timeout=60, pace=pace or Pace())
+def network_of(config: str, server: str = ID, backoff: Backoff | None = None) -> ServerNetwork:
+    return ServerNetwork(
+        Session(Cloud.of(config)),
+        Machine("master-1", ADDRESS),
+        server,
+        WaitOptions(timeout=60, backoff=backoff or Backoff()),
     )
 
 
@@ -58,9 +61,9 @@ async def test_server_is_stopped_once_and_not_deleted(folder: Path) -> None:
     old = OldMachine()
     async with cloud(folder, {ID: old}, old.stop) as (config, requests):
         server = server_of(config)
-        assert await server.life() == "the server is ACTIVE"
+        assert await server.running_evidence() == "the server is ACTIVE"
         await server.stop()
-        assert await server.life() == ""
+        assert await server.running_evidence() == ""
         await server.stop()
     changes = [(request.path, request.body) for request in requests if request.method != "GET"][1:]
     assert changes == [(f"/compute/v2.1/servers/{ID}/action", b'{"os-stop":null}')]
@@ -69,7 +72,9 @@ async def test_server_is_stopped_once_and_not_deleted(folder: Path) -> None:
 async def test_server_with_another_address_is_not_stopped(folder: Path) -> None:
     old = OldMachine()
     async with cloud(folder, {ID: old}, old.stop) as (config, _):
-        with pytest.raises(Refused, match=r"has 10\.0\.0\.11, not 10\.0\.0\.12: it is a different machine and was not"):
+        with pytest.raises(
+            OperationError, match=r"has 10\.0\.0\.11, not 10\.0\.0\.12: it is a different machine and was not"
+        ):
             await server_of(config, address="10.0.0.12").stop()
         with pytest.raises(CloudError, match=r"OpenStack has no server 0{32} in the region RegionOne"):
             await server_of(config, "0" * 32).stop()
@@ -85,7 +90,7 @@ async def test_openstack_errors_do_not_show_the_secret(folder: Path) -> None:
         with pytest.raises(CloudError, match=r"failed to log in: The request .* requires authentication"):
             await server_of(config).stop()
     with pytest.raises(CloudError, match=r"OpenStack at 127\.0\.0\.1: ") as caught:
-        await server_of(config).life()
+        await server_of(config).running_evidence()
     assert "hunter2" not in str(caught.value) + repr(Cloud.of(config))
 
 
@@ -93,9 +98,9 @@ async def test_expired_token_is_renewed(folder: Path) -> None:
     old = OldMachine()
     async with cloud(folder, {ID: old}, old.stop) as (config, requests):
         server = server_of(config)
-        await server.life()
+        await server.running_evidence()
         server._session._token = "expired"
-        assert await server.life() == "the server is ACTIVE"
+        assert await server.running_evidence() == "the server is ACTIVE"
         assert [request.path for request in requests].count("/v3/auth/tokens") == 2
 
 
@@ -125,7 +130,7 @@ async def test_port_created_with_its_server_cannot_be_reused(folder: Path) -> No
     old, things = OldMachine(), server_resources(ID, PORT, ADDRESS, made_with=ID)
     async with cloud(folder, {ID: old}, old.stop, things, subnet=SUBNET, ports={ADDRESS: PORT}) as (config, _):
         with pytest.raises(
-            Refused, match=rf"port {PORT} does not exist: .*remove `port` from the node with the address"
+            OperationError, match=rf"port {PORT} does not exist: .*remove `port` from the node with the address"
         ):
             await network_of(config).free_address()
 

@@ -12,22 +12,22 @@ import pytest
 
 from talos_stacks.clients.kubernetes import DrainError, Node
 from talos_stacks.clients.talos import Client, Credentials, etcd
-from talos_stacks.clients.talos.cluster import wait_member, wait_others, wait_to_join
+from talos_stacks.clients.talos.cluster import wait_for_member, wait_for_other_control_planes, wait_to_join
 from talos_stacks.clients.talos.errors import NotReady
-from talos_stacks.clients.talos.kubeadm import Access
-from talos_stacks.clients.talos.members import Etcd
-from talos_stacks.clients.talos.polling import Patience
-from talos_stacks.lifecycle.errors import Refused
-from talos_stacks.lifecycle.kubeadm_removal.run import depart, is_back
-from talos_stacks.lifecycle.kubeadm_removal.spec import Departure
+from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
+from talos_stacks.clients.talos.members import EtcdCluster
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.kubeadm_removal.run import is_back, remove_kubeadm_machine
+from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, Machine
-from talos_stacks.lifecycle.node_removal.run import end
+from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider import refresh
-from talos_stacks.lifecycle.snapshots.create import take
+from talos_stacks.lifecycle.snapshots.create import take_snapshot
 from talos_stacks.lifecycle.snapshots.keys import new_identity, recipient_of
-from talos_stacks.lifecycle.snapshots.storage import Place
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import client_certificate
 from tests.lifecycle.kubeadm_removal.fake_openstack import cloud
 from tests.lifecycle.stuck import stuck_on
@@ -45,15 +45,17 @@ def machines(lab: Lab) -> tuple[KubeadmMachine, ...]:
 def credentials(lab: Lab) -> Credentials:
     secrets, admin = lab.secrets, client_certificate(lab.secrets.os)
     pems = (pem.encode() for pair in (secrets.etcd, secrets.k8s) for pem in (pair.crt, pair.key))
-    return Credentials(*(pem.encode() for pem in (secrets.os.crt, admin.crt, admin.key)), kubeadm=Access.of(*pems))
+    return Credentials(
+        *(pem.encode() for pem in (secrets.os.crt, admin.crt, admin.key)), kubeadm=KubeadmCredentials.of(*pems)
+    )
 
 
-def removal(lab: Lab, name: str, **settings: Any) -> Departure:
+def removal(lab: Lab, name: str, **settings: Any) -> KubeadmRemoval:
     control_planes = machines(lab)
     machine = next(node for node in control_planes if node.name == name)
     others = tuple(node for node in control_planes if node != machine)
     arguments = {"successor": others[0], "timeout": 30.0, "drain_timeout": 5.0, "go_on_undrained": False, **settings}
-    return Departure(machine, True, others, **arguments)
+    return KubeadmRemoval(machine, True, others, **arguments)
 
 
 async def rejoin(lab: Lab, name: str) -> None:
@@ -66,12 +68,12 @@ async def rejoin(lab: Lab, name: str) -> None:
 
 
 async def test_members_are_read_without_the_talos_api(cluster: Lab) -> None:
-    async with Patience().fleet(credentials(cluster)) as fleet:
-        members = Etcd.of(await etcd.views(fleet, machines(cluster)))
-        assert sorted(member.name for member in members.seats if member.up) == list(PLANES)
+    async with WaitOptions().client_pool(credentials(cluster)) as client_pool:
+        members = EtcdCluster.of(await etcd.views(client_pool, machines(cluster)))
+        assert sorted(member.name for member in members.members if member.up) == list(PLANES)
         assert len(members.voters) == 3 and [*members.doubts()] == []
-        assert sum(view.leads for view in members.views) == 1
-        client = await fleet.client(machines(cluster)[0])
+        assert sum(view.is_leader for view in members.views) == 1
+        client = await client_pool.client(machines(cluster)[0])
         snapshot = b"".join([chunk async for chunk in client.etcd_snapshot()])
         assert len(snapshot) % 512 == 32, "a database and its hash"
 
@@ -87,11 +89,11 @@ async def test_successors_with_same_address_are_not_mistaken_for_members(
     cluster: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     without_talos(monkeypatch)
-    old, creds, patience = machines(cluster), credentials(cluster), Patience(timeout=20)
+    old, creds, wait_options = machines(cluster), credentials(cluster), WaitOptions(timeout=20)
     new = [Machine(machine.name, machine.address) for machine in old]
-    await wait_others(new[0], new, creds, patience=patience, leaving=old)
-    place, recipients = Place("kept", tmp_path), [recipient_of(new_identity())]
-    assert (await take("old", [*new, *old], creds, place, recipients, patience=patience)).size
+    await wait_for_other_control_planes(new[0], new, creds, wait_options=wait_options, leaving=old)
+    place, recipients = SnapshotStorage("kept", tmp_path), [recipient_of(new_identity())]
+    assert (await take_snapshot("old", [*new, *old], creds, place, recipients, wait_options=wait_options)).size
 
 
 async def test_node_reverted_to_kubeadm_is_detected_and_not_reset(
@@ -103,14 +105,14 @@ async def test_node_reverted_to_kubeadm_is_detected_and_not_reset(
     assert await is_back(removed, creds) is False, "the Node belongs to the successor"
     without_talos(monkeypatch)
     assert await refresh.membership(membership, creds) == {"stage": "kubeadm"}
-    await end(membership, creds, messages.append)
+    await remove_node(membership, creds, messages.append)
     assert "skipped, because it runs" in messages[-1] and not cluster.events("etcd-left")
     assert await is_back(removed, creds) is True
 
 
 async def test_control_plane_leaves_etcd_only_after_power_off(cluster: Lab) -> None:
     messages: list[str] = []
-    task = asyncio.create_task(depart(removal(cluster, "cp3"), credentials(cluster), messages.append))
+    task = asyncio.create_task(remove_kubeadm_machine(removal(cluster, "cp3"), credentials(cluster), messages.append))
     await until(
         lambda: task.done() or any("ready for shutdown: power it off" in line for line in messages), "the request"
     )
@@ -121,11 +123,14 @@ async def test_control_plane_leaves_etcd_only_after_power_off(cluster: Lab) -> N
     await cluster.named("cp3").power_off()
     with stuck_on("cp3 is not up"), pytest.raises(NotReady, match=r"cp3 is not up.*etcdctl member remove"):
         await wait_to_join(
-            KubeadmMachine("cp4", "127.0.0.1"), machines(cluster), credentials(cluster), patience=Patience(timeout=6)
+            KubeadmMachine("cp4", "127.0.0.1"),
+            machines(cluster),
+            credentials(cluster),
+            wait_options=WaitOptions(timeout=6),
         )
-    await depart(removal(cluster, "cp3"), credentials(cluster), messages.append)
-    async with Patience().fleet(credentials(cluster)) as fleet:
-        views = await etcd.views(fleet, machines(cluster))
+    await remove_kubeadm_machine(removal(cluster, "cp3"), credentials(cluster), messages.append)
+    async with WaitOptions().client_pool(credentials(cluster)) as client_pool:
+        views = await etcd.views(client_pool, machines(cluster))
     assert [view.name for view in views] == ["cp1", "cp2"], "a removed machine is no longer listed"
     assert await is_back(removal(cluster, "cp3"), credentials(cluster)) is False
     await rejoin(cluster, "cp3")
@@ -138,27 +143,29 @@ async def test_openstack_server_is_stopped_automatically(
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
     server, messages, machine = "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11", list[str](), cluster.named("cp3")
     async with cloud(tmp_path, {server: machine}, lambda _: machine.power_off()) as (config, _):
-        await depart(removal(cluster, "cp3", server=server), credentials(cluster), messages.append, config)
+        await remove_kubeadm_machine(
+            removal(cluster, "cp3", server=server), credentials(cluster), messages.append, config
+        )
     assert any("stopping its server" in line for line in messages)
     assert not any("power it off" in line for line in messages)
-    async with Patience().fleet(credentials(cluster)) as fleet:
-        assert [view.name for view in await etcd.views(fleet, machines(cluster))] == ["cp1", "cp2"]
+    async with WaitOptions().client_pool(credentials(cluster)) as client_pool:
+        assert [view.name for view in await etcd.views(client_pool, machines(cluster))] == ["cp1", "cp2"]
     await rejoin(cluster, "cp3")
 
 
 async def test_machine_that_stays_on_keeps_its_etcd_member(cluster: Lab) -> None:
     expected = "for the machine to be powered off; last seen: etcd accepts connections; power it off"
-    with stuck_on("etcd accepts connections"), pytest.raises(Refused, match=expected):
-        await depart(removal(cluster, "cp2", timeout=6.0), credentials(cluster), lambda _: None)
-    async with Patience().fleet(credentials(cluster)) as fleet:
-        assert len(Etcd.of(await etcd.views(fleet, machines(cluster))).voters) == 3
+    with stuck_on("etcd accepts connections"), pytest.raises(OperationError, match=expected):
+        await remove_kubeadm_machine(removal(cluster, "cp2", timeout=6.0), credentials(cluster), lambda _: None)
+    async with WaitOptions().client_pool(credentials(cluster)) as client_pool:
+        assert len(EtcdCluster.of(await etcd.views(client_pool, machines(cluster))).voters) == 3
 
 
 async def test_removal_is_blocked_while_another_member_is_down(cluster: Lab) -> None:
     messages: list[str] = []
     await cluster.named("cp1").power_off()
-    with stuck_on("cp1 is not up"), pytest.raises(Refused, match="cp1"):
-        await depart(removal(cluster, "cp2", timeout=6.0), credentials(cluster), messages.append)
+    with stuck_on("cp1 is not up"), pytest.raises(OperationError, match="cp1"):
+        await remove_kubeadm_machine(removal(cluster, "cp2", timeout=6.0), credentials(cluster), messages.append)
     assert not any("power it off" in line for line in messages)
     await cluster.named("cp1").power_on()
     await until(lambda: (cluster.named("cp1").describe()["etcd"] or {}).get("healthy"), "etcd to be healthy")
@@ -167,16 +174,18 @@ async def test_removal_is_blocked_while_another_member_is_down(cluster: Lab) -> 
 async def test_removal_waits_for_the_successors_node(cluster: Lab) -> None:
     absent = Machine("cp-9", "192.0.2.9")
     expected = r"cp-9 .*waited .* for the successor to accept pods; last seen: its Node is not registered"
-    with stuck_on("its Node is not registered"), pytest.raises(Refused, match=expected):
-        await depart(removal(cluster, "cp2", timeout=6.0, successor=absent), credentials(cluster), lambda _: None)
+    with stuck_on("its Node is not registered"), pytest.raises(OperationError, match=expected):
+        await remove_kubeadm_machine(
+            removal(cluster, "cp2", timeout=6.0, successor=absent), credentials(cluster), lambda _: None
+        )
 
 
 async def test_blocked_drain_names_the_pods_and_uncordons(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     leaving, messages = removal(cluster, "cp2", timeout=10.0), list[str]()
 
     async def node() -> Node | None:
-        async with Patience().fleet(credentials(cluster)) as fleet:
-            return await MachineNode(leaving, fleet, Patience(report=messages.append)).read()
+        async with WaitOptions().client_pool(credentials(cluster)) as client_pool:
+            return await MachineNode(leaving, client_pool, WaitOptions(report=messages.append)).read()
 
     async def drain(*_: object, **__: object) -> None:
         assert (current := await node()) and current.unschedulable
@@ -184,16 +193,16 @@ async def test_blocked_drain_names_the_pods_and_uncordons(cluster: Lab, monkeypa
 
     monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.drain", drain)
     with pytest.raises(
-        Refused, match=r"shop/database-0: the disruption budget database needs .*relax the PodDisruption"
+        OperationError, match=r"shop/database-0: the disruption budget database needs .*relax the PodDisruption"
     ):
-        await depart(leaving, credentials(cluster), messages.append)
+        await remove_kubeadm_machine(leaving, credentials(cluster), messages.append)
     assert (current := await node()) and not current.unschedulable
     assert not any("power it off" in line for line in messages)
 
 
 async def test_removal_is_blocked_while_new_member_is_a_learner(cluster: Lab) -> None:
     await cluster.named("cp3").power_off()
-    await depart(removal(cluster, "cp3"), credentials(cluster), lambda _: None)
+    await remove_kubeadm_machine(removal(cluster, "cp3"), credentials(cluster), lambda _: None)
     cluster.faults.set("cp3", "etcd-behind")
     added = len(cluster.events("etcd-member-added", "cp3"))
     joins = asyncio.create_task(rejoin(cluster, "cp3"))
@@ -201,17 +210,17 @@ async def test_removal_is_blocked_while_new_member_is_a_learner(cluster: Lab) ->
         await until(lambda: len(cluster.events("etcd-member-added", "cp3")) > added, "a learner")
         new = Machine("cp3", cluster.named("cp3").hardware.address)
         with stuck_on("still a learner"), pytest.raises(NotReady, match=r"still a learner; .*logs etcd"):
-            await wait_member(new, [new], credentials(cluster), patience=Patience(timeout=8))
+            await wait_for_member(new, [new], credentials(cluster), wait_options=WaitOptions(timeout=8))
         cluster.faults.set("cp3", "etcd-slow", stalls=1)
         with pytest.raises(NotReady, match=r"to be up and voting before another joins; last seen: cp3 is not up"):
             await wait_to_join(
                 KubeadmMachine("cp4", "127.0.0.1"),
                 machines(cluster),
                 credentials(cluster),
-                patience=Patience(timeout=6),
+                wait_options=WaitOptions(timeout=6),
             )
-        with pytest.raises(Refused, match=r"cp3 is (still a learner|unknown: etcd does not respond)"):
-            await depart(removal(cluster, "cp2", timeout=6.0), credentials(cluster), lambda _: None)
+        with pytest.raises(OperationError, match=r"cp3 is (still a learner|unknown: etcd does not respond)"):
+            await remove_kubeadm_machine(removal(cluster, "cp2", timeout=6.0), credentials(cluster), lambda _: None)
     finally:
         cluster.faults.clear("cp3", None)
     await joins

@@ -8,10 +8,10 @@ import pytest
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos.polling import Patience
-from talos_stacks.clients.talos.pool import Fleet
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.kubeadm_removal import verify
-from talos_stacks.lifecycle.kubeadm_removal.verify import serves_alike
+from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, Machine
 from tests.clients.talos.test_conditions import ONE_POLL
 
@@ -52,11 +52,11 @@ async def run_check(monkeypatch: pytest.MonkeyPatch, new: Server) -> dict[str, s
     async def opened(machine: Machine) -> Any:
         yield cast(Client, servers[machine])
 
-    async def client(fleet: Fleet, machine: Machine) -> Any:
+    async def client(client_pool: ClientPool, machine: Machine) -> Any:
         return opened(machine)
 
     monkeypatch.setattr(verify, "_client", client)
-    await serves_alike(OLD, NEW, cast(Fleet, None), Patience(timeout=60, pace=ONE_POLL))
+    await wait_until_interoperable(OLD, NEW, cast(ClientPool, None), WaitOptions(timeout=60, backoff=ONE_POLL))
     return new.etcd
 
 

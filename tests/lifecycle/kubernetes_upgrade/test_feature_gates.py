@@ -31,7 +31,7 @@ def test_gate_that_still_exists_is_accepted(gate: str) -> None:
 
 def test_gates_of_a_kubelet_document_are_checked() -> None:
     (argument,) = arguments("kind: KubeletConfig\nconfig: {featureGates: {MemoryManager: true}}\n")
-    assert (argument.component, argument.name, argument.place) == (
+    assert (argument.component, argument.name, argument.path) == (
         "kubelet",
         "MemoryManager",
         "config.featureGates.MemoryManager",

@@ -11,9 +11,9 @@ import pytest
 
 from talos_stacks.clients import kubernetes, talos
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, CONTROL_PLANE, KUBELET, images
-from talos_stacks.lifecycle.errors import Refused
-from talos_stacks.lifecycle.kubernetes_upgrade.run import bring
-from talos_stacks.lifecycle.kubernetes_upgrade.spec import Kubernetes, Member, changed
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
+from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages, changed
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
@@ -39,14 +39,16 @@ class KubernetesUpgrade:
         self.lab = lab
         self.version = version or f"v1.35.{next(_patches)}"
         self.messages: list[str] = []
-        self.kubernetes = Kubernetes(self.version, tuple(map(self._member, MACHINES)), timeout, living=True)
+        self.kubernetes = KubernetesTarget(
+            self.version, tuple(map(self._member, MACHINES)), timeout, cluster_exists=True
+        )
         self.changes: list[tuple[str, str]] = []
 
-    def _member(self, name: str) -> Member:
+    def _member(self, name: str) -> NodeImages:
         components = COMPONENTS if name in PLANES else (KUBELET,)
         images = {component.name: f"registry.k8s.io/{component.name}:{self.version}" for component in components}
         images["kubelet"] = f"ghcr.io/siderolabs/kubelet:{self.version}"
-        return Member(Machine(name, self.lab.named(name).hardware.address), name in PLANES, images)
+        return NodeImages(Machine(name, self.lab.named(name).hardware.address), name in PLANES, images)
 
     async def run(self, *, adopt: bool = False) -> None:
         """Run the upgrade, and record each image change in ``changes``."""
@@ -59,7 +61,7 @@ class KubernetesUpgrade:
 
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(talos.Client, "apply", recording_apply)
-            await bring(self.kubernetes, self.lab.credentials(), self.messages.append, adopt=adopt)
+            await upgrade_kubernetes(self.kubernetes, self.lab.credentials(), self.messages.append, adopt=adopt)
 
     def running(self) -> set[str]:
         """Return the versions in the nodes' machine configs."""
@@ -164,7 +166,7 @@ async def test_skipping_a_minor_version_is_rejected(cluster: Lab) -> None:
     expected = (
         r"cp1 \(.*\): cannot change kube-apiserver to v1\.37\.0: cannot skip a minor version: .* runs v1\.35\.\d+"
     )
-    with pytest.raises(Refused, match=expected):
+    with pytest.raises(OperationError, match=expected):
         await KubernetesUpgrade(cluster, "v1.37.0").run()
     assert "v1.37.0" not in KubernetesUpgrade(cluster).running()
 
@@ -172,7 +174,7 @@ async def test_skipping_a_minor_version_is_rejected(cluster: Lab) -> None:
 async def test_missing_image_fails_before_any_change(cluster: Lab) -> None:
     upgrade = KubernetesUpgrade(cluster)
     cluster.faults.set("w1", "image-missing")
-    with pytest.raises(Refused, match=rf"w1 \(.*\): cannot pull ghcr.io/siderolabs/kubelet:{upgrade.version}: "):
+    with pytest.raises(OperationError, match=rf"w1 \(.*\): cannot pull ghcr.io/siderolabs/kubelet:{upgrade.version}: "):
         await upgrade.run()
     cluster.faults.clear("w1")
     assert upgrade.changes == []
@@ -187,11 +189,11 @@ async def test_removed_apis_in_use_fail_before_any_change(cluster: Lab, monkeypa
 
     monkeypatch.setattr(kubernetes.Client, "text", with_metrics)
     monkeypatch.setattr(
-        "talos_stacks.lifecycle.kubernetes_upgrade.preflight.still_stored",
+        "talos_stacks.lifecycle.kubernetes_upgrade.preflight.stored_removed_resources",
         AsyncMock(return_value=["kept of b.k8s.io/v1"]),
     )
     upgrade = KubernetesUpgrade(cluster, "v1.36.2")
-    with pytest.raises(Refused) as caught:
+    with pytest.raises(OperationError) as caught:
         await upgrade.run()
     assert [line.partition("; ")[0] for line in str(caught.value).splitlines()] == [
         "going of a.k8s.io/v1: clients still request this API, which Kubernetes 1.36 removes",
@@ -205,7 +207,7 @@ async def test_all_unreachable_nodes_are_named_before_any_change(cluster: Lab) -
     upgrade = KubernetesUpgrade(cluster, timeout=6.0)
     for name in ("cp3", "w1"):
         await cluster.named(name).power_off()
-    with stuck_on("to return its machine config"), pytest.raises(Refused) as caught:
+    with stuck_on("to return its machine config"), pytest.raises(OperationError) as caught:
         await upgrade.run()
     assert upgrade.changes == [] and all(f"{name} (" in str(caught.value) for name in ("cp3", "w1"))
     for name in ("cp3", "w1"):
@@ -218,7 +220,9 @@ async def test_staged_config_is_not_overwritten(cluster: Lab) -> None:
     staged = cluster.configuration("w1", "worker", "machine: {sysctls: {vm.swappiness: '1'}}\n", vip=True)
     before = str(cluster.named("w1").session.text)  # type: ignore[union-attr]
     await cluster.apply(cluster.named("w1"), staged, talos.ApplyMode.STAGED.value)
-    with pytest.raises(Refused, match=r"w1 \(.*\): a machine config is staged for the next reboot; reboot the node"):
+    with pytest.raises(
+        OperationError, match=r"w1 \(.*\): a machine config is staged for the next reboot; reboot the node"
+    ):
         await KubernetesUpgrade(cluster).run()
     await cluster.apply(cluster.named("w1"), before)
 
@@ -228,7 +232,7 @@ async def test_removed_feature_gate_is_named_with_its_path(cluster: Lab) -> None
     gate = "machine: {kubelet: {extraArgs: {feature-gates: SizeMemoryBackedVolumes=true}}}\n"
     await cluster.apply(cluster.named("w1"), cluster.configuration("w1", "worker", gate, vip=True))
     with pytest.raises(
-        Refused,
+        OperationError,
         match=r"w1 \(.*\): machine.kubelet.extraArgs.feature-gates: Kubernetes v1.35 removed the feature gate"
         r" SizeMemoryBackedVolumes, so kubelet would not start",
     ):
@@ -252,8 +256,8 @@ async def test_refresh_detects_drift_and_keeps_unreachable_nodes(cluster: Lab) -
         "nodes": [{**item, "images": dict(other.kubernetes.members[0].images)} for item in nodes[:1]],
     }
     assert changed({**inputs, "nodes": refreshed}, target) == ["nodes"]
-    gone = Kubernetes(
-        upgrade.version, (Member(Machine("gone", f"{cluster.network}.99"), False, {"kubelet": "k:v1"}),), 3, True
+    gone = KubernetesTarget(
+        upgrade.version, (NodeImages(Machine("gone", f"{cluster.network}.99"), False, {"kubelet": "k:v1"}),), 3, True
     )
     assert await refresh.kubernetes(
         [{"node": "gone", "images": {"kubelet": "k:v1"}}], gone, upgrade.lab.credentials()

@@ -6,9 +6,9 @@ import pytest
 
 from talos_stacks.clients.kubernetes import KubernetesError, inventory
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
-from talos_stacks.lifecycle.manifests.apply import Applying, Outcome
-from talos_stacks.lifecycle.manifests.errors import passes, why
-from talos_stacks.lifecycle.manifests.prune import Pruning, Unlisted
+from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
+from talos_stacks.lifecycle.manifests.errors import describe_rejection, is_transient
+from talos_stacks.lifecycle.manifests.prune import Pruner, PruneResult
 from talos_stacks.lifecycle.manifests.spec import changed, failures
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 from tests.clients.kubernetes.store import Json, Store
@@ -28,14 +28,14 @@ def deployment(**spec: Any) -> Json:
 
 async def applied(store: Store, *objects: Json, dry_run: bool = False) -> Outcome:
     async with store.client() as client:
-        applying = Applying(client, inventoried=True, dry_run=dry_run)
-        return await applying.run(await applying.wanted({"99-own": objects}))
+        applying = Applier(client, inventoried=True, dry_run=dry_run)
+        return await applying.run(await applying.resolve({"99-own": objects}))
 
 
-async def pruned(store: Store, *entries: str, wanted: tuple[Reference, ...] = ()) -> Unlisted:
+async def pruned(store: Store, *entries: str, wanted: tuple[Reference, ...] = ()) -> PruneResult:
     store.put(INVENTORY, "ConfigMap", data=dict.fromkeys(entries, ""))
     async with store.client() as client:
-        return await Pruning(client, Objects(client), wanted).run()
+        return await Pruner(client, Objects(client), wanted).run()
 
 
 def by_name(results: dict[Reference, str]) -> dict[str, str]:
@@ -78,7 +78,7 @@ async def test_taken_over_objects_are_skipped_and_the_rest_applied() -> None:
     store.kept[f"{MAPS}/theirs"] = {".data.b": "argocd-controller"}
     store.put(f"{MAPS}/of-flux", "ConfigMap", metadata={"annotations": {inventory.ANNOTATION: "flux"}})
     outcome = await applied(store, config_map("theirs", b="ours"), config_map("of-flux"), config_map("ours"))
-    assert by_name(outcome.kept) == {
+    assert by_name(outcome.taken_over) == {
         "ConfigMap default/theirs": "argocd-controller",
         "ConfigMap default/of-flux": "the inventory flux",
     }
@@ -97,7 +97,7 @@ async def test_taken_over_objects_are_skipped_and_the_rest_applied() -> None:
 async def test_gitops_marker_prevents_any_write(marker: dict[str, Any], owner: str) -> None:
     store = Store()
     store.put(f"{MAPS}/a", "ConfigMap", "talos", data={"b": "1"}, metadata=marker)
-    assert list((await applied(store, config_map("a", b="2"))).kept.values()) == [owner]
+    assert list((await applied(store, config_map("a", b="2"))).taken_over.values()) == [owner]
     assert store.calls == []
 
 
@@ -106,14 +106,14 @@ async def test_scaled_deployment_keeps_only_its_replica_count() -> None:
     store.put(WEB, "Deployment", spec={"replicas": 5, "paused": True})
     store.kept[WEB] = {".spec.replicas": "kubectl"}
     outcome = await applied(store, deployment(replicas=2, paused=False))
-    assert outcome.kept == {} and store.objects[WEB]["spec"] == {"replicas": 5, "paused": False}
+    assert outcome.taken_over == {} and store.objects[WEB]["spec"] == {"replicas": 5, "paused": False}
 
 
 async def test_immutable_field_is_rejected_without_showing_its_value() -> None:
     store = Store(fixed={WEB})
     store.put(WEB, "Deployment", spec={"selector": {"a": "b"}})
     outcome = await applied(store, deployment(selector={"a": "c"}))
-    assert by_name(outcome.refused) == {"Deployment default/web": "spec.selector is immutable"}
+    assert by_name(outcome.rejected) == {"Deployment default/web": "spec.selector is immutable"}
     assert store.calls == []
 
 
@@ -122,7 +122,7 @@ async def test_unavailable_server_and_pending_crd_are_retryable() -> None:
     pool = {"apiVersion": "cilium.io/v2", "kind": "Pool", "metadata": {"name": "a"}}
     outcome = await applied(store, config_map("a"), pool)
     assert by_name(outcome.waiting) == {"ConfigMap default/a": "Kubernetes rejects the object (ServiceUnavailable)"}
-    assert by_name(outcome.refused) == {"Pool a": "Kubernetes has no kind Pool in cilium.io/v2"}
+    assert by_name(outcome.rejected) == {"Pool a": "Kubernetes has no kind Pool in cilium.io/v2"}
     definition = {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
@@ -156,7 +156,7 @@ async def test_taken_over_objects_leave_inventory_but_are_not_deleted() -> None:
     store.put("/api/v1/namespaces/web/configmaps/precious", "ConfigMap", "kubectl")
     result = await pruned(store, "default_theirs__ConfigMap", "_web__Namespace")
     assert result.deleted == [] and store.objects[INVENTORY]["data"] == {}
-    assert by_name(result.stays) == {
+    assert by_name(result.kept) == {
         "ConfigMap default/theirs": "kustomize-controller took it over",
         "Namespace web": "it contains ConfigMap precious, which would be deleted too",
     }
@@ -176,7 +176,7 @@ def test_type_error_names_the_field_and_is_not_retried() -> None:
         "failed to create typed patch object (default/a; /v1, Kind=ConfigMap): .data.b: expected string, got 12345"
     )
     error = KubernetesError("", 500, message)
-    assert why(error) == "data.b: expected string" and not passes(error)
+    assert describe_rejection(error) == "data.b: expected string" and not is_transient(error)
 
 
 def test_diff_reports_added_changed_and_removed_manifests() -> None:

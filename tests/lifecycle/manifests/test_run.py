@@ -9,10 +9,10 @@ import yaml
 
 from talos_stacks.clients.kubernetes import Client, inventory
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.polling import Pace
-from talos_stacks.clients.talos.pool import Fleet
-from talos_stacks.lifecycle.errors import Refused
-from talos_stacks.lifecycle.manifests.run import bring
+from talos_stacks.clients.talos.polling import Backoff
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.manifests.run import sync_manifests
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.lifecycle.provider import refresh
@@ -75,7 +75,7 @@ class Cluster:
         )
 
     async def sync(self, *, prunes: bool = True) -> dict[str, str]:
-        return await bring(self.manifests, NO_CREDENTIALS, self.messages.append, prunes=prunes)
+        return await sync_manifests(self.manifests, NO_CREDENTIALS, self.messages.append, prunes=prunes)
 
 
 @pytest.fixture
@@ -89,12 +89,12 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     async def api(*_: object) -> Client:
         return store.client()
 
-    async def client(fleet: Fleet, machine: Machine) -> ControlPlane:
+    async def client(client_pool: ClientPool, machine: Machine) -> ControlPlane:
         return fake.control_planes[machine.name]
 
-    one_poll = Pace(1000.0, 1.0, 1000.0)
-    monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.CLOSELY", one_poll)
-    monkeypatch.setattr(Fleet, "client", client)
+    one_poll = Backoff(1000.0, 1.0, 1000.0)
+    monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.FAST_BACKOFF", one_poll)
+    monkeypatch.setattr(ClientPool, "client", client)
     monkeypatch.setattr("talos_stacks.lifecycle.manifests.run.ready_api", api)
     monkeypatch.setattr("talos_stacks.lifecycle.provider.refresh.ready_api", api)
     return fake
@@ -129,7 +129,7 @@ async def test_inventory_is_updated_before_objects_are_created(cluster: Cluster)
 
 async def test_unfetched_manifest_is_named_and_blocks_pruning(cluster: Cluster) -> None:
     cluster.control_planes["cp1"].names.append("old")
-    with pytest.raises(Refused, match=r"cp1 \(cp1\): .*last seen: missing manifest old; .* dmesg"):
+    with pytest.raises(OperationError, match=r"cp1 \(cp1\): .*last seen: missing manifest old; .* dmesg"):
         await cluster.sync()
     assert config_maps(cluster) == {"old"} and cluster.store.calls == []
 
@@ -145,14 +145,14 @@ async def test_new_manifest_url_updates_and_prunes_its_objects(cluster: Cluster)
 
 async def test_secret_manifest_name_is_never_shown(cluster: Cluster) -> None:
     cluster.control_planes["cp1"].names.append("https://m.example/?t=hunter2")
-    with pytest.raises(Refused, match="a manifest whose name is a secret") as caught:
+    with pytest.raises(OperationError, match="a manifest whose name is a secret") as caught:
         await cluster.sync()
     assert "hunter2" not in str(caught.value)
 
 
 async def test_list_without_builtin_manifests_is_incomplete(cluster: Cluster) -> None:
     del cluster.control_planes["cp1"].lists["11-core-dns"]
-    with pytest.raises(Refused, match="missing Talos's built-in manifests"):
+    with pytest.raises(OperationError, match="missing Talos's built-in manifests"):
         await cluster.sync()
     assert config_maps(cluster) == {"old"}
 
@@ -180,7 +180,7 @@ async def test_nothing_is_pruned_before_talos_1_13(cluster: Cluster) -> None:
 async def test_rejected_object_is_named_and_blocks_pruning(cluster: Cluster) -> None:
     cluster.store.fixed.add(f"{MAPS}/own")
     expected = r"ConfigMap default/own of manifest own: spec.selector is immutable\n.*`kubectl delete` the object"
-    with pytest.raises(Refused, match=expected) as caught:
+    with pytest.raises(OperationError, match=expected) as caught:
         await cluster.sync()
     assert config_maps(cluster) == {"old"} and "hunter2" not in str(caught.value)
 
@@ -202,7 +202,9 @@ async def test_rollouts_are_only_awaited_with_a_ready_node(cluster: Cluster) -> 
     cluster.store.objects[f"{NODES}/a"] = node
     await cluster.sync()
     node["status"]["conditions"][0]["status"] = "True"  # type: ignore[index]
-    with pytest.raises(Refused, match=r"waited .* for the manifests' workloads.*Deployment default/web: 0 of 1 pods"):
+    with pytest.raises(
+        OperationError, match=r"waited .* for the manifests' workloads.*Deployment default/web: 0 of 1 pods"
+    ):
         await cluster.sync()
 
 
@@ -214,6 +216,6 @@ async def test_empty_manifest_list_is_reported_and_changes_nothing(cluster: Clus
 
 async def test_list_becoming_empty_during_sync_blocks_pruning(cluster: Cluster) -> None:
     cluster.control_planes["cp1"].later = {}
-    with pytest.raises(Refused, match="no longer list any manifests; nothing was deleted"):
+    with pytest.raises(OperationError, match="no longer list any manifests; nothing was deleted"):
         await cluster.sync()
     assert config_maps(cluster) == {"own", "old"}

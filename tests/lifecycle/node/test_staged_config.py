@@ -14,14 +14,14 @@ import yaml
 from components.rollout import health
 from components.rollout.hooks import Rollout
 from talos_stacks.clients.talos import NotReady, TalosError
-from talos_stacks.clients.talos.polling import Patience
-from talos_stacks.lifecycle.node.staged_config import configure, let_pods_come
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import CHECKOUT
 from tests.lifecycle.stuck import stuck_on
 from tests.lifecycle.talos_upgrade.test_run import PLANES, SCHEMATIC, TalosUpgrade
-from tests.simulator.machine.lab import Lab, at_rest, until
+from tests.simulator.machine.lab import Lab, has_booted, until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -30,7 +30,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 def without_pulumi_engine(monkeypatch: pytest.MonkeyPatch) -> None:
     for kind in ("resource", "error"):
         monkeypatch.setattr(f"pulumi.resource_hooks.register_{kind}_hook", lambda _: None)
-    monkeypatch.setattr(health, "QUICK_PROBE", Patience(timeout=0.5))
+    monkeypatch.setattr(health, "QUICK_PROBE", WaitOptions(timeout=0.5))
 
 
 def changed(upgrade: TalosUpgrade, value: str) -> str:
@@ -57,7 +57,7 @@ async def test_config_takes_effect_after_one_reboot(cluster: Lab, name: str) -> 
 async def test_next_update_removes_cordon_of_interrupted_update(cluster: Lab) -> None:
     upgrade = TalosUpgrade(cluster, "w1")
     task = asyncio.create_task(
-        configure(upgrade.release, changed(upgrade, "two"), upgrade.lab.credentials(), upgrade.messages.append)
+        stage_and_reboot(upgrade.release, changed(upgrade, "two"), upgrade.lab.credentials(), upgrade.messages.append)
     )
     await until(lambda: upgrade.count("reboot"), "the reboot")
     task.cancel()
@@ -65,7 +65,7 @@ async def test_next_update_removes_cordon_of_interrupted_update(cluster: Lab) ->
         await task
     await until(lambda: upgrade.count("kubelet-joined"), "the node to recover")
     assert "unschedulable" in await upgrade.leftovers()
-    assert await let_pods_come(upgrade.release, upgrade.lab.credentials(), Patience())
+    assert await uncordon_node(upgrade.release, upgrade.lab.credentials(), WaitOptions())
     assert await upgrade.leftovers() == []
     assert has_config(upgrade, "two")
 
@@ -74,7 +74,9 @@ async def test_full_disk_leaves_the_node_unchanged_and_uncordoned(cluster: Lab) 
     upgrade = TalosUpgrade(cluster, "w1")
     cluster.faults.set("w1", "full-disk")
     with pytest.raises(TalosError, match="no space left on device"):
-        await configure(upgrade.release, changed(upgrade, "three"), upgrade.lab.credentials(), upgrade.messages.append)
+        await stage_and_reboot(
+            upgrade.release, changed(upgrade, "three"), upgrade.lab.credentials(), upgrade.messages.append
+        )
     cluster.faults.clear("w1")
     assert not upgrade.count("reboot") and not has_config(upgrade, "three")
     assert await upgrade.leftovers() == []
@@ -103,20 +105,22 @@ async def test_config_that_breaks_the_node_still_reaches_the_state(cluster: Lab)
     """The hook lets the apply proceed, so that the config is in the state and reverting it is a change."""
     upgrade = TalosUpgrade(cluster, "w1")
     gate = asyncio.create_task(run_before_hook(upgrade, changed(upgrade, "wrong")))
-    with cluster.clock.held():
+    with cluster.clock.paused():
         await until(
             lambda: upgrade.machine.session and upgrade.machine.session.stage == "rebooting", "the rebooting stage"
         )
         cluster.faults.set("w1", "hangs", stage=1)
     await gate
-    assert has_config(upgrade, "wrong") and not at_rest(upgrade.machine) and await upgrade.leftovers() == []
+    assert has_config(upgrade, "wrong") and not has_booted(upgrade.machine) and await upgrade.leftovers() == []
     cluster.faults.clear("w1")
-    await until(lambda: at_rest(upgrade.machine), "the node to recover")
+    await until(lambda: has_booted(upgrade.machine), "the node to recover")
 
 
 async def test_previously_ready_node_must_become_ready_again(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     upgrade = TalosUpgrade(cluster, "w1")
-    await until(lambda: upgrade.machine.session and not status.unmet(upgrade.machine.session), "the node to be ready")
+    await until(
+        lambda: upgrade.machine.session and not status.unmet_conditions(upgrade.machine.session), "the node to be ready"
+    )
     with monkeypatch.context() as patch:
         patch.setattr("talos_stacks.simulator.machine.services.kubelet.servers", lambda _: [])  # like a bad proxy
         after_hook = await run_before_hook(upgrade, changed(upgrade, "cut-off"), timeout=10)
@@ -132,8 +136,10 @@ async def test_next_update_waits_for_pending_reboot_and_uncordons(
     upgrade, messages = TalosUpgrade(cluster, "w1"), list[str]()
     monkeypatch.setattr(pulumi.log, "info", messages.append)
     text = changed(upgrade, "four")
-    task = asyncio.create_task(configure(upgrade.release, text, upgrade.lab.credentials(), upgrade.messages.append))
-    with cluster.clock.held():
+    task = asyncio.create_task(
+        stage_and_reboot(upgrade.release, text, upgrade.lab.credentials(), upgrade.messages.append)
+    )
+    with cluster.clock.paused():
         await until(
             lambda: upgrade.machine.session and upgrade.machine.session.stage == "rebooting", "the rebooting stage"
         )

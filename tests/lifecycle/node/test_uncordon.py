@@ -10,7 +10,7 @@ import pytest_asyncio
 
 from components.rollout.hooks import Rollout
 from talos_stacks.clients.kubernetes import Client, KubernetesError
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.simulator.machine import drain
 from talos_stacks.simulator.machine.services import kubelet
@@ -79,7 +79,7 @@ async def test_talos_upgrade_retries_the_uncordon(cluster, monkeypatch):
 async def test_permanent_api_error_fails_the_upgrade_until_the_next_update(cluster, monkeypatch):
     worker = TalosUpgrade(cluster, "w1")
     fail_uncordon(monkeypatch, 403)
-    with pytest.raises(Refused, match="injected failure"):
+    with pytest.raises(OperationError, match="injected failure"):
         await worker.run()
     await worker.run()
     assert await worker.leftovers() == []

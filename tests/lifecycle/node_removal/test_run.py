@@ -7,18 +7,18 @@ from typing import Any
 import pytest
 
 from talos_stacks.clients.talos import Client, Code, TalosError
-from talos_stacks.clients.talos.polling import Patience
-from talos_stacks.lifecycle.errors import Refused
-from talos_stacks.lifecycle.node.quorum_lock import spare_vote
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.lifecycle.node_removal.run import end, end_name
+from talos_stacks.lifecycle.node_removal.run import remove_node, remove_old_name
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from talos_stacks.simulator.machine.services.etcd import Etcd
 from tests.lifecycle.stuck import stuck_on
-from tests.simulator.machine.lab import Lab, cut_short, until
+from tests.simulator.machine.lab import Lab, cancel_when, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
@@ -49,11 +49,11 @@ class Removal:
         return Machine(name, self.lab.named(name).hardware.address)
 
     async def run(self) -> None:
-        await end(self.membership, self.lab.credentials(), self.messages.append)
+        await remove_node(self.membership, self.lab.credentials(), self.messages.append)
 
     async def interrupt_at(self, event: str) -> None:
         """Start the removal, and cancel it as soon as the journal has this event."""
-        await cut_short(self.run(), lambda: self.events(event), event)
+        await cancel_when(self.run(), lambda: self.events(event), event)
 
     def events(self, event: str) -> list[dict[str, Any]]:
         return [entry for entry in self.lab.journal.entries[self.since :] if entry["event"] == event]
@@ -121,7 +121,7 @@ async def test_interrupted_removal_resumes(cluster: Lab, event: str) -> None:
 
 async def test_removal_waits_for_the_quorum_lock(cluster: Lab) -> None:
     removal = Removal(cluster, "cp2")
-    async with spare_vote(removal.membership.control_planes[0], cluster.credentials(), Patience()):
+    async with quorum_lock(removal.membership.control_planes[0], cluster.credentials(), WaitOptions()):
         leaves = asyncio.create_task(removal.run())
         await until(lambda: any("the quorum lock" in line for line in removal.messages), "the wait for the lock")
         assert removal.order() == []
@@ -183,7 +183,9 @@ async def test_control_plane_that_cannot_leave_etcd_keeps_its_data(
 
     monkeypatch.setattr(Etcd, "leave", fail_to_leave)
     removal = Removal(cluster, "cp3")
-    with pytest.raises(Refused, match=r"cp3 \(.*\): the reset failed, and the node rebooted with its machine config"):
+    with pytest.raises(
+        OperationError, match=r"cp3 \(.*\): the reset failed, and the node rebooted with its machine config"
+    ):
         await removal.run()
     monkeypatch.undo()
     node = await removal.node()
@@ -195,13 +197,13 @@ async def test_control_plane_that_cannot_leave_etcd_keeps_its_data(
 
 async def test_renamed_machine_only_loses_its_old_node(cluster: Lab) -> None:
     removal = Removal(cluster, "w1")
-    await end_name(removal.membership, removal.lab.credentials(), removal.messages.append)
+    await remove_old_name(removal.membership, removal.lab.credentials(), removal.messages.append)
     assert await removal.has_node(), "the machine has no Node under another name yet"
     joined = len(cluster.events("kubelet-joined", "w1"))
     named = cluster.configuration("w1", "worker", vip=True).replace("hostname: w1", "hostname: w2")
     await cluster.apply(removal.machine, named)
     await until(lambda: len(cluster.events("kubelet-joined", "w1")) > joined, "the new Node to register")
-    await end_name(removal.membership, removal.lab.credentials(), removal.messages.append)
+    await remove_old_name(removal.membership, removal.lab.credentials(), removal.messages.append)
     assert not await removal.has_node() and not removal.events("reset") and not removal.events("reboot")
     await cluster.apply(removal.machine, cluster.configuration("w1", "worker", vip=True))
     await until(lambda: len(cluster.events("kubelet-joined", "w1")) > joined + 1, "the Node to register")
@@ -222,7 +224,7 @@ async def test_dead_control_plane_blocks_other_removals_until_removed(cluster: L
     removal = Removal(cluster, "cp3", timeout=16.0)
     await removal.machine.power_off()
     other = Removal(cluster, "cp2", timeout=6.0)
-    with stuck_on("cp3 is not up"), pytest.raises(Refused, match="cp3"):
+    with stuck_on("cp3 is not up"), pytest.raises(OperationError, match="cp3"):
         await other.run()
     assert not other.events("etcd-left") and not other.events("reset")
     await removal.run()
@@ -236,10 +238,10 @@ async def test_unreachable_machine_with_ready_node_is_not_dead(cluster: Lab) -> 
     removal = Removal(cluster, "w1", timeout=6.0)
     cluster.faults.set("w1", "refuse")
     try:
-        with pytest.raises(Refused, match="Kubernetes reports its Node as ready"):
+        with pytest.raises(OperationError, match="Kubernetes reports its Node as ready"):
             await removal.run()
         assert (
-            await refresh.membership(removal.membership, removal.lab.credentials(), patience=Patience(timeout=6))
+            await refresh.membership(removal.membership, removal.lab.credentials(), wait_options=WaitOptions(timeout=6))
             is None
         )
     finally:

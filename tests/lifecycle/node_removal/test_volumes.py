@@ -7,7 +7,7 @@ import pytest
 import pytest_asyncio
 
 from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.lifecycle.node_removal.run import DESTROY, end
+from talos_stacks.lifecycle.node_removal.run import DESTROY, remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from tests.simulator.machine.lab import Lab, running, until
 
@@ -39,11 +39,11 @@ async def test_volumes_under_var_are_wiped_with_ephemeral(
     monkeypatch.setenv(DESTROY, "1")
     machine = await lab.in_maintenance("cp1", 11, platform="nocloud", talos_version=version)
     await lab.apply(machine, "---\n".join([lab.configuration("cp1"), *map(PARTITION.format, partitions)]))
-    await until(lambda: lab.answers(machine), "the Talos API")
+    await until(lambda: lab.is_reachable(machine), "the Talos API")
     data = machine.directory / "etcd"
     data.mkdir(exist_ok=True)
     node = Machine("cp1", machine.hardware.address)
     membership = Membership(node, True, (node,), 60.0, 0.0, False, labels=labels, reboot=True)
-    await end(membership, lab.credentials(), lambda _: None)
+    await remove_node(membership, lab.credentials(), lambda _: None)
     assert [reset["labels"] for reset in lab.events("reset")] == [wiped]
     assert data.exists() is ("EPHEMERAL" not in labels)

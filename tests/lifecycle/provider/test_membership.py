@@ -28,7 +28,7 @@ def used(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     async def end(membership: Membership, *_: object) -> None:
         recorded.extend(membership.control_planes)
 
-    monkeypatch.setattr(run, "end", end)
+    monkeypatch.setattr(run, "remove_node", end)
     return recorded
 
 

@@ -12,13 +12,13 @@ import yaml
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.kubernetes_images import documents_in
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.lifecycle.rotation.ca import rotate
-from talos_stacks.lifecycle.rotation.generate import Authorities, made
-from talos_stacks.lifecycle.rotation.steps import Place, Step, _ca_settings, after, with_token
+from talos_stacks.lifecycle.rotation.generate import CaHistory, generate_secrets
+from talos_stacks.lifecycle.rotation.steps import CaKind, RotationStep, _ca_settings, apply_step, with_token
 from talos_stacks.machinery import client_certificate
-from talos_stacks.machinery.pki import kubernetes_authority, new_token, talos_authority
+from talos_stacks.machinery.pki import generate_kubernetes_ca, generate_talos_ca, new_token
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from tests.lifecycle.stuck import stuck_on
@@ -30,7 +30,7 @@ NOW = datetime.now(UTC)
 
 @pytest.fixture(scope="module")
 def pairs() -> tuple[KeyPair, ...]:
-    return talos_authority(NOW), talos_authority(NOW), talos_authority(NOW)
+    return generate_talos_ca(NOW), generate_talos_ca(NOW), generate_talos_ca(NOW)
 
 
 def configuration(own: KeyPair, *accepted: KeyPair, role: str = "controlplane") -> str:
@@ -46,7 +46,7 @@ def configuration(own: KeyPair, *accepted: KeyPair, role: str = "controlplane") 
     return yaml.safe_dump({"version": "v1alpha1", "machine": machine, "cluster": {}}) + rest
 
 
-def configured_cas(text: str, place: Place = Place.TALOS) -> tuple[str, tuple[str, ...]]:
+def configured_cas(text: str, place: CaKind = CaKind.TALOS) -> tuple[str, tuple[str, ...]]:
     """Return a machine config's issuing CA and its accepted CAs."""
     trust = _ca_settings(documents_in(text), place).read()
     return trust.ca, trust.accepted
@@ -60,11 +60,11 @@ def crt(*pairs: KeyPair) -> tuple[str, ...]:
 def test_each_step_advances_and_is_idempotent(pairs: tuple[KeyPair, ...], role: str) -> None:
     old, new = pairs[:2]
     text = configuration(old, role=role)
-    expected = {Step.ACCEPT: (old, [new]), Step.ISSUE: (new, [old]), Step.DROP: (new, [])}
+    expected = {RotationStep.ACCEPT: (old, [new]), RotationStep.ISSUE: (new, [old]), RotationStep.DROP: (new, [])}
     for step, (own, accepted) in expected.items():
-        text = after(step, text, Place.TALOS, pairs[:2])
+        text = apply_step(step, text, CaKind.TALOS, pairs[:2])
         assert configured_cas(text) == (*crt(own), crt(*accepted))
-        assert after(step, text, Place.TALOS, pairs[:2]) == text
+        assert apply_step(step, text, CaKind.TALOS, pairs[:2]) == text
     machine = next(yaml.safe_load_all(text))["machine"]
     assert bool(machine["ca"]["key"]) == (role == "controlplane")
     assert "acceptedCAs" not in machine
@@ -74,22 +74,24 @@ def test_each_step_advances_and_is_idempotent(pairs: tuple[KeyPair, ...], role: 
 def test_earlier_steps_do_not_undo_later_ones(pairs: tuple[KeyPair, ...]) -> None:
     old, new = pairs[:2]
     for text in (configuration(new, old), configuration(new)):
-        assert after(Step.ACCEPT, text, Place.TALOS, pairs[:2]) == text
-        assert after(Step.ISSUE, text, Place.TALOS, pairs[:2]) == text
+        assert apply_step(RotationStep.ACCEPT, text, CaKind.TALOS, pairs[:2]) == text
+        assert apply_step(RotationStep.ISSUE, text, CaKind.TALOS, pairs[:2]) == text
 
 
 def test_drop_removes_old_cas_but_keeps_user_added_ones(pairs: tuple[KeyPair, ...]) -> None:
     first, second, third = pairs
-    own = talos_authority(NOW)
+    own = generate_talos_ca(NOW)
     text = configuration(second, first, third, third, own)
-    text = after(Step.ISSUE, after(Step.ACCEPT, text, Place.TALOS, pairs), Place.TALOS, pairs)
+    text = apply_step(
+        RotationStep.ISSUE, apply_step(RotationStep.ACCEPT, text, CaKind.TALOS, pairs), CaKind.TALOS, pairs
+    )
     assert configured_cas(text)[0] == crt(third)[0]
-    assert configured_cas(after(Step.DROP, text, Place.TALOS, pairs))[1] == crt(own)
+    assert configured_cas(apply_step(RotationStep.DROP, text, CaKind.TALOS, pairs))[1] == crt(own)
 
 
 def test_node_of_another_cluster_is_rejected(pairs: tuple[KeyPair, ...]) -> None:
-    with pytest.raises(Refused, match="its Talos CA never belonged to this stack"):
-        after(Step.ACCEPT, configuration(talos_authority(NOW)), Place.TALOS, pairs)
+    with pytest.raises(OperationError, match="its Talos CA never belonged to this stack"):
+        apply_step(RotationStep.ACCEPT, configuration(generate_talos_ca(NOW)), CaKind.TALOS, pairs)
 
 
 def test_token_edit_changes_nothing_else_and_is_idempotent(pairs: tuple[KeyPair, ...]) -> None:
@@ -103,15 +105,15 @@ def test_token_edit_changes_nothing_else_and_is_idempotent(pairs: tuple[KeyPair,
 
 def test_generation_keeps_old_secrets_and_issues_a_new_client(pairs: tuple[KeyPair, ...]) -> None:
     first = {"crt": pairs[0].crt, "key": pairs[0].key}
-    kubernetes = kubernetes_authority(NOW)
+    kubernetes = generate_kubernetes_ca(NOW)
     inputs = {
         "talosFirst": first,
         "kubernetesFirst": {"crt": kubernetes.crt, "key": kubernetes.key},
         "tokenFirst": "abcdef.0123456789abcdef",
         "kubernetes": 0,
     }
-    once = made({}, {"talos": 1, "token": 0, **inputs})
-    twice = made({"talos": 1, **once}, {"talos": 2, "token": 1, **inputs})
+    once = generate_secrets({}, {"talos": 1, "token": 0, **inputs})
+    twice = generate_secrets({"talos": 1, **once}, {"talos": 2, "token": 1, **inputs})
     assert once["tokens"] == [inputs["tokenFirst"]] == twice["tokens"][:1] and len(twice["tokens"]) == 2
     assert once["talosPairs"][0] == first
     assert twice["talosPairs"][:2] == once["talosPairs"] and len(twice["talosPairs"]) == 3
@@ -133,11 +135,11 @@ class Rotation:
     def of(cls, lab: Lab) -> "Rotation":
         """Rotate every kind of secret once."""
         os, k8s, token = lab.secrets.os, lab.secrets.k8s, lab.secrets.bootstrap_token
-        return cls(lab, (os, talos_authority(NOW)), (k8s, kubernetes_authority(NOW)), (token, new_token()))
+        return cls(lab, (os, generate_talos_ca(NOW)), (k8s, generate_kubernetes_ca(NOW)), (token, new_token()))
 
     async def run(self, timeout: float = 60.0, leaving: Collection[str] = ()) -> None:
         machines = [Machine(name, self.lab.named(name).hardware.address) for name in NAMES]
-        authorities = Authorities(self.talos, self.kubernetes)
+        authorities = CaHistory(self.talos, self.kubernetes)
         messages = self.messages.append
         await rotate(authorities, self.tokens, machines[:3], machines[3:], timeout, messages, leaving=leaving)
 
@@ -150,7 +152,7 @@ class Rotation:
             await task
         assert task.cancelled()
 
-    def cas_by_node(self, place: Place) -> dict[str, tuple[str, tuple[str, ...]]]:
+    def cas_by_node(self, place: CaKind) -> dict[str, tuple[str, tuple[str, ...]]]:
         sessions = {name: self.lab.named(name).session for name in NAMES}
         return {name: configured_cas(str(session.text), place) for name, session in sessions.items() if session}
 
@@ -205,8 +207,8 @@ async def test_interrupted_rotation_of_all_secrets_resumes(cluster: Lab, cuts: t
     sessions = [cluster.named(name).session for name in NAMES]
     assert {session.settings.cluster["token"] for session in sessions if session} == {rotation.tokens[1]}
     cluster.secrets = replace(cluster.secrets, os=new, k8s=rotation.kubernetes[1], bootstrap_token=rotation.tokens[1])
-    assert set(rotation.cas_by_node(Place.TALOS).values()) == {(*crt(new), ())}
-    assert set(rotation.cas_by_node(Place.KUBERNETES).values()) == {(*crt(rotation.kubernetes[1]), ())}
+    assert set(rotation.cas_by_node(CaKind.TALOS).values()) == {(*crt(new), ())}
+    assert set(rotation.cas_by_node(CaKind.KUBERNETES).values()) == {(*crt(rotation.kubernetes[1]), ())}
     for name in NAMES:
         assert await rotation.is_accepted(name, new, new)
         assert not await rotation.is_accepted(name, old, new)
@@ -227,11 +229,11 @@ async def test_resumed_rotation_waits_for_the_first_control_plane(cluster: Lab) 
     await rotation.interrupt_at("trusts the new Kubernetes")
     cluster.faults.set("cp1", "clock-skew", seconds=30)
     try:
-        with stuck_on("clock is not synchronized"), pytest.raises(Refused, match="cp1"):
+        with stuck_on("clock is not synchronized"), pytest.raises(OperationError, match="cp1"):
             await rotation.run(timeout=5)
     finally:
         cluster.faults.clear("cp1", "clock-skew")
-    assert [name for name, (_, accepted) in rotation.cas_by_node(Place.KUBERNETES).items() if accepted] == ["cp1"]
+    assert [name for name, (_, accepted) in rotation.cas_by_node(CaKind.KUBERNETES).items() if accepted] == ["cp1"]
 
 
 @pytest.mark.asyncio(loop_scope="module")
@@ -239,11 +241,11 @@ async def test_dead_node_blocks_rotation_unless_it_is_being_removed(cluster: Lab
     rotation = Rotation.of(cluster)
     old, new = rotation.talos
     await cluster.named("w1").power_off()
-    with pytest.raises(Refused, match=r"w1 \(.*the machine config to be applied"):
+    with pytest.raises(OperationError, match=r"w1 \(.*the machine config to be applied"):
         await rotation.run(timeout=8)
     for name in NAMES[:3]:
-        assert rotation.cas_by_node(Place.TALOS)[name] == (*crt(old), crt(new))
+        assert rotation.cas_by_node(CaKind.TALOS)[name] == (*crt(old), crt(new))
         assert await rotation.is_accepted(name, old, old) and await rotation.is_accepted(name, new, old)
     await rotation.run(timeout=20, leaving={"w1"})
-    assert {rotation.cas_by_node(Place.TALOS)[name] for name in NAMES[:3]} == {(*crt(new), ())}
+    assert {rotation.cas_by_node(CaKind.TALOS)[name] for name in NAMES[:3]} == {(*crt(new), ())}
     assert any("w1" in line and "skipped, because it is being removed" in line for line in rotation.messages)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
-from tests.serving import served
+from tests.serving import serve_in_thread
 
 _HEADER = bytes(16) + bytes.fromhex("edda0ced02000000")
 
@@ -94,5 +94,5 @@ def bucket() -> Iterator[Bucket]:
     contents = Bucket()
     server = _Server(("127.0.0.1", 0), _Handler)
     server.bucket = contents
-    with served(server) as contents.url:
+    with serve_in_thread(server) as contents.url:
         yield contents

@@ -7,12 +7,12 @@ from unittest.mock import Mock
 import pytest
 from grpclib import GRPCError, Status
 
-from talos_stacks.clients.talos.polling import Patience
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.create import Taken, take
-from talos_stacks.lifecycle.snapshots.encryption import Sealed
+from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, take_snapshot
+from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.storage import Place
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from tests.clients.talos.machines import FakeCluster, cluster
 from tests.lifecycle.snapshots.files import snapshot
 
@@ -34,11 +34,16 @@ def not_started(call):
     return asyncio.Event().wait() if call.startswith("Etcd") else None
 
 
-async def snapshot_of(machines: FakeCluster, folder: Path) -> Taken:
+async def snapshot_of(machines: FakeCluster, folder: Path) -> StoredSnapshot:
     recipients = [keys.recipient_of(IDENTITY)]
-    patience = Patience(call_timeout=60, attempts=1, ports=machines.ports)
-    return await take(
-        "demo", machines.machines, machines.credentials, Place(".", folder), recipients, patience=patience
+    wait_options = WaitOptions(call_timeout=60, attempts=1, ports=machines.ports)
+    return await take_snapshot(
+        "demo",
+        machines.machines,
+        machines.credentials,
+        SnapshotStorage(".", folder),
+        recipients,
+        wait_options=wait_options,
     )
 
 
@@ -51,7 +56,7 @@ async def test_snapshot_is_taken_from_a_follower(tmp_path: Path) -> None:
     assert (result.member, result.size, result.where) == ("cp-2", 8 * 4096 + 32, f"./{stored.name}")
     assert stored.name.startswith("demo-") and stored.name.endswith("Z.db.age")
     with stored.open("rb") as file:
-        assert Sealed(file, IDENTITY).check().sha256 == result.sha256 == snapshot(8, b"2")[-32:].hex()
+        assert SnapshotFile(file, IDENTITY).check().sha256 == result.sha256 == snapshot(8, b"2")[-32:].hex()
 
 
 async def test_broken_stream_falls_back_to_the_next_member(tmp_path: Path) -> None:

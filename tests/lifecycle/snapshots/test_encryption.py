@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from talos_stacks.lifecycle.snapshots import keys
-from talos_stacks.lifecycle.snapshots.encryption import Sealed, seal
+from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile, encrypt
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from tests.lifecycle.snapshots.files import snapshot
 
@@ -24,29 +24,29 @@ async def pieces(data: bytes, size: int = 32768) -> AsyncIterator[bytes]:
 
 async def encrypted(data: bytes = SNAPSHOT) -> io.BytesIO:
     file = io.BytesIO()
-    await seal(pieces(data), [RECIPIENT], file)
+    await encrypt(pieces(data), [RECIPIENT], file)
     return file
 
 
-async def decrypted(file: Sealed) -> bytes:
-    return b"".join([chunk async for chunk in file.pieces()])
+async def decrypted(file: SnapshotFile) -> bytes:
+    return b"".join([chunk async for chunk in file.chunks()])
 
 
 @pytest.mark.parametrize("size", [1, 31, 4096, 1 << 21])
 async def test_snapshot_round_trips_with_any_chunk_size(size: int) -> None:
     data, file = snapshot(4), io.BytesIO()
-    database = await seal(pieces(data, size), [RECIPIENT], file)
+    database = await encrypt(pieces(data, size), [RECIPIENT], file)
     assert data[:4096] not in file.getvalue()
-    stored = Sealed(file, IDENTITY)
+    stored = SnapshotFile(file, IDENTITY)
     assert stored.check().sha256 == database.sha256 == data[-32:].hex()
     assert await decrypted(stored) == data
     assert await decrypted(stored) == data
 
 
 async def test_decrypted_chunks_are_large():
-    file = Sealed(await encrypted(), IDENTITY)
+    file = SnapshotFile(await encrypted(), IDENTITY)
     file.check()
-    sizes = [len(chunk) async for chunk in file.pieces()]
+    sizes = [len(chunk) async for chunk in file.chunks()]
     assert sum(sizes) == len(SNAPSHOT) and set(sizes[:-1]) == {256 * 1024}
 
 
@@ -55,10 +55,10 @@ async def test_memory_does_not_grow_with_the_snapshot(tmp_path):
     with (tmp_path / "snapshot.age").open("w+b") as file:
         tracemalloc.start()
         try:
-            await seal(pieces(data, 256 * 1024), [RECIPIENT], file)
-            stored = Sealed(file, IDENTITY)
+            await encrypt(pieces(data, 256 * 1024), [RECIPIENT], file)
+            stored = SnapshotFile(file, IDENTITY)
             stored.check()
-            size = sum([len(chunk) async for chunk in stored.pieces()])
+            size = sum([len(chunk) async for chunk in stored.chunks()])
             peak = tracemalloc.get_traced_memory()[1]
         finally:
             tracemalloc.stop()
@@ -68,34 +68,34 @@ async def test_memory_does_not_grow_with_the_snapshot(tmp_path):
 async def test_each_recipient_can_decrypt() -> None:
     other = keys.new_identity()
     file = io.BytesIO()
-    await seal(pieces(SNAPSHOT), [RECIPIENT, keys.recipient_of(other)], file)
+    await encrypt(pieces(SNAPSHOT), [RECIPIENT, keys.recipient_of(other)], file)
     for identity in (IDENTITY, other, f"# created: now\n{keys.new_identity()}\n{other}\n"):
-        Sealed(file, identity).check()
+        SnapshotFile(file, identity).check()
 
 
 async def test_wrong_key_is_rejected() -> None:
     with pytest.raises(SnapshotError, match="not encrypted to this stack's key"):
-        Sealed(await encrypted(), keys.new_identity()).check()
+        SnapshotFile(await encrypted(), keys.new_identity()).check()
 
 
 @pytest.mark.parametrize("identity", ["", "AGE-SECRET-KEY-1HUNTER2", IDENTITY[:-1]], ids=["empty", "short", "cut off"])
 async def test_invalid_identity_is_rejected_without_showing_it(identity: str) -> None:
     with pytest.raises(SnapshotError, match="age identity") as error:
-        Sealed(await encrypted(), identity).check()
+        SnapshotFile(await encrypted(), identity).check()
     assert "HUNTER2" not in str(error.value) and IDENTITY[:-1] not in str(error.value)
 
 
 @pytest.mark.parametrize("left", [10, 300, 100_000, -1])
 async def test_truncated_encrypted_file_is_rejected(left: int) -> None:
     with pytest.raises(SnapshotError, match=r"not an etcd snapshot|truncated or corrupt"):
-        Sealed(io.BytesIO((await encrypted()).getvalue()[:left]), IDENTITY).check()
+        SnapshotFile(io.BytesIO((await encrypted()).getvalue()[:left]), IDENTITY).check()
 
 
 async def test_corrupt_encrypted_file_is_rejected() -> None:
     data = bytearray((await encrypted()).getvalue())
     data[len(data) // 2] ^= 1
     with pytest.raises(SnapshotError, match="truncated or corrupt"):
-        Sealed(io.BytesIO(bytes(data)), IDENTITY).check()
+        SnapshotFile(io.BytesIO(bytes(data)), IDENTITY).check()
 
 
 @pytest.mark.parametrize(
@@ -111,14 +111,14 @@ async def test_corrupt_encrypted_file_is_rejected() -> None:
 )
 async def test_incomplete_snapshot_is_neither_stored_nor_read(data: bytes, expected: str) -> None:
     with pytest.raises(SnapshotError, match=expected):
-        await seal(pieces(data), [RECIPIENT], io.BytesIO())
+        await encrypt(pieces(data), [RECIPIENT], io.BytesIO())
     with pytest.raises(SnapshotError, match=expected):
-        Sealed(io.BytesIO(data), IDENTITY).check()
+        SnapshotFile(io.BytesIO(data), IDENTITY).check()
 
 
 async def test_plaintext_is_read_and_copied_database_needs_skip_hash() -> None:
-    assert await decrypted(Sealed(io.BytesIO(SNAPSHOT), "")) == SNAPSHOT
-    copied = Sealed(io.BytesIO(SNAPSHOT[:-32]), "")
+    assert await decrypted(SnapshotFile(io.BytesIO(SNAPSHOT), "")) == SNAPSHOT
+    copied = SnapshotFile(io.BytesIO(SNAPSHOT[:-32]), "")
     copied.check(skip_hash=True)
     with pytest.raises(SnapshotError, match="--skip-hash-check"):
         copied.check()
@@ -130,17 +130,17 @@ async def test_full_disk_error_is_reported() -> None:
             raise OSError(28, "No space left on device")
 
     with pytest.raises(SnapshotError, match="No space left"):
-        await asyncio.wait_for(seal(pieces(SNAPSHOT), [RECIPIENT], Full()), 10)
+        await asyncio.wait_for(encrypt(pieces(SNAPSHOT), [RECIPIENT], Full()), 10)
 
 
 async def test_closing_the_stream_early_stops_decryption() -> None:
-    file = Sealed(await encrypted(), IDENTITY)
+    file = SnapshotFile(await encrypted(), IDENTITY)
     file.check()
-    stream = file.pieces()
+    stream = file.chunks()
     assert await anext(stream)
     await asyncio.wait_for(stream.aclose(), 10)  # type: ignore[attr-defined]  # a generator
 
 
 def test_recipient_with_a_typo_is_detected() -> None:
     wrong = RECIPIENT[:-1] + ("q" if RECIPIENT[-1] != "q" else "p")
-    assert list(keys.not_recipients([RECIPIENT, wrong])) == [wrong]
+    assert list(keys.invalid_recipients([RECIPIENT, wrong])) == [wrong]

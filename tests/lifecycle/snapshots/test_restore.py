@@ -7,15 +7,15 @@ import pytest
 
 from talos_stacks.cli.etcd.restore import _confirm
 from talos_stacks.clients.talos import Client, Code, TalosError, etcd, quorum_loss
-from talos_stacks.clients.talos.members import Etcd
+from talos_stacks.clients.talos.members import EtcdCluster
 from talos_stacks.clients.talos.models import ClusterMember
-from talos_stacks.clients.talos.quorum_loss import Remains, Seen
+from talos_stacks.clients.talos.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import restore
-from talos_stacks.lifecycle.snapshots.database import Database
+from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.topology import load
 from tests.clients.talos import machines
-from tests.clients.talos.test_conditions import patience
+from tests.clients.talos.test_conditions import wait_options
 from tests.topology.stacks import valid
 
 PRE_STAGE = "Failed to run pre stage: error verifying snapshot: invalid database"
@@ -27,8 +27,10 @@ def fail_before_start(machine):
 
 
 async def states(cluster, control_planes):
-    async with patience(cluster).fleet(cluster.credentials) as fleet:
-        return {node.machine.name: node.remains for node in await quorum_loss.look(fleet, control_planes, ())}
+    async with wait_options(cluster).client_pool(cluster.credentials) as client_pool:
+        return {
+            node.machine.name: node.state for node in await quorum_loss.observe_cluster(client_pool, control_planes, ())
+        }
 
 
 async def test_control_plane_outside_the_stack_file_is_found_by_discovery(monkeypatch):
@@ -40,30 +42,35 @@ async def test_control_plane_outside_the_stack_file_is_found_by_discovery(monkey
     monkeypatch.setattr(Client, "cluster_members", AsyncMock(return_value=discovered))
     async with machines.cluster() as cluster:
         cluster.etcd.members.clear()  # no leader
-        assert await states(cluster, cluster.machines[:1]) == {"cp-1": Remains.HAS_DATA, "cp-2": Remains.HAS_DATA}
+        assert await states(cluster, cluster.machines[:1]) == {
+            "cp-1": EtcdDataState.HAS_DATA,
+            "cp-2": EtcdDataState.HAS_DATA,
+        }
         assert "EtcdMemberList" not in cluster.machines[0].calls
 
 
 @pytest.mark.parametrize(
-    ("healthy", "state", "quorum"), [(False, Remains.HAS_DATA, False), (True, Remains.UNKNOWN, None)]
+    ("healthy", "state", "quorum"), [(False, EtcdDataState.HAS_DATA, False), (True, EtcdDataState.UNKNOWN, None)]
 )
 async def test_member_that_started_without_quorum_serves_no_status(monkeypatch, healthy, state, quorum):
     monkeypatch.setattr(Client, "etcd_status", AsyncMock(side_effect=TalosError("cp-1", Code.DEADLINE_EXCEEDED, "")))
-    async with machines.cluster(1) as cluster, patience(cluster).fleet(cluster.credentials) as fleet:
+    async with machines.cluster(1) as cluster, wait_options(cluster).client_pool(cluster.credentials) as client_pool:
         cluster.machines[0].services["etcd"] = ("Running", healthy)
-        assert (await quorum_loss.of(fleet, cluster.machines[0])).remains is state
-        assert Etcd.of(await etcd.views(fleet, cluster.machines)).has_quorum is quorum
+        assert (await quorum_loss.observe_node(client_pool, cluster.machines[0])).state is state
+        assert EtcdCluster.of(await etcd.views(client_pool, cluster.machines)).has_quorum is quorum
 
 
 async def test_failed_service_without_data_has_no_etcd_and_is_rebooted_not_wiped():
     async with machines.cluster(1) as cluster:
         (machine,) = cluster.machines
         fail_before_start(machine)
-        assert (await etcd.existence([machine], cluster.credentials, patience=patience(cluster))).yes is False
-        async with patience(cluster).fleet(cluster.credentials) as fleet:
-            observed = await quorum_loss.of(fleet, machine)
+        assert (
+            await etcd.existence([machine], cluster.credentials, wait_options=wait_options(cluster))
+        ).exists is False
+        async with wait_options(cluster).client_pool(cluster.credentials) as client_pool:
+            observed = await quorum_loss.observe_node(client_pool, machine)
         machine.before = lambda call: machine.services.update(etcd=("Preparing", False)) if call == "Reboot" else None
-        await restore.empty([observed], cluster.credentials, patience=patience(cluster))
+        await restore.wipe_etcd([observed], cluster.credentials, wait_options=wait_options(cluster))
     assert "Reboot" in machine.calls and "Reset" not in machine.calls
 
 
@@ -73,14 +80,21 @@ async def test_restore_failing_after_bootstrap_is_reported_immediately(monkeypat
     async with machines.cluster(1) as cluster:
         fail_before_start(cluster.machines[0])
         with pytest.raises(SnapshotError, match=f"cp-1 .*: etcd did not start from the snapshot: {PRE_STAGE}"):
-            await restore.start(cluster.machines[0], Mock(), cluster.credentials, patience=patience(cluster))
+            await restore.bootstrap_from_snapshot(
+                cluster.machines[0], Mock(), cluster.credentials, wait_options=wait_options(cluster)
+            )
 
 
 @pytest.mark.parametrize("workloads", [True, False])
 def test_confirmation_names_local_volumes(capsys, workloads):
     topology = load({**valid(), "allowSchedulingOnControlPlanes": workloads})
     node = topology.controlplanes[0]
-    _confirm(Namespace(snapshot="file", yes=True), Mock(topology=topology), [Seen(node, Remains.HAS_DATA)], Database())
+    _confirm(
+        Namespace(snapshot="file", yes=True),
+        Mock(topology=topology),
+        [EtcdDataObservation(node, EtcdDataState.HAS_DATA)],
+        SnapshotVerifier(),
+    )
     question = capsys.readouterr().err
     assert f"/var (the EPHEMERAL partition) is erased on {node.name}, including local volumes" in question
     assert ("these control planes run workloads" in question) is workloads

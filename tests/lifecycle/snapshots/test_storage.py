@@ -5,13 +5,13 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
-from talos_stacks.lifecycle.snapshots.storage import Place
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from tests.lifecycle.snapshots.files import bucket
 
 LARGE = bytes(range(256)) * (12 << 12)  # large enough for a multipart upload
 
 
-def store(storage: Place, data: bytes) -> None:
+def store(storage: SnapshotStorage, data: bytes) -> None:
     with storage.writing("one.db.age") as file:
         file.write(data)
 
@@ -23,19 +23,19 @@ def credentials(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_folder_stores_complete_file_with_private_mode(tmp_path: Path) -> None:
-    storage = Place("backups", tmp_path)
+    storage = SnapshotStorage("backups", tmp_path)
     store(storage, b"old")
     store(storage, b"whole")
     stored = tmp_path / "backups/one.db.age"
     assert stored.read_bytes() == b"whole" and stored.stat().st_mode & 0o777 == 0o600
-    assert storage.named(stored.name) == "backups/one.db.age"
+    assert storage.location_of(stored.name) == "backups/one.db.age"
     with storage.reading("backups/one.db.age") as file:
         assert file.read() == b"whole"
     assert list(stored.parent.iterdir()) == [stored]
 
 
 def test_failed_write_leaves_the_folder_unchanged(tmp_path: Path) -> None:
-    storage = Place(str(tmp_path), Path("/nowhere"))
+    storage = SnapshotStorage(str(tmp_path), Path("/nowhere"))
     store(storage, b"whole")
     with pytest.raises(ValueError, match="half"), storage.writing("one.db.age") as file:
         file.write(b"ha")
@@ -47,10 +47,10 @@ def test_failed_write_leaves_the_folder_unchanged(tmp_path: Path) -> None:
 @pytest.mark.parametrize("data", [b"small", LARGE])
 def test_bucket_stores_the_file_under_its_prefix(data: bytes) -> None:
     with bucket() as s3:
-        storage = Place("s3://backups/mine/", Path(), s3.url, "here")
+        storage = SnapshotStorage("s3://backups/mine/", Path(), s3.url, "here")
         store(storage, data)
         assert s3.objects == {"/backups/mine/one.db.age": data}
-        with storage.reading(storage.named("one.db.age")) as file:
+        with storage.reading(storage.location_of("one.db.age")) as file:
             file.seek(0)
             assert file.read() == data
 
@@ -58,7 +58,10 @@ def test_bucket_stores_the_file_under_its_prefix(data: bytes) -> None:
 @pytest.mark.usefixtures("credentials")
 def test_failed_write_uploads_nothing() -> None:
     with bucket() as s3:
-        with pytest.raises(ValueError, match="half"), Place("s3://b", Path(), s3.url, "here").writing("one") as file:
+        with (
+            pytest.raises(ValueError, match="half"),
+            SnapshotStorage("s3://b", Path(), s3.url, "here").writing("one") as file,
+        ):
             file.write(LARGE)
             raise ValueError("half")
         assert not s3.objects and not s3.parts
@@ -67,7 +70,7 @@ def test_failed_write_uploads_nothing() -> None:
 @pytest.mark.usefixtures("credentials")
 def test_bucket_errors_are_reported_without_credentials() -> None:
     with bucket() as s3:
-        storage = Place("s3://backups", Path(), s3.url, "here")
+        storage = SnapshotStorage("s3://backups", Path(), s3.url, "here")
         with (
             pytest.raises(SnapshotError, match="cannot read s3://backups/none: "),
             storage.reading("s3://backups/none"),
@@ -80,8 +83,11 @@ def test_bucket_errors_are_reported_without_credentials() -> None:
 
 
 def test_file_system_errors_are_reported_with_the_path(tmp_path: Path) -> None:
-    with pytest.raises(SnapshotError, match=r"cannot read .*none: No such file"), Place("", tmp_path).reading("none"):
+    with (
+        pytest.raises(SnapshotError, match=r"cannot read .*none: No such file"),
+        SnapshotStorage("", tmp_path).reading("none"),
+    ):
         pass
     (tmp_path / "file").write_text("")
     with pytest.raises(SnapshotError, match=r"cannot write .*file"):
-        store(Place("file", tmp_path), b"small")
+        store(SnapshotStorage("file", tmp_path), b"small")

@@ -5,10 +5,10 @@ from typing import Any
 
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.lifecycle.talos_upgrade.spec import Release
-from talos_stacks.lifecycle.talos_upgrade.steps import Seen
+from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
+from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation
 
-TARGET = Release(
+TARGET = TalosInstallation(
     machine=Machine("worker-01", "127.0.10.21"),
     is_control_plane=False,
     version="v1.13.10",
@@ -21,7 +21,9 @@ TARGET = Release(
     staged=False,
     accept_quorum_loss=False,
 )
-BEFORE = Seen("v1.13.9", "b" * 64, "boot-1", Stage.RUNNING, ready=True, marker=None, cordoned=False, lifecycle=True)
+BEFORE = UpgradeObservation(
+    "v1.13.9", "b" * 64, "boot-1", Stage.RUNNING, ready=True, marker=None, cordoned=False, lifecycle=True
+)
 AFTER = replace(BEFORE, version=TARGET.version, boot="boot-2")
 
 

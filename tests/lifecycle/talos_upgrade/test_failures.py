@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.clients.kubernetes import DrainError
 from talos_stacks.clients.talos import Client, Code, TalosError
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.talos_upgrade.observe import Observer
 from tests.lifecycle.stuck import stuck_on
 from tests.lifecycle.talos_upgrade.test_run import TalosUpgrade
@@ -29,7 +29,7 @@ async def test_full_disk_fails_the_installer_without_a_reboot(cluster: Lab) -> N
     before = upgrade.machine.version
     cluster.faults.set("w1", "full-disk")
     expected = rf"w1 \(.*\): the installer failed with exit code \d+: .*no space left on device; .* still runs {before}"
-    with pytest.raises(Refused, match=expected):
+    with pytest.raises(OperationError, match=expected):
         await upgrade.run()
     cluster.faults.clear("w1")
     assert not upgrade.count("reboot")
@@ -45,8 +45,10 @@ async def test_repeatedly_cut_installer_connection_costs_one_reboot(
         raise TalosError("w1", Code.UNAVAILABLE, "it closed the connection during the call")
 
     monkeypatch.setattr(Client, "install", cut)
-    monkeypatch.setattr(Observer, "until_no_installer", lambda _: asyncio.sleep(0))
-    with pytest.raises(Refused, match=r"w1 \(.*\): lost the connection to the installer twice, and the first attempt"):
+    monkeypatch.setattr(Observer, "wait_for_installer", lambda _: asyncio.sleep(0))
+    with pytest.raises(
+        OperationError, match=r"w1 \(.*\): lost the connection to the installer twice, and the first attempt"
+    ):
         await upgrade.run()
     assert upgrade.count("reboot") == 1 and "unschedulable" not in await upgrade.leftovers()
     monkeypatch.undo()
@@ -59,7 +61,7 @@ async def test_node_that_never_comes_back_times_out(cluster: Lab) -> None:
     expected = (
         r"w1 \(.*\): waited \d+ s for the node to come back from its reboot; last seen: .*; check the node's console"
     )
-    with pytest.raises(Refused, match=expected):
+    with pytest.raises(OperationError, match=expected):
         await upgrade.run()
     cluster.faults.clear("w1")
     await upgrade.machine.power_off()
@@ -71,7 +73,7 @@ async def test_node_that_hangs_while_booting_times_out(cluster: Lab) -> None:
     upgrade = TalosUpgrade(cluster, "cp2", timeout=8.0)
     cluster.faults.set("cp2", "hangs", stage=1)
     expected = r"cp2 \(.*\): waited \d+ s for the node to be running and ready; last seen: the machine stage is booting"
-    with pytest.raises(Refused, match=expected):
+    with pytest.raises(OperationError, match=expected):
         await upgrade.run()
     cluster.faults.clear("cp2")
     await assert_succeeds(upgrade.again())
@@ -90,7 +92,7 @@ async def test_lagging_learner_blocks_upgrading_another_control_plane(cluster: L
         r"cp2 \(.*\): waited \d+ s for etcd quorum to allow the node to go down; last seen: .*cp3 is still a"
         r" learner.*if it does not catch up, rejoin it with `talosctl -n .* reset"
     )
-    with stuck_on("cp3 is still a learner"), pytest.raises(Refused, match=expected):
+    with stuck_on("cp3 is still a learner"), pytest.raises(OperationError, match=expected):
         await upgrade.run()
     assert not upgrade.count("installed") and await upgrade.leftovers() == []
     cluster.faults.clear("cp3")
@@ -109,7 +111,7 @@ async def blocked_drain(*_: object, **__: object) -> None:
 async def test_drain_timeout_fails_the_upgrade_and_uncordons(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     upgrade = TalosUpgrade(cluster, "w1")
     monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.drain", blocked_drain)
-    with pytest.raises(Refused, match=r"w1: drain timed out after 5 s: default/web-1: Cannot evict pod as it"):
+    with pytest.raises(OperationError, match=r"w1: drain timed out after 5 s: default/web-1: Cannot evict pod as it"):
         await upgrade.run()
     assert not upgrade.count("installed")
     assert await upgrade.leftovers() == [], "the Node is uncordoned"
@@ -131,7 +133,7 @@ async def test_control_plane_going_down_blocks_upgrading_another(cluster: Lab) -
     async with Client(other.hardware.address, cluster.credentials()) as client:
         await client.upgrade(upgrade.release.image)
     expected = "cp3 is unknown: the node is rebooting or shutting down"
-    with stuck_on(expected), pytest.raises(Refused, match=expected):
+    with stuck_on(expected), pytest.raises(OperationError, match=expected):
         await upgrade.run()
     assert not upgrade.count("installed")
     cluster.faults.clear("cp3")

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from talos_stacks.clients.talos import Client
-from talos_stacks.clients.talos.polling import Patience, until_met, wait
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.clients.talos.polling import WaitOptions, poll_until, wait
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import reboot
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.simulator.machine import Machine
@@ -46,7 +46,7 @@ async def test_kubernetes_upgrade_names_the_unreachable_registry(cluster: Lab, m
     upgrade = KubernetesUpgrade(cluster)
     cluster.faults.set("w1", "registry-unreachable")
     shorten_pulls(monkeypatch)
-    with pytest.raises(Refused, match=r"w1 \(.*\): cannot pull .*: the pull timed out.* can reach ghcr\.io "):
+    with pytest.raises(OperationError, match=r"w1 \(.*\): cannot pull .*: the pull timed out.* can reach ghcr\.io "):
         await upgrade.run()
     cluster.faults.clear("w1")
     assert upgrade.changes == []
@@ -60,7 +60,7 @@ async def test_kubelet_is_kept_if_its_deleted_image_cannot_be_pulled(
         cluster.faults.set("w1", "image-missing")
 
     monkeypatch.setattr("talos_stacks.lifecycle.kubernetes_upgrade.run._Upgrade._change", an_hour_later)
-    with pytest.raises(Refused, match=r"w1 \(.*\): cannot pull .*/kubelet:.*; its kubelet is unchanged"):
+    with pytest.raises(OperationError, match=r"w1 \(.*\): cannot pull .*/kubelet:.*; its kubelet is unchanged"):
         await KubernetesUpgrade(cluster).run()
     cluster.faults.clear("w1")
 
@@ -75,7 +75,7 @@ async def test_unreachable_registry_is_named_before_the_drain(
         shorten_pulls(patch)
         patch.setattr("talos_stacks.lifecycle.node.kubernetes_node.drain", blocked_drain)
         with pytest.raises(
-            Refused, match=rf"w1 \(.*\): cannot pull {upgrade.release.image}: the pull timed out.*{HINT}"
+            OperationError, match=rf"w1 \(.*\): cannot pull {upgrade.release.image}: the pull timed out.*{HINT}"
         ):
             await upgrade.run()
     cluster.faults.clear("w1")
@@ -90,13 +90,13 @@ async def test_legacy_call_hanging_in_its_pull_names_the_registry(
     async def lose_registry(*_: object, **__: object) -> None:
         cluster.faults.set("w1", "registry-unreachable")
 
-    def until_met_soon(machine: Any, probe: Any, patience: Patience) -> Any:
-        return until_met(machine, probe, replace(patience, timeout=0.5))
+    def until_met_soon(machine: Any, probe: Any, wait_options: WaitOptions) -> Any:
+        return poll_until(machine, probe, replace(wait_options, timeout=0.5))
 
     with monkeypatch.context() as patch:
         patch.setattr("talos_stacks.lifecycle.node.kubernetes_node.drain", lose_registry)
-        patch.setattr(reboot, "until_met", until_met_soon)
-        with pytest.raises(Refused, match=rf"w1 \(.*\): did not accept the upgrade within .*{HINT}"):
+        patch.setattr(reboot, "poll_until", until_met_soon)
+        with pytest.raises(OperationError, match=rf"w1 \(.*\): did not accept the upgrade within .*{HINT}"):
             await upgrade.run()
     assert "unschedulable" not in await upgrade.leftovers()
     cluster.faults.clear("w1")
@@ -104,7 +104,9 @@ async def test_legacy_call_hanging_in_its_pull_names_the_registry(
 
 
 @pytest.mark.parametrize(
-    ("step", "drains"), [(MachineNode.empty, 1), (MachineNode.note, 2)], ids=["in the drain", "after the last pull"]
+    ("step", "drains"),
+    [(MachineNode.drain, 1), (MachineNode.set_marker, 2)],
+    ids=["in the drain", "after the last pull"],
 )
 async def test_installer_that_talos_deletes_is_pulled_again(
     cluster: Lab, monkeypatch: pytest.MonkeyPatch, step: Any, drains: int
@@ -130,9 +132,9 @@ async def test_drain_by_talos_extends_the_reboot_timeout(
 ) -> None:
     timeouts = []
 
-    def timed_wait(*arguments: Any, patience: Patience) -> Any:
-        timeouts.append(patience.timeout)
-        return wait(*arguments, patience=patience)
+    def timed_wait(*arguments: Any, wait_options: WaitOptions) -> Any:
+        timeouts.append(wait_options.timeout)
+        return wait(*arguments, wait_options=wait_options)
 
     async def has_kernel_arguments(_: Client) -> bool:
         return True

@@ -11,18 +11,18 @@ import pytest
 
 from talos_stacks.clients import kubernetes
 from talos_stacks.clients.talos import Client
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.lifecycle.provider.resources.base import Call
 from talos_stacks.lifecycle.provider.resources.release import ReleaseResource
-from talos_stacks.lifecycle.talos_upgrade.run import bring
-from talos_stacks.lifecycle.talos_upgrade.spec import Release, changed
+from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
+from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation, changed
 from talos_stacks.simulator.machine import Machine as Simulated
 from tests.lifecycle.kubernetes_upgrade.test_run import api
 from tests.lifecycle.stuck import stuck_on
 from tests.lifecycle.talos_upgrade.samples import inputs
-from tests.simulator.machine.lab import Lab, cut_short, until
+from tests.simulator.machine.lab import Lab, cancel_when, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
@@ -49,7 +49,7 @@ class TalosUpgrade:
             "staged": False,
             **settings,
         }
-        self.release = Release(
+        self.release = TalosInstallation(
             self._machine_spec(name),
             name in control_planes,
             tuple(map(self._machine_spec, control_planes)),
@@ -71,11 +71,11 @@ class TalosUpgrade:
         return Machine(name, self.lab.named(name).hardware.address)
 
     async def run(self) -> None:
-        await bring(self.release, self.lab.credentials(), self.messages.append, adopt=False)
+        await upgrade_node(self.release, self.lab.credentials(), self.messages.append, adopt=False)
 
     async def interrupt_at(self, event: str) -> None:
         """Start the upgrade, and cancel it as soon as the journal has this event."""
-        await cut_short(self.run(), lambda: self.count(event), event)
+        await cancel_when(self.run(), lambda: self.count(event), event)
 
     def count(self, event: str) -> int:
         """Count the node's journal events of this kind since this object was created."""
@@ -144,7 +144,7 @@ async def test_orphaned_installer_is_awaited_not_restarted(cluster: Lab) -> None
         session = upgrade.machine.session
         assert session
         await until(session.upgrading.locked, "the running installer")
-        stack.enter_context(cluster.clock.held())
+        stack.enter_context(cluster.clock.paused())
         task.cancel()
         with contextlib.suppress(asyncio.CancelledError):
             await task
@@ -208,7 +208,7 @@ async def test_failed_installer_leaves_the_node_unchanged(cluster: Lab) -> None:
     before = upgrade.machine.version
     cluster.faults.set("w1", "installer-fails", exit=9)
     expected = rf"w1 \(.*\): the installer failed with exit code \d+: .*; the node still runs {before};"
-    with pytest.raises(Refused, match=expected):
+    with pytest.raises(OperationError, match=expected):
         await upgrade.run()
     cluster.faults.clear("w1")
     assert (upgrade.count("reboot"), await upgrade.leftovers()) == (0, [])
@@ -220,7 +220,7 @@ async def test_missing_image_fails_before_any_change(cluster: Lab) -> None:
     upgrade = TalosUpgrade(cluster, "w1")
     cluster.faults.set("w1", "image-missing")
     with pytest.raises(
-        Refused, match=rf"w1 \(.*\): image {upgrade.release.image} not found: .*; check that the version"
+        OperationError, match=rf"w1 \(.*\): image {upgrade.release.image} not found: .*; check that the version"
     ):
         await upgrade.run()
     cluster.faults.clear("w1")
@@ -235,7 +235,7 @@ async def test_pull_is_retried_after_a_dropped_connection(cluster: Lab) -> None:
 
     async def pull_with_first_call_dropped(client, image, **options):
         cluster.faults.set("w1", "drop", every=2)
-        cluster.faults.drops("w1")  # counts one call, so the next one is dropped
+        cluster.faults.should_drop("w1")  # counts one call, so the next one is dropped
         try:
             await pull(client, image, **options)
         finally:
@@ -252,7 +252,7 @@ async def test_rollback_fails_the_upgrade_and_next_update_retries(cluster: Lab) 
     upgrade = TalosUpgrade(cluster, "w1")
     before = upgrade.machine.version
     cluster.faults.set("w1", "rolls-back")
-    with pytest.raises(Refused, match=rf"rebooted into {before} instead of {upgrade.version}"):
+    with pytest.raises(OperationError, match=rf"rebooted into {before} instead of {upgrade.version}"):
         await upgrade.run()
     cluster.faults.clear("w1")
     assert await upgrade.leftovers() == []
@@ -277,7 +277,10 @@ async def test_control_plane_is_not_installed_while_another_is_down(cluster: Lab
     upgrade = TalosUpgrade(cluster, "cp1", timeout=6.0, staged=staged)
     other = cluster.named("cp3")
     await other.power_off()
-    with stuck_on("cp3 is not up"), pytest.raises(Refused, match=r"cp1 \(.*\): .* quorum to allow the node to go down"):
+    with (
+        stuck_on("cp3 is not up"),
+        pytest.raises(OperationError, match=r"cp1 \(.*\): .* quorum to allow the node to go down"),
+    ):
         await upgrade.run()
     assert (upgrade.count("installed"), upgrade.count("reboot")) == (0, 0), "a power failure would boot an installation"
     assert await upgrade.leftovers() == []
@@ -292,7 +295,7 @@ async def test_installed_node_stays_uncordoned_until_quorum_allows_reboot(cluste
     await other.power_off()
     again = upgrade.again()
     again.release = replace(upgrade.release, timeout=6.0)
-    with stuck_on("cp3 is not up"), pytest.raises(Refused, match="etcd quorum to allow the node to go down"):
+    with stuck_on("cp3 is not up"), pytest.raises(OperationError, match="etcd quorum to allow the node to go down"):
         await again.run()
     assert "unschedulable" not in await upgrade.leftovers() and not upgrade.count("reboot")
     await other.power_on()
@@ -303,19 +306,20 @@ async def test_installed_node_stays_uncordoned_until_quorum_allows_reboot(cluste
 
 async def test_upgrade_path_is_checked_against_the_running_version(cluster: Lab) -> None:
     upgrade = TalosUpgrade(cluster, "w1")
-    release = Release(**{**vars(upgrade.release), "version": "v1.15.0"})
+    release = TalosInstallation(**{**vars(upgrade.release), "version": "v1.15.0"})
     with pytest.raises(
-        Refused, match=r"w1 \(.*\): cannot install v1\.15\.0: cannot skip a minor version: the node runs v1\.13\.\d+"
+        OperationError,
+        match=r"w1 \(.*\): cannot install v1\.15\.0: cannot skip a minor version: the node runs v1\.13\.\d+",
     ):
-        await bring(release, upgrade.lab.credentials(), upgrade.messages.append, adopt=False)
+        await upgrade_node(release, upgrade.lab.credentials(), upgrade.messages.append, adopt=False)
     assert await upgrade.leftovers() == []
 
 
 async def test_node_in_maintenance_mode_is_adopted_not_upgraded(cluster: Lab) -> None:
     await cluster.in_maintenance("new", 31)
     upgrade = TalosUpgrade(cluster, "new")
-    assert await bring(upgrade.release, upgrade.lab.credentials(), upgrade.messages.append, adopt=True) == {}
-    with pytest.raises(Refused, match="is in maintenance mode, because it was reset or reinstalled"):
+    assert await upgrade_node(upgrade.release, upgrade.lab.credentials(), upgrade.messages.append, adopt=True) == {}
+    with pytest.raises(OperationError, match="is in maintenance mode, because it was reset or reinstalled"):
         await upgrade.run()
     assert await refresh.release(upgrade.release.machine, upgrade.lab.credentials()) == {"stage": "maintenance"}
 
@@ -326,7 +330,7 @@ async def test_preinstalled_node_joins_first_and_is_upgraded_later(
     """As on a machine from an earlier cluster, where the first config does not run the installer."""
     await cluster.in_maintenance("used", 32, platform="nocloud", talos_version="v1.13.1", schematic=SCHEMATIC)
     upgrade = TalosUpgrade(cluster, "used")
-    live = await bring(upgrade.release, upgrade.lab.credentials(), upgrade.messages.append, adopt=True)
+    live = await upgrade_node(upgrade.release, upgrade.lab.credentials(), upgrade.messages.append, adopt=True)
     assert live == {"version": "v1.13.1", "schematic": SCHEMATIC}
     assert changed(live, {"version": upgrade.version, "schematic": SCHEMATIC}) == ["version"]
     assert any("joins with v1.13.1, which is already on its disk" in line for line in upgrade.messages)

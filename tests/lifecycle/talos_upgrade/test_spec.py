@@ -5,13 +5,13 @@ from typing import Any
 import pytest
 
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
-from talos_stacks.lifecycle.talos_upgrade.spec import Release, changed, failures, is_new
+from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation, changed, failures, is_new
 from tests.lifecycle.talos_upgrade.samples import TARGET, inputs
 
 
 def test_valid_inputs_are_parsed() -> None:
     assert list(failures(inputs())) == []
-    assert Release.of(inputs()) == TARGET
+    assert TalosInstallation.of(inputs()) == TARGET
 
 
 def test_unknown_values_pass_validation() -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from tests.lifecycle.talos_upgrade.test_run import TalosUpgrade
 from tests.simulator.machine.lab import Lab, etcd, running, until
 
@@ -25,7 +25,7 @@ async def two(tmp_path: Path) -> AsyncIterator[Lab]:
 async def test_upgrade_is_forced_only_with_accept_quorum_loss(two: Lab) -> None:
     await until(lambda: len(two.events("apiserver-up")) == len(two.events("kubelet-joined")) == 2, "a cluster")
     upgrade = TalosUpgrade(two, "cp2", *PLANES, staged=True)
-    with pytest.raises(Refused, match="acceptQuorumLoss"):
+    with pytest.raises(OperationError, match="acceptQuorumLoss"):
         await upgrade.run()
     assert not upgrade.count("reboot")
     upgrade.release = replace(upgrade.release, accept_quorum_loss=True)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.compatibility import SUPPORT, refusal
+from talos_stacks.compatibility import SUPPORT, upgrade_path_error
 
 SKIP = "cannot skip a minor version: the node runs {}. Upgrade to the latest {} release first"
 
@@ -22,13 +22,13 @@ SKIP = "cannot skip a minor version: the node runs {}. Upgrade to the latest {} 
     ],
 )
 def test_node_changes_one_minor_version_at_a_time(running: str, target: str, error: str) -> None:
-    assert refusal(running, target) == error
+    assert upgrade_path_error(running, target) == error
 
 
 @pytest.mark.parametrize("target", SUPPORT, ids=str)
 def test_every_allowed_path_is_accepted_by_the_installer(target: object) -> None:
     support = SUPPORT[target]  # type: ignore[index]
     for host in SUPPORT:
-        if not refusal(f"{host}.0", f"{target}.0"):
+        if not upgrade_path_error(f"{host}.0", f"{target}.0"):
             assert support.upgrade_from <= host
             assert host.minor < target.minor + 2  # type: ignore[attr-defined]

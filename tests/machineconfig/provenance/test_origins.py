@@ -11,11 +11,19 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from talos_stacks.machineconfig import Patch
-from talos_stacks.machineconfig.generation import arguments
-from talos_stacks.machineconfig.paths import Path, find, leaves, near, title_of, value_at, written
+from talos_stacks.machineconfig.generation import generate_args
+from talos_stacks.machineconfig.paths import (
+    Path,
+    find_path,
+    format_config_path,
+    leaves,
+    similar_paths,
+    title_of,
+    value_at,
+)
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
-from talos_stacks.machineconfig.provenance.origins import Origins, origins
-from talos_stacks.machineconfig.provenance.trace import Steps
+from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
+from talos_stacks.machineconfig.provenance.trace import ValueEvents
 from talos_stacks.machinery import ConfigError, GenerateArgs, generate_configuration
 from talos_stacks.machinery.yaml.load import load
 from tests.machineconfig import golden
@@ -29,7 +37,7 @@ def nodes() -> Iterator[Any]:
     for name, topology in golden.stacks().items():
         patches = render_cluster(topology, root=PATCHES)
         for node in topology.nodes:
-            args = arguments(topology, node, (), placeholder_bundle())
+            args = generate_args(topology, node, (), placeholder_bundle())
             yield pytest.param(args, patches[node.name], id=f"{name}-{node.name}")
 
 
@@ -52,7 +60,7 @@ def source_files(result: Origins, title: str, path: Path) -> frozenset[str]:
 
 def check_replay(args: GenerateArgs, patches: Sequence[Patch]) -> Origins:
     """Reproduce every value from only the files in its history."""
-    result = origins(args, patches)
+    result = trace_origins(args, patches)
     assert result.documents == generate(args, patches)
 
     @lru_cache
@@ -60,7 +68,9 @@ def check_replay(args: GenerateArgs, patches: Sequence[Patch]) -> Origins:
         return generate(args, [patch for patch in patches if patch.source in files])
 
     for title, path, value, _ in result.all():
-        assert value_at(regenerate(source_files(result, title, path))[title], path) == value, written(title, path)
+        assert value_at(regenerate(source_files(result, title, path))[title], path) == value, format_config_path(
+            title, path
+        )
     return result
 
 
@@ -71,12 +81,12 @@ def test_history_files_reproduce_each_value(args: GenerateArgs, patches: tuple[P
 
 @pytest.mark.parametrize(("args", "patches"), list(nodes()))
 def test_history_files_reproduce_each_list_entry(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
-    result = origins(args, patches)
+    result = trace_origins(args, patches)
     for title, path, value, steps in result.all():
         if isinstance(path[-1], int) and not any(isinstance(part, int) for part in path[:-1]):
             files = {step.origin.file for step in steps}
             partial = generate(args, [patch for patch in patches if patch.source in files])
-            assert value in value_at(partial[title], path[:-1]), written(title, path)
+            assert value in value_at(partial[title], path[:-1]), format_config_path(title, path)
 
 
 @pytest.mark.parametrize(("args", "patches"), list(nodes()))
@@ -85,34 +95,40 @@ def test_step_line_mentions_the_key_or_value(args: GenerateArgs, patches: tuple[
     for patch in patches:
         for number, text in enumerate(patch.text.splitlines(), 1):
             rows[patch.source, patch.line(number)] += text
-    for title, path, _, steps in origins(args, patches).all():
+    for title, path, _, steps in trace_origins(args, patches).all():
         for step in steps:
             if (step.origin.file, step.origin.line) in rows and not step.deleted:
                 row = rows[step.origin.file, step.origin.line]
-                assert str(path[-1]) in row or str(step.value) in row, (written(title, path), step.origin, row)
+                assert str(path[-1]) in row or str(step.value) in row, (
+                    format_config_path(title, path),
+                    step.origin,
+                    row,
+                )
 
 
 @pytest.mark.parametrize(("args", "patches"), list(nodes()))
 def test_removing_the_last_file_restores_the_earlier_value(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
-    result = origins(args, patches)
+    result = trace_origins(args, patches)
     for source in {patch.source for patch in patches}:
-        without = origins(args, [patch for patch in patches if patch.source != source])
+        without = trace_origins(args, [patch for patch in patches if patch.source != source])
         for title, path, _, steps in result.all():
             if steps[-1].origin.file != source or any(isinstance(part, int) for part in path):
                 continue
             earlier = [step for step in steps if step.origin.file != source]
             try:
-                remaining: Steps = without.steps(title, path)
+                remaining: ValueEvents = without.steps(title, path)
             except LookupError:
                 remaining = ()
-            assert [step.value for step in remaining] == [step.value for step in earlier], written(title, path)
+            assert [step.value for step in remaining] == [step.value for step in earlier], format_config_path(
+                title, path
+            )
 
 
 @pytest.mark.parametrize(("args", "patches"), list(nodes()))
 def test_formatted_path_can_be_looked_up(args: GenerateArgs, patches: tuple[Patch, ...]) -> None:
-    result = origins(args, patches)
+    result = trace_origins(args, patches)
     for title, path, _, _ in result.all():
-        assert find(result.documents, written(title, path)) == (title, path)
+        assert find_path(result.documents, format_config_path(title, path)) == (title, path)
 
 
 POOL = (
@@ -165,7 +181,7 @@ def applicable(args: GenerateArgs, texts: list[str]) -> list[Patch]:
 @settings(max_examples=150)
 def test_random_patches_produce_a_complete_trace(texts: list[str]) -> None:
     patches = applicable(ARGS, texts)
-    result = origins(ARGS, patches)
+    result = trace_origins(ARGS, patches)
     assert result.documents == generate(ARGS, patches)
     lines = {patch.source: patch.text.splitlines() for patch in patches}
     for title, path, value, steps in result.all():
@@ -187,16 +203,16 @@ def test_random_patches_produce_a_complete_trace(texts: list[str]) -> None:
 @settings(max_examples=100)
 def test_random_json_and_merge_patches_are_traced(texts: list[str]) -> None:
     patches = applicable(OLD_ARGS, texts)
-    assert origins(OLD_ARGS, patches).documents == generate(OLD_ARGS, patches)
+    assert trace_origins(OLD_ARGS, patches).documents == generate(OLD_ARGS, patches)
 
 
 def history(result: Origins, text: str) -> list[tuple[str, Any]]:
-    title, path = find(result.documents, text) or pytest.fail(f"nothing at {text}")
+    title, path = find_path(result.documents, text) or pytest.fail(f"nothing at {text}")
     return [(str(step.origin), step.value) for step in result.steps(title, path)]
 
 
 def test_history_lists_files_lines_and_values_in_order() -> None:
-    result = origins(
+    result = trace_origins(
         ARGS, [Patch("all/a.yaml", POOL[12]), Patch("node/b.yaml", POOL[11]), Patch("node/c.yaml", POOL[12])]
     )
     assert history(result, "machine.install.disk") == [
@@ -208,7 +224,7 @@ def test_history_lists_files_lines_and_values_in_order() -> None:
 
 
 def test_list_entries_have_separate_origins() -> None:
-    result = origins(ARGS, [Patch(f"{n}.yaml", POOL[n]) for n in (4, 5, 8, 9)])
+    result = trace_origins(ARGS, [Patch(f"{n}.yaml", POOL[n]) for n in (4, 5, 8, 9)])
     assert [history(result, f"machine.certSANs[{index}]")[-1][0] for index in range(4)] == [
         "patches/4.yaml:2",
         "patches/4.yaml:2",
@@ -222,14 +238,14 @@ def test_list_entries_have_separate_origins() -> None:
 
 def test_deletion_is_recorded_and_kept_when_set_again() -> None:
     texts = [POOL[0], POOL[2]]
-    result = origins(ARGS, [Patch(f"{n}.yaml", text) for n, text in enumerate(texts)])
+    result = trace_origins(ARGS, [Patch(f"{n}.yaml", text) for n, text in enumerate(texts)])
     ((title, path, steps),) = result.removed
-    assert written(title, path) == 'machine.sysctls["vm.a"]'
+    assert format_config_path(title, path) == 'machine.sysctls["vm.a"]'
     assert [(str(step.origin), step.deleted) for step in steps] == [
         ("patches/0.yaml:3", False),
         ("patches/1.yaml:4", True),
     ]
-    restored = origins(ARGS, [Patch(f"{n}.yaml", text) for n, text in enumerate([*texts, POOL[1]])])
+    restored = trace_origins(ARGS, [Patch(f"{n}.yaml", text) for n, text in enumerate([*texts, POOL[1]])])
     assert restored.removed == ()
     assert [origin for origin, _ in history(restored, "machine.sysctls.vm.a")] == [
         "patches/0.yaml:3",
@@ -239,8 +255,8 @@ def test_deletion_is_recorded_and_kept_when_set_again() -> None:
 
 
 def test_deleted_document_records_all_its_values() -> None:
-    result = origins(ARGS, [Patch("0.yaml", POOL[16])])
-    assert {written(title, path) for title, path, _ in result.removed} == {
+    result = trace_origins(ARGS, [Patch("0.yaml", POOL[16])])
+    assert {format_config_path(title, path) for title, path, _ in result.removed} == {
         "HostnameConfig:apiVersion",
         "HostnameConfig:kind",
         "HostnameConfig:auto",
@@ -251,9 +267,9 @@ def test_deleted_document_records_all_its_values() -> None:
 def test_deleting_a_generated_value_is_recorded_once() -> None:
     topology = stack(allowSchedulingOnControlPlanes=True, versions=OLD)
     node = topology.node("cp1")
-    result = origins(arguments(topology, node, (), placeholder_bundle()), rendered(topology, "cp1"))
+    result = trace_origins(generate_args(topology, node, (), placeholder_bundle()), rendered(topology, "cp1"))
     label = "node.kubernetes.io/exclude-from-external-load-balancers"
-    removed = [(written(title, path), str(steps[-1].origin)) for title, path, steps in result.removed]
+    removed = [(format_config_path(title, path), str(steps[-1].origin)) for title, path, steps in result.removed]
     assert removed == [(f'machine.nodeLabels["{label}"]', "patches/controlplane/65-scheduling.yaml.j2:6")]
 
 
@@ -261,14 +277,14 @@ def test_deleting_an_absent_value_leaves_no_trace(tmp_path: FolderPath) -> None:
     text = "machine:\n  sysctls:\n    vm.a:\n      $patch: delete\n  network:\n    nameservers:\n      $patch: delete\n"
     topology = stack()
     patches = rendered(topology, "w1", write(tmp_path, {"all/70-own.yaml": text}))
-    result = origins(arguments(topology, topology.node("w1"), (), placeholder_bundle()), patches)
+    result = trace_origins(generate_args(topology, topology.node("w1"), (), placeholder_bundle()), patches)
     assert result.removed == ()
     assert all(not step.origin.file for _, _, _, steps in result.all() for step in steps)
 
 
 def test_similar_paths_are_suggested() -> None:
-    result = origins(ARGS, [Patch("0.yaml", POOL[17])])
-    assert near(result.documents, "machine.instal.disk")[0] == "machine.install.disk"
-    assert "UserVolumeConfig/x:provisioning.minSize" in near(result.documents, "UserVolumeConfig/x.minSize")
-    assert find(result.documents, "machine.install.disk.x") is None
-    assert find(result.documents, "UserVolumeConfig/x:provisioning.minSize") is not None
+    result = trace_origins(ARGS, [Patch("0.yaml", POOL[17])])
+    assert similar_paths(result.documents, "machine.instal.disk")[0] == "machine.install.disk"
+    assert "UserVolumeConfig/x:provisioning.minSize" in similar_paths(result.documents, "UserVolumeConfig/x.minSize")
+    assert find_path(result.documents, "machine.install.disk.x") is None
+    assert find_path(result.documents, "UserVolumeConfig/x:provisioning.minSize") is not None

@@ -11,9 +11,17 @@ import pytest
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.templates.filters import FILTERS, flow
-from talos_stacks.machineconfig.templates.limits import LARGEST, LONGEST, STEPS
+from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, MAX_STEPS, MAX_TEMPLATE_LENGTH
 from talos_stacks.machineconfig.templates.sandbox import Sandbox
-from tests.machineconfig.stacks import RenderingError, check_patches, refused, render_cluster, rendered, stack, write
+from tests.machineconfig.stacks import (
+    RenderingError,
+    check_patches,
+    render_cluster,
+    render_errors,
+    rendered,
+    stack,
+    write,
+)
 
 TIME_LIMIT = 5.0
 """Seconds allowed for a rejection. It takes less than one, but test machines are busy."""
@@ -189,17 +197,17 @@ ENDLESS = [
     "{{ " + "9" * 100000 + " }}",
     "{{" * 60000,
     "a: {{ x }}" + " {{" + " " * 100000,
-    "{{ 1 }}" * (LONGEST // 3),
+    "{{ 1 }}" * (MAX_TEMPLATE_LENGTH // 3),
 ]
 
 
 @pytest.mark.parametrize("template", ESCAPES)
 def test_sandbox_escape_is_rejected_with_line_and_hint(tmp_path: Path, template: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f"machine:\n  env:\n    A: 1 {template}\n"})
-    (finding,) = refused(stack(), "cp1", tmp_path)
-    assert (finding.place.file, finding.place.line) == ("patches/all/10-a.yaml.j2", 3)
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
+    assert (finding.location.file, finding.location.line) == ("patches/all/10-a.yaml.j2", 3)
     assert finding.message
-    assert finding.cure
+    assert finding.hint
     assert " object at " not in str(finding)
     assert "hunter2" not in str(finding)
 
@@ -207,16 +215,16 @@ def test_sandbox_escape_is_rejected_with_line_and_hint(tmp_path: Path, template:
 @pytest.mark.parametrize("template", RANDOM)
 def test_randomness_is_rejected(tmp_path: Path, template: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f"a: {template}\n"})
-    assert refused(stack(), "cp1", tmp_path)[0].place.line == 1
+    assert render_errors(stack(), "cp1", tmp_path)[0].location.line == 1
 
 
 @pytest.mark.parametrize("template", ENDLESS)
 def test_excessive_time_or_memory_is_rejected_quickly(tmp_path: Path, template: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": template})
     start = time.process_time()
-    (finding,) = refused(stack(), "cp1", tmp_path)
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
     assert time.process_time() - start < TIME_LIMIT
-    assert finding.cure
+    assert finding.hint
     assert len(str(finding)) < 2000
 
 
@@ -225,7 +233,7 @@ def test_step_limit_is_reported_once_for_all_nodes(tmp_path: Path) -> None:
     (finding,) = all_findings(tmp_path)
     assert str(finding) == (
         "patches/all/10-a.yaml.j2:2 (cp1, w1): for i in range(10 ** 9) takes more than the template limit of "
-        f"{STEPS} steps; shorten its loops and strings, or put computed values under data in the stack file"
+        f"{MAX_STEPS} steps; shorten its loops and strings, or put computed values under data in the stack file"
     )
 
 
@@ -296,21 +304,24 @@ def test_common_template_features_work(tmp_path: Path, template: str, text: str)
         ("{% include 'a' %}", "include would load another file as a template", "use {{ include("),
     ],
 )
-def test_finding_suggests_an_alternative(tmp_path: Path, template: str, message: str, cure: str) -> None:
+def test_finding_suggests_an_alternative(tmp_path: Path, template: str, message: str, hint: str) -> None:
     write(tmp_path, {"all/10-a.yaml.j2": f"a: {template}\n"})
-    (finding,) = refused(stack(), "cp1", tmp_path)
+    (finding,) = render_errors(stack(), "cp1", tmp_path)
     assert finding.message == message
-    assert finding.cure.startswith(cure)
+    assert finding.hint.startswith(hint)
 
 
 def test_oversized_template_is_rejected_before_parsing(tmp_path: Path) -> None:
-    write(tmp_path, {"all/10-a.yaml.j2": "#" * (LONGEST + 1)})
-    assert refused(stack(), "cp1", tmp_path)[0].message == f"is longer than the template limit of {LONGEST} characters"
+    write(tmp_path, {"all/10-a.yaml.j2": "#" * (MAX_TEMPLATE_LENGTH + 1)})
+    assert (
+        render_errors(stack(), "cp1", tmp_path)[0].message
+        == f"is longer than the template limit of {MAX_TEMPLATE_LENGTH} characters"
+    )
 
 
 def test_oversized_file_is_rejected_before_reading(tmp_path: Path) -> None:
-    write(tmp_path, {"all/10-a.yaml": "#" * (LARGEST + 1)})
-    assert refused(stack(), "cp1", tmp_path)[0].message == f"is larger than {LARGEST} bytes"
+    write(tmp_path, {"all/10-a.yaml": "#" * (MAX_OUTPUT_LENGTH + 1)})
+    assert render_errors(stack(), "cp1", tmp_path)[0].message == f"is larger than {MAX_OUTPUT_LENGTH} bytes"
 
 
 @pytest.mark.parametrize("name", ["all/10-a.yaml", "all/10-a.yaml.j2", "all", "node", "node/cp1"])
@@ -320,7 +331,7 @@ def test_symlink_out_of_the_project_is_rejected_unread(tmp_path: Path, name: str
     write(outside, {"10-a.yaml": "hunter2: 1\n", "cp1/10-a.yaml": "hunter2: 1\n"})
     (patches / name).parent.mkdir(parents=True)
     (patches / name).symlink_to(outside if "." not in name else outside / "10-a.yaml")
-    findings = refused(stack(), "cp1", patches)
+    findings = render_errors(stack(), "cp1", patches)
     assert str(findings[0]).startswith(f"patches/{name}: is a symlink to a path outside the project; ")
     assert "hunter2" not in "".join(map(str, findings))
 
@@ -332,7 +343,7 @@ def test_include_is_limited_to_the_patches_directory(tmp_path: Path, name: str) 
     write(root, {"manifests/a": "x", "all/10-a.yaml.j2": f'a: {{{{ include("{included}") }}}}\n'})
     write(tmp_path, {"a": "hunter2"})
     (root / "manifests/out").symlink_to(tmp_path / "a")
-    (finding,) = refused(stack(), "cp1", root)
+    (finding,) = render_errors(stack(), "cp1", root)
     assert "includes a file outside patches/" in finding.message or "by an absolute path" in finding.message
     assert "hunter2" not in str(finding)
 

@@ -14,8 +14,8 @@ def message_and_hint(folder: Path, expression: str) -> tuple[str, str]:
     with pytest.raises(RenderingError) as caught:
         render_node(topology, node, root=folder)
     (finding,) = caught.value.findings
-    assert finding.place.line == 2
-    return finding.message, finding.cure
+    assert finding.location.line == 2
+    return finding.message, finding.hint
 
 
 @pytest.mark.parametrize(
@@ -44,10 +44,10 @@ def message_and_hint(folder: Path, expression: str) -> tuple[str, str]:
         ("{{ rack }}", "rack is not defined", "available names: node, cluster, facts, secret, include"),
     ],
 )
-def test_undefined_name_reports_its_owner_and_a_hint(expression: str, message: str, cure: str, tmp_path: Path) -> None:
+def test_undefined_name_reports_its_owner_and_a_hint(expression: str, message: str, hint: str, tmp_path: Path) -> None:
     reported = message_and_hint(tmp_path, expression)
     assert reported[0] == message
-    assert reported[1].startswith(cure)
+    assert reported[1].startswith(hint)
 
 
 def test_hint_omits_pydantic_methods(tmp_path: Path) -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.machinery.yaml.emit import scalar
+from talos_stacks.machinery.yaml.emit import format_scalar
 
 
 @pytest.mark.parametrize(
@@ -15,7 +15,7 @@ from talos_stacks.machinery.yaml.emit import scalar
     ],
 )
 def test_unambiguous_strings_are_not_quoted(value: str) -> None:
-    assert scalar(value, "    ") == value
+    assert format_scalar(value, "    ") == value
 
 
 @pytest.mark.parametrize(
@@ -26,14 +26,14 @@ def test_unambiguous_strings_are_not_quoted(value: str) -> None:
     ],
 )
 def test_strings_that_resemble_other_types_are_double_quoted(value: str) -> None:
-    assert scalar(value, "    ") == f'"{value}"'
+    assert format_scalar(value, "    ") == f'"{value}"'
 
 
 @pytest.mark.parametrize(
     "value", ["- a", "#a", "a #b", "a: b", "a:", "!a", "{a}", "[a]", "*a", "|", "%a", "@a", " a", "---"]
 )
 def test_strings_with_yaml_indicators_are_single_quoted(value: str) -> None:
-    assert scalar(value, "    ") == f"'{value}'"
+    assert format_scalar(value, "    ") == f"'{value}'"
 
 
 @pytest.mark.parametrize(
@@ -49,4 +49,4 @@ def test_strings_with_yaml_indicators_are_single_quoted(value: str) -> None:
     ],
 )
 def test_multiline_strings_become_blocks_where_possible(value: str, written: str) -> None:
-    assert scalar(value, "    ") == written
+    assert format_scalar(value, "    ") == written

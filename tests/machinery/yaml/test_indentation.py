@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.machinery.yaml.indentation import indentation_fault
+from talos_stacks.machinery.yaml.indentation import indentation_error
 
 MISALIGNED = "the indentation does not match the lines above"
 
@@ -26,4 +26,4 @@ MISALIGNED = "the indentation does not match the lines above"
     ],
 )
 def test_indentation_errors_are_diagnosed(text: str, line: int | None, fault: str | None) -> None:
-    assert indentation_fault(text, line) == fault
+    assert indentation_error(text, line) == fault

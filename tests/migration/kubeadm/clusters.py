@@ -5,7 +5,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from talos_stacks.migration.kubeadm.convert import Transcription, transcribe
+from talos_stacks.migration.kubeadm.convert import Conversion, convert
 from talos_stacks.migration.kubeadm.objects import read_texts
 from talos_stacks.versions import Version, read_version
 
@@ -38,9 +38,9 @@ def arguments(**flags: object) -> list[dict[str, object]]:
     return [{"name": name.replace("_", "-"), "value": value} for name, value in pairs]
 
 
-def transcribed(text: str, *more: str, waive: Mapping[str, str] | None = None, talos: str = "v1.13.9") -> Transcription:
+def converted(text: str, *more: str, waive: Mapping[str, str] | None = None, talos: str = "v1.13.9") -> Conversion:
     """Convert a ClusterConfiguration and further documents, which are named 1.yaml, 2.yaml and so on."""
     version = read_version(talos)
     assert isinstance(version, Version)
     texts = {"kubeadm.yaml": text, **{f"{number}.yaml": item for number, item in enumerate(more, 1)}}
-    return transcribe(read_texts(texts), "corp", version, None, waive or {})
+    return convert(read_texts(texts), "corp", version, None, waive or {})

@@ -9,23 +9,25 @@ import httpx
 
 from talos_stacks.cli.kubeadm import preflight as command
 from talos_stacks.cli.kubeadm.reading import from_files
-from talos_stacks.cli.kubeadm.transcribe import lines
+from talos_stacks.cli.kubeadm.transcribe import format_report
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.migration.kubeadm.convert import transcribe
-from talos_stacks.migration.kubeadm.preflight import Plan, preflight
+from talos_stacks.migration.kubeadm.convert import convert
+from talos_stacks.migration.kubeadm.preflight import MigrationTarget, preflight
 from talos_stacks.versions import Version
 
 CORP = Path(__file__).parent / "corp"
 FOLDER = Path(__file__).parents[2] / "golden" / "kubeadm"
 
 
-def made() -> dict[Path, str]:
+def generate() -> dict[Path, str]:
     """Return the generated stack files and the output of both commands, by golden file path."""
     objects, talos = from_files([str(CORP)]), Version(1, 13, 9)
-    conversion = transcribe(objects, "corp", talos, "bare-metal", {})
-    report = preflight(objects, Plan(talos, datetime(2026, 12, 1, tzinfo=UTC)), {"local-volume@scratch": "a cache"})
-    outputs = {"transcribe.txt": lines(conversion), "preflight.txt": command.lines(report)}
+    conversion = convert(objects, "corp", talos, "bare-metal", {})
+    report = preflight(
+        objects, MigrationTarget(talos, datetime(2026, 12, 1, tzinfo=UTC)), {"local-volume@scratch": "a cache"}
+    )
+    outputs = {"transcribe.txt": format_report(conversion), "preflight.txt": command.format_report(report)}
     texts = {name: "\n".join(output).replace(f"{CORP}/", "") + "\n" for name, output in outputs.items()}
     return {FOLDER / name: text for name, text in {**conversion.files, **texts}.items()}
 
@@ -36,7 +38,7 @@ def objects(path: Path) -> list[Any]:
     return [item for value in documents for item in (value["items"] if value["kind"] == "List" else [value])]
 
 
-def living(namespace: dict[str, Any] | None = None) -> Client:
+def mock_api_client(namespace: dict[str, Any] | None = None) -> Client:
     """Return a client for a mock API of the cluster. Only ``namespace``, which is kube-system, can be patched."""
     documents = [item for path in sorted(CORP.rglob("*.yaml")) for item in objects(path)]
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.pulumi_cli.tools import ToolError, cache
-from talos_stacks.pulumi_cli.tools.build import Plan, build
+from talos_stacks.pulumi_cli.tools import ToolError, cache_folder
+from talos_stacks.pulumi_cli.tools.build import BuildPlan, build
 from talos_stacks.simulator.tools import kubernetes
 from talos_stacks.versions import Contract
 
@@ -37,10 +37,10 @@ def program(pins: Path) -> Path:
         return release / "kubeadm"
     match = re.search(r"k8s\.io/kubernetes v(\S+)", (pins / "go.mod").read_text())
     assert match
-    tool = cache() / f"kubernetes-{match[1]}" / "kubeadm"
+    tool = cache_folder() / f"kubernetes-{match[1]}" / "kubeadm"
     if not tool.exists():
         linker = f"-s -w -X k8s.io/component-base/version.gitVersion=v{match[1]}"
-        build(Plan(pins, PACKAGE, tool, linker, "two minutes", "it is built here"), lambda line: print(line))  # noqa: T201
+        build(BuildPlan(pins, PACKAGE, tool, linker, "two minutes", "it is built here"), lambda line: print(line))  # noqa: T201
     return tool
 
 

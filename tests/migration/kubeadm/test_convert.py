@@ -6,9 +6,9 @@ import pytest
 
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.migration.kubeadm.conversion_report import Line
+from talos_stacks.migration.kubeadm.conversion_report import ReportLine
 from talos_stacks.migration.kubeadm.objects import read_texts
-from tests.migration.kubeadm.clusters import arguments, configuration, transcribed
+from tests.migration.kubeadm.clusters import arguments, configuration, converted
 
 OVERLAP = "patches/controlplane/70-corp-overlap.yaml.j2"
 CONTROL_PLANES = "patches/controlplane/71-corp-kubeadm.yaml.j2"
@@ -97,16 +97,14 @@ def at(value: Any, path: str) -> Any:
     ],
 )
 def test_unsupported_setting_is_reported_with_location_and_hint(changes: dict[str, Any], refused: str) -> None:
-    result = transcribed(configuration(**changes))
-    assert list(map(str, result.refused)) == [f"kubeadm.yaml: {refused}"]
+    result = converted(configuration(**changes))
+    assert list(map(str, result.unsupported)) == [f"kubeadm.yaml: {refused}"]
     assert result.files == {}
 
 
 def test_all_unsupported_settings_are_reported_at_once() -> None:
-    result = transcribed(
-        configuration(controlPlaneEndpoint=None, networking__podSubnet=None, etcd__external={"a": "b"})
-    )
-    assert [str(item.place) for item in result.refused] == [
+    result = converted(configuration(controlPlaneEndpoint=None, networking__podSubnet=None, etcd__external={"a": "b"}))
+    assert [str(item.location) for item in result.unsupported] == [
         "kubeadm.yaml: controlPlaneEndpoint",
         "kubeadm.yaml: networking.podSubnet",
         "kubeadm.yaml: etcd.external",
@@ -125,7 +123,7 @@ def test_all_unsupported_settings_are_reported_at_once() -> None:
 )
 def test_invalid_cluster_configuration_is_rejected(text: str, message: str) -> None:
     with pytest.raises(FindingsError) as caught:
-        transcribed(text)
+        converted(text)
     assert message in str(caught.value)
 
 
@@ -182,7 +180,7 @@ def test_invalid_cluster_configuration_is_rejected(text: str, message: str) -> N
     ],
 )
 def test_setting_is_written_to_patch(changes: dict[str, Any], file: str, path: str, value: Any) -> None:
-    assert at(patch(transcribed(configuration(**changes)).files, file), path) == value
+    assert at(patch(converted(configuration(**changes)).files, file), path) == value
 
 
 @pytest.mark.parametrize(
@@ -207,21 +205,21 @@ def test_setting_is_written_to_patch(changes: dict[str, Any], file: str, path: s
     ],
 )
 def test_setting_is_written_to_stack_file(changes: dict[str, Any], path: str, value: Any) -> None:
-    (stack,) = load(transcribed(configuration(**changes)).files["Pulumi.corp.yaml"])
+    (stack,) = load(converted(configuration(**changes)).files["Pulumi.corp.yaml"])
     assert at(stack["config"]["talos-stacks:cluster"], path) == value
 
 
 def test_multiple_issuers_need_talos_with_list_arguments() -> None:
     text = configuration(apiServer__extraArgs=arguments(service_account_issuer=["https://new", "https://old"]))
-    extra_args = patch(transcribed(text).files, CONTROL_PLANES)["cluster"]["apiServer"]["extraArgs"]
+    extra_args = patch(converted(text).files, CONTROL_PLANES)["cluster"]["apiServer"]["extraArgs"]
     issuers = ["https://new", "https://old"]
     assert extra_args == {"service-account-issuer": issuers, "api-audiences": ",".join(issuers)}
-    assert list(map(str, transcribed(text, talos="v1.13.5").refused)) == [
+    assert list(map(str, converted(text, talos="v1.13.5").unsupported)) == [
         'kubeadm.yaml: apiServer.extraArgs.service-account-issuer: "https://new, https://old" are multiple values for'
         " --service-account-issuer, but this Talos version accepts only one; choose Talos v1.13.6 or newer with"
         " --talos, or waive this to keep only the first value [apiServer.service-account-issuer]"
     ]
-    result = transcribed(text, waive={"apiServer.service-account-issuer": "moved a year ago"}, talos="v1.13.5")
+    result = converted(text, waive={"apiServer.service-account-issuer": "moved a year ago"}, talos="v1.13.5")
     extra_args = patch(result.files, CONTROL_PLANES)["cluster"]["apiServer"]["extraArgs"]
     assert extra_args == {"service-account-issuer": "https://new", "api-audiences": "https://new,https://old"}
 
@@ -230,13 +228,13 @@ def test_v1beta3_and_v1beta4_convert_identically() -> None:
     extra_args = {"audit-log-maxage": "7", "profiling": "false"}
     older = configuration(apiVersion="kubeadm.k8s.io/v1beta3", apiServer__extraArgs=extra_args)
     newer = configuration(apiServer__extraArgs=[{"name": name, "value": value} for name, value in extra_args.items()])
-    assert transcribed(older).files == transcribed(newer).files
+    assert converted(older).files == converted(newer).files
 
 
 def test_unsupported_setting_can_be_waived_by_name() -> None:
     text = configuration(apiServer__extraArgs=arguments(oidc_ca_file="/etc/kubernetes/sso.crt"))
-    result = transcribed(text, waive={"apiServer.oidc-ca-file": "a public CA signs it now"})
-    assert not result.refused
+    result = converted(text, waive={"apiServer.oidc-ca-file": "a public CA signs it now"})
+    assert not result.unsupported
     assert [str(item) for item in result.waived] == [
         "kubeadm.yaml: apiServer.extraArgs.oidc-ca-file: /etc/kubernetes/sso.crt is a host path that does not exist on"
         " Talos; waived [apiServer.oidc-ca-file]: a public CA signs it now"
@@ -246,15 +244,15 @@ def test_unsupported_setting_can_be_waived_by_name() -> None:
 
 def test_unused_waiver_is_rejected() -> None:
     text = configuration(apiServer__extraArgs=arguments(oidc_ca_file="/etc/kubernetes/sso.crt"))
-    result = transcribed(text, waive={"apiServer.oidc-ca": "a public CA signs it now"})
-    assert str(result.refused[-1]) == (
+    result = converted(text, waive={"apiServer.oidc-ca": "a public CA signs it now"})
+    assert str(result.unsupported[-1]) == (
         '--waive: apiServer.oidc-ca matches no finding; remove it (did you mean "apiServer.oidc-ca-file"?)'
     )
 
 
 @pytest.mark.parametrize(("talos", "mode"), [("v1.13.9", "none"), ("v1.14.1", "reads")])
 def test_secrets_stay_unencrypted_during_migration(talos: str, mode: str) -> None:
-    file = transcribed(configuration(), talos=talos).files["Pulumi.corp.yaml"]
+    file = converted(configuration(), talos=talos).files["Pulumi.corp.yaml"]
     cluster = load(file)[0]["config"]["talos-stacks:cluster"]
     assert cluster["apiServer"]["encryption"] == mode and "waivers" not in cluster
 
@@ -276,8 +274,8 @@ resources:
 )
 def test_encryption_key_comes_from_stack_secret(provider: str, key: str, cluster: str) -> None:
     text = configuration(apiServer__extraArgs=arguments(encryption_provider_config="/etc/kubernetes/encryption.yaml"))
-    result = transcribed(text, ENCRYPTION.format(what="secrets", provider=provider, key=key))
-    assert not result.refused
+    result = converted(text, ENCRYPTION.format(what="secrets", provider=provider, key=key))
+    assert not result.unsupported
     assert cluster in result.files[CONTROL_PLANES].splitlines()
     assert "c2VjcmV0" not in str(result)
 
@@ -292,7 +290,7 @@ def test_encryption_key_comes_from_stack_secret(provider: str, key: str, cluster
 )
 def test_unsupported_encryption_cannot_be_waived(what: str, provider: str, key: str, message: str) -> None:
     text = configuration(apiServer__extraArgs=arguments(encryption_provider_config="/etc/kubernetes/encryption.yaml"))
-    (refused,) = transcribed(text, ENCRYPTION.format(what=what, provider=provider, key=key)).refused
+    (refused,) = converted(text, ENCRYPTION.format(what=what, provider=provider, key=key)).unsupported
     assert f"{message}, which Talos cannot read" in refused.message
     assert not refused.check
 
@@ -311,7 +309,7 @@ spec:
 
 def test_manual_manifest_edits_are_converted_and_reported() -> None:
     text = configuration(apiServer__extraArgs=arguments(audit_log_maxage="7", profiling="false"))
-    result = transcribed(text, MANIFEST.format(version="v1.33.5", more="--max-requests-inflight=800"))
+    result = converted(text, MANIFEST.format(version="v1.33.5", more="--max-requests-inflight=800"))
     extra_args = patch(result.files, CONTROL_PLANES)["cluster"]["apiServer"]["extraArgs"]
     assert extra_args["max-requests-inflight"] == "800" and "profiling" not in extra_args
     assert (
@@ -326,7 +324,7 @@ def test_manual_manifest_edits_are_converted_and_reported() -> None:
 
 def test_control_planes_with_different_flags_are_rejected() -> None:
     manifests = [MANIFEST.format(version="v1.33.5", more=f"--max-requests-inflight={number}") for number in (800, 400)]
-    (refused,) = transcribed(configuration(apiServer__extraArgs=arguments(audit_log_maxage="7")), *manifests).refused
+    (refused,) = converted(configuration(apiServer__extraArgs=arguments(audit_log_maxage="7")), *manifests).unsupported
     assert str(refused) == (
         "2.yaml: --max-requests-inflight: 400 is the value of --max-requests-inflight here, but 1.yaml has 800; use"
         " the same value on all control plane nodes, or waive this to use the latter"
@@ -336,7 +334,7 @@ def test_control_planes_with_different_flags_are_rejected() -> None:
 
 def test_mixed_api_server_versions_are_rejected() -> None:
     manifests = [MANIFEST.format(version=version, more="--a=b") for version in ("v1.33.5", "v1.34.1")]
-    refused = transcribed(configuration(), *manifests).refused
+    refused = converted(configuration(), *manifests).unsupported
     assert str(refused[0]) == (
         '1.yaml: image: "v1.33.5, v1.34.1" are different API server versions; finish the upgrade with'
         " `kubeadm upgrade` first"
@@ -352,7 +350,7 @@ def test_mixed_api_server_versions_are_rejected() -> None:
     ],
 )
 def test_custom_kubelet_setting_is_converted(field: str, patched: dict[str, Any]) -> None:
-    result = transcribed(configuration(), f"kind: KubeletConfiguration\ncgroupDriver: systemd\n{field}\n")
+    result = converted(configuration(), f"kind: KubeletConfiguration\ncgroupDriver: systemd\n{field}\n")
     assert patch(result.files, NODES) == {"machine": {"kubelet": patched}}
 
 
@@ -370,9 +368,9 @@ nodePortAddresses: [10.0.0.0/24]
 """
 
 
-def locations(lines: Iterable[Line | Finding]) -> set[str]:
+def locations(lines: Iterable[ReportLine | Finding]) -> set[str]:
     """Return the locations without their file names."""
-    return {str(item.place).partition(": ")[2] for item in lines}
+    return {str(item.location).partition(": ")[2] for item in lines}
 
 
 @pytest.mark.parametrize(
@@ -392,15 +390,15 @@ def locations(lines: Iterable[Line | Finding]) -> set[str]:
 )
 def test_ports_of_detected_cni_are_opened(name: str, pools: list[Any], ports: Any, description: str) -> None:
     agent = json.dumps({"kind": "DaemonSet", "metadata": {"name": name}})
-    result = transcribed(configuration(), agent, *(json.dumps({"kind": "IPPool", "spec": spec}) for spec in pools))
+    result = converted(configuration(), agent, *(json.dumps({"kind": "IPPool", "spec": spec}) for spec in pools))
     (stack,) = load(result.files["Pulumi.corp.yaml"])
     assert stack["config"]["talos-stacks:cluster"]["network"].get("cniPorts") == ports
-    lines = [line for line in (*result.carried, *result.changed) if line.place.file == "1.yaml"]
-    assert [description in line.says for line in lines] == [True]
+    lines = [line for line in (*result.carried, *result.changed) if line.location.file == "1.yaml"]
+    assert [description in line.description for line in lines] == [True]
 
 
 def test_every_kube_proxy_setting_is_converted_or_reported() -> None:
-    result = transcribed(configuration(), PROXY)
+    result = converted(configuration(), PROXY)
     assert patch(result.files, CONTROL_PLANES)["cluster"]["proxy"] == {
         "mode": "ipvs",
         "extraArgs": {
@@ -418,7 +416,7 @@ def test_every_kube_proxy_setting_is_converted_or_reported() -> None:
 
 
 def test_kube_proxy_keeps_custom_cluster_cidr() -> None:
-    files = transcribed(configuration(), PROXY.replace("10.203.0.0/16", "10.0.0.0/8")).files
+    files = converted(configuration(), PROXY.replace("10.203.0.0/16", "10.0.0.0/8")).files
     assert at(patch(files, CONTROL_PLANES), "cluster/proxy/extraArgs/cluster-cidr") == "10.0.0.0/8"
 
 
@@ -431,8 +429,8 @@ def test_kube_proxy_keeps_custom_cluster_cidr() -> None:
     ],
 )
 def test_every_kubelet_setting_is_reported_once(field: str) -> None:
-    result = transcribed(configuration(), f"kind: KubeletConfiguration\n{field}\n")
-    lists = (locations(result.carried), locations(result.changed), locations(result.refused))
+    result = converted(configuration(), f"kind: KubeletConfiguration\n{field}\n")
+    lists = (locations(result.carried), locations(result.changed), locations(result.unsupported))
     assert sum(field.partition(":")[0] in item for item in lists) == 1
 
 
@@ -449,13 +447,13 @@ def test_every_kubelet_setting_is_reported_once(field: str) -> None:
     ],
 )
 def test_every_cluster_setting_is_reported(path: str, value: Any) -> None:
-    result = transcribed(configuration(**{path.replace(".", "__"): value}))
+    result = converted(configuration(**{path.replace(".", "__"): value}))
     assert path in locations([*result.carried, *result.changed])
 
 
 def test_kubelet_without_authorization_is_rejected() -> None:
-    result = transcribed(configuration(), "kind: KubeletConfiguration\nauthorization: { mode: AlwaysAllow }\n")
-    assert list(map(str, result.refused)) == [
+    result = converted(configuration(), "kind: KubeletConfiguration\nauthorization: { mode: AlwaysAllow }\n")
+    assert list(map(str, result.unsupported)) == [
         '1.yaml: authorization: differs from the value that Talos enforces, {"mode": "Webhook"}; check that nothing'
         " depends on it, then waive this [kubelet.authorization]"
     ]
@@ -468,7 +466,7 @@ def test_custom_pod_security_policy_replaces_talos_default() -> None:
     text = configuration(
         apiServer__extraArgs=arguments(admission_control_config_file=path), apiServer__extraVolumes=[volume]
     )
-    files = transcribed(text, policy).files
+    files = converted(text, policy).files
     deleted = {"cluster": {"apiServer": {"admissionControl": [{"name": "PodSecurity", "$patch": "delete"}]}}}
     assert patch(files, "patches/controlplane/70-corp-admission.yaml.j2") == deleted
     plugins = patch(files, CONTROL_PLANES)["cluster"]["apiServer"]["admissionControl"]
@@ -481,7 +479,7 @@ def test_other_static_pods_are_reported_as_removed() -> None:
     assert (
         "1.yaml: metadata.name = kube-vip: is removed with its machine; if it holds the endpoint's address, keep it"
         " until network.vip takes over"
-    ) in map(str, transcribed(configuration(), pod).changed)
+    ) in map(str, converted(configuration(), pod).changed)
 
 
 NODE = """kind: Node
@@ -494,7 +492,7 @@ TAINT = "{ key: node-role.kubernetes.io/control-plane, effect: NoSchedule }"
 
 @pytest.mark.parametrize(("taint", "takes_pods"), [(TAINT, False), ("", True)])
 def test_control_plane_scheduling_follows_existing_taints(taint: str, takes_pods: bool) -> None:
-    result = transcribed(configuration(), NODE.format(name="cp-1.example.net", taint=taint, cpu="arm64"))
+    result = converted(configuration(), NODE.format(name="cp-1.example.net", taint=taint, cpu="arm64"))
     cluster = load(result.files["Pulumi.corp.yaml"])[0]["config"]["talos-stacks:cluster"]
     assert (cluster["allowSchedulingOnControlPlanes"], cluster["architecture"]) == (takes_pods, "arm64")
     assert cluster["nodes"] == [{"name": "cp-1", "role": "controlplane", "address": "10.0.0.11"}]
@@ -502,14 +500,14 @@ def test_control_plane_scheduling_follows_existing_taints(taint: str, takes_pods
 
 def test_mixed_taints_and_architectures_are_rejected() -> None:
     nodes = [NODE.format(name="a", taint=TAINT, cpu="amd64"), NODE.format(name="b", taint="", cpu="arm64")]
-    assert [item.check for item in transcribed(configuration(), *nodes).refused] == [
+    assert [item.check for item in converted(configuration(), *nodes).unsupported] == [
         "nodes.taints",
         "nodes.architecture",
     ]
 
 
 def test_template_syntax_in_values_is_escaped() -> None:
-    result = transcribed(configuration(apiServer__extraEnvs=[{"name": "A", "value": "{{ secret }}"}]))
+    result = converted(configuration(apiServer__extraEnvs=[{"name": "A", "value": "{{ secret }}"}]))
     assert '      A: {{ "{{ secret }}" | flow }}' in result.files[CONTROL_PLANES].splitlines()
 
 

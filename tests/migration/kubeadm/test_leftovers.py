@@ -53,7 +53,7 @@ def lists(**more: list[dict[str, Any]]) -> Lists:
 
 
 def removable(api_lists: Lists, *, admits_old: bool = True) -> list[str]:
-    return list(map(str, Leftovers(api_lists, NOW, "ownown", admits_old=admits_old).removable))
+    return list(map(str, Leftovers(api_lists, NOW, "ownown", has_kubeadm_ca=admits_old).removable))
 
 
 RENEWAL = named("system-bootstrap-node-renewal")
@@ -77,7 +77,7 @@ def test_data_is_deleted_before_its_rbac_rules() -> None:
 def test_bindings_in_use_are_kept() -> None:
     api_lists = lists(proxy=[named("kube-proxy")])
     api_lists[TOKENS] = [token("ownown", f"{OLD},{NEW}")]
-    assert Leftovers(api_lists, NOW, "ownown", admits_old=True).joins_as_kubeadm
+    assert Leftovers(api_lists, NOW, "ownown", has_kubeadm_ca=True).uses_kubeadm_token
     names = {
         leftover.rpartition(":")[2] for leftover in removable(api_lists) if leftover.startswith("ClusterRoleBinding")
     }
@@ -87,7 +87,7 @@ def test_bindings_in_use_are_kept() -> None:
 def test_admin_binding_is_kept_until_ca_is_rotated() -> None:
     admins = "ClusterRoleBinding kubeadm:cluster-admins"
     assert admins not in removable(lists()) and admins in removable(lists(), admits_old=False)
-    assert Leftovers(lists(), NOW, "ownown", admits_old=True).opens_admin_conf
+    assert Leftovers(lists(), NOW, "ownown", has_kubeadm_ca=True).is_admin_conf_valid
 
 
 def test_only_unused_kubeadm_tokens_are_deleted() -> None:
@@ -116,5 +116,5 @@ def test_node_is_leftover_once_its_machine_is_gone(
     machine: dict[str, Any], is_running: bool, is_leftover: bool
 ) -> None:
     api_lists = lists(nodes=[machine])
-    assert bool(Leftovers(api_lists, NOW, "ownown", admits_old=True).machines) is is_running
+    assert bool(Leftovers(api_lists, NOW, "ownown", has_kubeadm_ca=True).machines) is is_running
     assert ("Node old-1" in removable(api_lists)) is is_leftover

@@ -14,13 +14,13 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import ExtensionOID
 
-from talos_stacks.machinery.importing import RefusedSecrets, import_secrets_yaml
+from talos_stacks.machinery.importing import SecretsImportError, import_secrets_yaml
 from talos_stacks.machinery.pem import read_key, write_key
 from talos_stacks.machinery.pki import client_certificate
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import import_pki
-from tests.machinery.test_importing import NOW, YEAR, authority
-from tests.migration.kubeadm.authorities import TOKEN, pki, public
+from tests.machinery.test_importing import NOW, YEAR, make_ca
+from tests.migration.kubeadm.fake_pki import TOKEN, pki, public
 
 Files = dict[str, str]
 
@@ -31,9 +31,9 @@ def good() -> Files:
 
 
 def import_errors(files: Files, token: str | None = TOKEN) -> list[str]:
-    with pytest.raises(RefusedSecrets) as caught:
+    with pytest.raises(SecretsImportError) as caught:
         import_pki(files, token)
-    messages = [f"{item.message}; {item.cure}" for item in caught.value.findings]
+    messages = [f"{item.message}; {item.hint}" for item in caught.value.findings]
     body = [line for text in files.values() for line in text.splitlines() if len(line) > 40]
     assert not any(secret in item for secret in (*body, token or TOKEN) for item in messages)
     return messages
@@ -70,7 +70,7 @@ def test_pem_formatting_variants_are_normalized(good: Files, change: Callable[[s
 
 
 def ca(**options: object) -> Files:
-    pair = authority(**options)  # type: ignore[arg-type]
+    pair = make_ca(**options)  # type: ignore[arg-type]
     return {"ca.crt": pair.crt, "ca.key": pair.key}
 
 
@@ -79,7 +79,7 @@ def encrypted(key: str) -> str:
     return read_key(key).private_bytes(Encoding.PEM, form, BestAvailableEncryption(b"x")).decode()
 
 
-WRONG: dict[str, tuple[Callable[[Files], Files], str]] = {
+INVALID_PKI: dict[str, tuple[Callable[[Files], Files], str]] = {
     "a chain": (
         lambda good: {"ca.crt": good["ca.crt"] + good["etcd/ca.crt"]},
         "ca.crt contains 2 certificates, but Talos requires one self-signed CA and no chain",
@@ -128,9 +128,9 @@ WRONG: dict[str, tuple[Callable[[Files], Files], str]] = {
 }
 
 
-@pytest.mark.parametrize("case", WRONG)
+@pytest.mark.parametrize("case", INVALID_PKI)
 def test_invalid_file_is_rejected_by_name(good: Files, case: str) -> None:
-    change, message = WRONG[case]
+    change, message = INVALID_PKI[case]
     (message_text,) = import_errors({**good, **change(good)})
     assert message_text.startswith(message)
 

@@ -16,7 +16,7 @@ from talos_stacks.migration.kubeadm.objects import read_texts
 from talos_stacks.migration.kubeadm.preflight import (
     CHECKS,
     Cluster,
-    Plan,
+    MigrationTarget,
     Report,
     Severity,
     preflight,
@@ -43,14 +43,14 @@ def run_preflight(
         f"{number}.yaml": item if isinstance(item, str) else json.dumps(item)
         for number, item in enumerate(documents, 1)
     }
-    plan = Plan(version, NOW, opens_cilium_alone=opens_cilium_alone)
+    plan = MigrationTarget(version, NOW, opens_only_cilium_ports=opens_cilium_alone)
     return preflight(read_texts({"kubeadm.yaml": configuration(**changes), **texts}), plan, waive or {})
 
 
 def findings_of(report: Report, check: str) -> list[str]:
     """Return the findings of one check, each with its severity and without its hint."""
     matches = [item for item in report.problems if item.finding.check == check]
-    return [f"{item.severity} {item.finding.place}: {item.finding.message}" for item in matches]
+    return [f"{item.severity} {item.finding.location}: {item.finding.message}" for item in matches]
 
 
 def node(name: str, address: str, *, control_plane: bool = True, **spec: Any) -> dict[str, Any]:
@@ -352,8 +352,10 @@ def test_problem_is_reported_with_severity_and_location(
 @pytest.mark.parametrize(("required", "fix"), [(2, "wait until all its pods are healthy"), (3, "allow one disruption")])
 def test_hint_for_blocking_budget_depends_on_its_status(required: int, fix: str) -> None:
     budget = {**BUDGET, "status": {"expectedPods": 3, "desiredHealthy": required, "currentHealthy": 2}}
-    (matches,) = [item for item in run_preflight(budget).of(Severity.STOP) if item.check == "disruption-budget"]
-    assert matches.cure.startswith(fix)
+    (matches,) = [
+        item for item in run_preflight(budget).with_severity(Severity.STOP) if item.check == "disruption-budget"
+    ]
+    assert matches.hint.startswith(fix)
 
 
 @pytest.mark.parametrize(
@@ -395,14 +397,14 @@ def test_calico_is_reported_if_only_cilium_ports_are_open(only_cilium: bool | No
 def test_waiver_applies_to_check_or_single_object() -> None:
     pods = [workload(name=name, volumes=[{"name": "a", "hostPath": {"path": "/srv"}}]) for name in ("one", "two")]
     report = run_preflight(*pods, waive={"host-path@apps/one": "runs on workers of its own"})
-    assert [item.about for item in report.problems if item.finding.check == "host-path"] == ["apps/two"]
+    assert [item.subject for item in report.problems if item.finding.check == "host-path"] == ["apps/two"]
     assert [item.reason for item in report.waived] == ["runs on workers of its own"]
     assert not findings_of(run_preflight(*pods, waive={"host-path": "all are labeled"}), "host-path")
 
 
 def test_unused_waiver_blocks_migration() -> None:
-    matches = run_preflight(waive={"host-paths": "x", "cilium-envoy": "y"}).of(Severity.STOP)
-    assert [str(item) for item in matches if str(item.place) == "--waive"] == [
+    matches = run_preflight(waive={"host-paths": "x", "cilium-envoy": "y"}).with_severity(Severity.STOP)
+    assert [str(item) for item in matches if str(item.location) == "--waive"] == [
         '--waive: host-paths matches no finding; remove it (did you mean "host-path"?)',
         "--waive: cilium-envoy matches no finding; remove it",
     ]
@@ -417,7 +419,7 @@ def test_report_is_clean_only_without_stops_and_unknowns() -> None:
 
 
 def test_every_check_has_lowercase_id_and_description() -> None:
-    assert all(item.says and name == name.lower() for name, item in CHECKS.items())
+    assert all(item.description and name == name.lower() for name, item in CHECKS.items())
 
 
 def test_findings_never_contain_token_secret() -> None:
@@ -428,7 +430,7 @@ def test_findings_never_contain_token_secret() -> None:
 def test_remediation_files_fix_their_findings() -> None:
     agent = {"securityContext": {"capabilities": {"add": ["SYS_MODULE"]}}}
     objects = read_texts({"a": configuration(), "b": json.dumps(workload(name="cilium", container=agent))})
-    plan = Plan(Version(1, 13, 9), NOW, "abcdef")
+    plan = MigrationTarget(Version(1, 13, 9), NOW, "abcdef")
     files = remediation_files(Cluster(objects, plan), ("abcdef", "0123456789abcdef"))
     assert not findings_of(run_preflight(files["bootstrap-token.yaml"]), "bootstrap-token")
     (values,) = load(files["cilium-values.yaml"])

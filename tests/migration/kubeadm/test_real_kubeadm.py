@@ -9,9 +9,9 @@ from talos_stacks.machinery.importing import import_secrets_yaml
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import import_pki
 from talos_stacks.migration.secrets_source import pki_files
-from tests.migration.kubeadm.authorities import TOKEN
+from tests.migration.kubeadm.fake_pki import TOKEN
 from tests.migration.kubeadm.real import OTHERS, SHARED, certificates, kubeadm
-from tests.oracle.library import MACHINES, ask
+from tests.oracle.library import COMPARED_RELEASES, query_library
 
 RELEASES = [SHARED, *(pytest.param(path, marks=pytest.mark.exhaustive) for path in OTHERS)]
 
@@ -19,7 +19,7 @@ RELEASES = [SHARED, *(pytest.param(path, marks=pytest.mark.exhaustive) for path 
 def as_talosctl(target: Path) -> Bundle:
     """Return the secrets that `talosctl gen secrets --from-kubernetes-pki` writes."""
     request = {"pki": {"folder": str(target), "token": TOKEN, "contract": "v1.13"}}
-    (response,) = ask(MACHINES[-1], [request])
+    (response,) = query_library(COMPARED_RELEASES[-1], [request])
     assert "error" not in response, response
     return read_secrets_yaml(response["text"])
 

@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.findings import FindingsError
 from talos_stacks.machinery import GenerateArgs, generate_configuration
-from talos_stacks.migration.talos import Said, machines_in
+from talos_stacks.migration.talos import NodeSpec, machines_in
 from tests.migration.talos.clusters import EXAMPLES, bundle, configurations
 
 TYPES = {
@@ -17,10 +17,10 @@ TYPES = {
 }
 """The base configs that `talosctl gen config` writes."""
 PATCH = "machine: {network: {interfaces: [{interface: eth0, addresses: [10.1.0.21/24]}]}}"
-CONTROL_PLANE = Said("cp-1", "controlplane", IPv4Address("10.1.0.11"))
+CONTROL_PLANE = NodeSpec("cp-1", "controlplane", IPv4Address("10.1.0.11"))
 
 
-def errors(texts: dict[str, str], *nodes: Said) -> list[str]:
+def errors(texts: dict[str, str], *nodes: NodeSpec) -> list[str]:
     with pytest.raises(FindingsError) as caught:
         machines_in(texts, nodes)
     return [str(finding) for finding in caught.value.findings]
@@ -33,7 +33,7 @@ def test_config_with_hostname_is_a_node() -> None:
 
 
 def test_patch_belongs_to_node_named_by_its_file() -> None:
-    machines = machines_in({**TYPES, "w1.patch.yaml": PATCH}, (CONTROL_PLANE, Said("w1", "worker")))
+    machines = machines_in({**TYPES, "w1.patch.yaml": PATCH}, (CONTROL_PLANE, NodeSpec("w1", "worker")))
     assert [(machine.name, str(machine.address)) for machine in machines] == [
         ("cp-1", "10.1.0.11"),
         ("w1", "10.1.0.21"),
@@ -46,12 +46,12 @@ def test_missing_node_details_are_reported() -> None:
     assert errors(TYPES) == [f"machine configuration: the files do not identify any node; {fix}"]
     assert errors({**TYPES, "w1.yaml": PATCH}) == [f"w1.yaml: does not show whether w1 is a control plane node; {fix}"]
     only = {"controlplane.yaml": TYPES["controlplane.yaml"], "w1.yaml": PATCH}
-    assert errors(only, Said("w1", "worker")) == [
+    assert errors(only, NodeSpec("w1", "worker")) == [
         "w1.yaml: is a patch for w1, but worker.yaml is missing; add the base config that `talosctl gen config`"
         " generates for this machine type"
     ]
 
 
 def test_unrelated_yaml_file_is_rejected_by_name() -> None:
-    cure = "omit this file if it is neither a machine config nor a patch"
-    assert errors({"values.yaml": "replicas: 3\n"}) == [f"values.yaml: the document at line 1 has no kind; {cure}"]
+    hint = "omit this file if it is neither a machine config nor a patch"
+    assert errors({"values.yaml": "replicas: 3\n"}) == [f"values.yaml: the document at line 1 has no kind; {hint}"]

@@ -83,7 +83,7 @@ async def test_vmid_or_host_change_replaces_the_vm(proxmox: Plugin, factory: str
 async def test_refresh_finds_a_migrated_vm(proxmox: Plugin, factory: str, tmp_path: Path) -> None:
     await download_image(proxmox, factory)
     resource_id, state = await proxmox.create(VM, machine())
-    with Store(tmp_path / "proxmox.json").change() as stored:
+    with Store(tmp_path / "proxmox.json").transaction() as stored:
         stored["vms"][resource_id]["node"] = "pve2"
     for call in (
         proxmox.update(VM, resource_id, state, machine(tags=["talos"])),

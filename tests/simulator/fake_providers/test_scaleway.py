@@ -12,8 +12,8 @@ from talos_stacks.simulator.fake_providers.scaleway.cloud import LIMITS, Cloud
 from talos_stacks.simulator.fake_providers.scaleway.provider import Scaleway
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.fake_providers.values import decode
-from talos_stacks.simulator.images import FORMATS, image
-from talos_stacks.simulator.scaleway import Balancer
+from talos_stacks.simulator.images import FORMATS, build_image
+from talos_stacks.simulator.scaleway import ScalewayLoadBalancer
 from tests.simulator.fake_providers.plugin import Plugin, serve
 from tests.simulator.fake_providers.proxmox import SCHEMATIC, FakeMachines, error_of
 from tests.topology.stacks import valid
@@ -45,7 +45,7 @@ class MemoryStorage:
     """In-memory object storage."""
 
     def __init__(self) -> None:
-        good = image("scaleway-amd64.qcow2", SCHEMATIC, "v1.13.9") or b""
+        good = build_image("scaleway-amd64.qcow2", SCHEMATIC, "v1.13.9") or b""
         self.files = {"good": good, "raw": FORMATS["raw"]()}
 
     def open(self, access_key: str, secret_key: str, region: str) -> None:
@@ -226,13 +226,17 @@ async def test_load_balancer_follows_its_frontend_and_backend(scaleway: Plugin, 
     inputs = {**parent, "forwardProtocol": "tcp", "forwardPort": 6443, "serverIps": ["172.16.20.11"]}
     backend, state = await scaleway.create(BACKEND, inputs)
     store = Store("scaleway", ("things",), tmp_path / "scaleway.json")
-    balancer = Balancer(store, "172.16.20.5", 443)
-    assert balancer.behind() == []
+    balancer = ScalewayLoadBalancer(store, "172.16.20.5", 443)
+    assert balancer.backends() == []
     await create(scaleway, FRONTEND, **parent, backendId=backend, inboundPort=443)
-    assert balancer.behind() == [("172.16.20.11", 6443)]
+    assert balancer.backends() == [("172.16.20.11", 6443)]
     await scaleway.update(BACKEND, str(backend), state, inputs | {"serverIps": ["172.16.20.12", "172.16.20.13"]})
-    assert balancer.behind() == [("172.16.20.12", 6443), ("172.16.20.13", 6443)]
-    assert Balancer(store, "172.16.20.5", 6443).behind() == Balancer(store, "172.16.20.6", 443).behind() == []
+    assert balancer.backends() == [("172.16.20.12", 6443), ("172.16.20.13", 6443)]
+    assert (
+        ScalewayLoadBalancer(store, "172.16.20.5", 6443).backends()
+        == ScalewayLoadBalancer(store, "172.16.20.6", 443).backends()
+        == []
+    )
 
 
 async def test_volume_can_grow_but_not_shrink(scaleway: Plugin) -> None:

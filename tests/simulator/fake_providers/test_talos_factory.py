@@ -11,7 +11,7 @@ from typing import Any
 import grpc
 import pytest
 
-from talos_stacks.simulator.authority import issue
+from talos_stacks.simulator.certificates import issue_server_certificate
 from talos_stacks.simulator.fake_providers.talos.provider import Talos
 from tests.simulator.fake_providers.plugin import Plugin, serve
 
@@ -41,7 +41,7 @@ class Factory(BaseHTTPRequestHandler):
 
 @pytest.fixture(scope="module")
 def factory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, Path]]:
-    trusted, certificate = issue(tmp_path_factory.mktemp("factory"), "127.0.0.1")
+    trusted, certificate = issue_server_certificate(tmp_path_factory.mktemp("factory"), "127.0.0.1")
     server = ThreadingHTTPServer(("127.0.0.1", 0), Factory)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate)

@@ -31,7 +31,7 @@ def secrets() -> Bundle:
 
 def secrets_yaml(secrets: Bundle, encryption: str = "secretboxencryptionsecret") -> str:
     def pair(pair: KeyPair) -> dict[str, str]:
-        return {"crt": bundle.encoded(pair.crt), "key": bundle.encoded(pair.key)}
+        return {"crt": bundle.encode_pem(pair.crt), "key": bundle.encode_pem(pair.key)}
 
     return yaml.safe_dump(
         {
@@ -42,7 +42,7 @@ def secrets_yaml(secrets: Bundle, encryption: str = "secretboxencryptionsecret")
                 "etcd": pair(secrets.etcd),
                 "k8s": pair(secrets.k8s),
                 "k8saggregator": pair(secrets.k8s_aggregator),
-                "k8sserviceaccount": {"key": bundle.encoded(secrets.k8s_service_account.key)},
+                "k8sserviceaccount": {"key": bundle.encode_pem(secrets.k8s_service_account.key)},
                 "os": pair(secrets.os),
             },
         }
@@ -98,8 +98,8 @@ async def test_refresh_and_update_keep_the_secrets(plugin: Plugin, secrets: Bund
 async def test_a_client_certificate_is_renewed_in_its_last_month(plugin: Plugin, secrets: Bundle) -> None:
     expiring = client_certificate(secrets.os, lifetime=timedelta(days=20), now=datetime.now(UTC))
     credentials = bundle.client_configuration(secrets) | {
-        "clientCertificate": bundle.encoded(expiring.crt),
-        "clientKey": bundle.encoded(expiring.key),
+        "clientCertificate": bundle.encode_pem(expiring.crt),
+        "clientKey": bundle.encode_pem(expiring.key),
     }
     state = {
         "talosVersion": "v1.13",

@@ -9,7 +9,7 @@ import pytest
 
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.kubeadm.description import ClusterSpec
-from talos_stacks.simulator.kubeadm.reading import description, given
+from talos_stacks.simulator.kubeadm.reading import read_cluster_configuration, read_cluster_spec
 from talos_stacks.simulator.stackfile import StackFile
 from talos_stacks.simulator.tools import ETCD
 
@@ -21,7 +21,7 @@ CLUSTER: dict[str, Any] = {
 
 
 def read_spec(configuration: dict[str, Any], **changes: Any) -> ClusterSpec:
-    return description(StackFile("mine", Path("Pulumi.mine.yaml"), CLUSTER | changes), "v1.35.4", configuration)
+    return read_cluster_spec(StackFile("mine", Path("Pulumi.mine.yaml"), CLUSTER | changes), "v1.35.4", configuration)
 
 
 def cluster_configuration(spec: ClusterSpec) -> dict[str, Any]:
@@ -88,4 +88,4 @@ def test_invalid_cluster_configuration_file_is_rejected(
     (tmp_path / "kubeadm.yaml").write_text(text)
     monkeypatch.setenv("LAB_KUBEADM", str(tmp_path / "kubeadm.yaml"))
     with pytest.raises(LabError, match=message):
-        given()
+        read_cluster_configuration()

@@ -26,13 +26,13 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
     BootstrapRequest,
 )
 from talos_stacks.machinery import GenerateArgs, KeyPair, client_certificate, generate_configuration, generate_secrets
-from talos_stacks.pulumi_cli.tools import binary
+from talos_stacks.pulumi_cli.tools import ensure_tool
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.faults import Faults
 from talos_stacks.simulator.journal import Journal
-from talos_stacks.simulator.machine import Hardware, Machine, MachineWorld
+from talos_stacks.simulator.machine import Hardware, Machine, Simulation
 from talos_stacks.simulator.machine.api.dispatch import METHODS
-from talos_stacks.simulator.machine.pki import Pair, client_context
+from talos_stacks.simulator.machine.pki import CertKeyPair, client_context
 from talos_stacks.simulator.tools import ETCD, ETCDUTL
 
 SPEED = 200.0  # simulated seconds per real second
@@ -43,7 +43,7 @@ _WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")) +
 
 def etcd() -> Path:
     """Return the etcd binary: from LAB_ETCD, from PATH, or built once."""
-    return Path(os.environ["LAB_ETCD"]) if "LAB_ETCD" in os.environ else binary(ETCD)
+    return Path(os.environ["LAB_ETCD"]) if "LAB_ETCD" in os.environ else ensure_tool(ETCD)
 
 
 async def until(condition: Callable[[], Any], description: str, within: float = 90.0) -> Any:
@@ -59,7 +59,7 @@ async def until(condition: Callable[[], Any], description: str, within: float = 
         await asyncio.sleep(0.02)
 
 
-async def cut_short(work: Coroutine[Any, Any, object], reached: Callable[[], object], description: str) -> None:
+async def cancel_when(work: Coroutine[Any, Any, object], reached: Callable[[], object], description: str) -> None:
     """Run ``work`` and cancel it as soon as ``reached`` is true. Fail if it finishes first."""
     task = asyncio.ensure_future(work)
     await until(lambda: task.done() or reached(), description)
@@ -83,7 +83,7 @@ class PausableClock(Clock):
             await self._resumed.wait()
 
     @contextlib.contextmanager
-    def held(self) -> Iterator[None]:
+    def paused(self) -> Iterator[None]:
         """Keep every simulated delay from ending during the block."""
         self._resumed.clear()
         try:
@@ -106,9 +106,9 @@ class Lab:
         self.clock = PausableClock(speed)
         self.journal = Journal(directory / "journal.jsonl", self.clock)
         self.faults = Faults()
-        self.world = MachineWorld(self.clock, self.journal, self.faults, program, directory / "machines")
+        self.simulation = Simulation(self.clock, self.journal, self.faults, program, directory / "machines")
         if program.is_absolute():
-            self.world.etcdutl = binary(ETCDUTL)
+            self.simulation.etcdutl = ensure_tool(ETCDUTL)
         self.secrets = replace(generate_secrets("v1.6"), k8s_service_account=_service_account())
         self.vip = f"{self.network}.5"
         self.kubernetes = "1.35.0"  # every simulated Talos release supports this version
@@ -116,7 +116,7 @@ class Lab:
     async def machine(self, name: str, octet: int, **hardware: Any) -> Machine:
         """Create a machine and power it on."""
         raw = {"uuid": f"uuid-{name}", "name": name, "address": f"{self.network}.{octet}", **hardware}
-        machine = Machine(Hardware.read(raw), self.world)
+        machine = Machine(Hardware.read(raw), self.simulation)
         await machine.power_on()
         return machine
 
@@ -153,7 +153,7 @@ class Lab:
         """Return a client TLS context for a role."""
         pair = client_certificate(self.secrets.os, role)
         key = pair.key.replace("ED25519 PRIVATE KEY", "PRIVATE KEY")
-        return client_context(self.secrets.os.crt.encode(), Pair(pair.crt.encode(), key.encode()), h2=True)
+        return client_context(self.secrets.os.crt.encode(), CertKeyPair(pair.crt.encode(), key.encode()), h2=True)
 
     async def call(self, machine: Machine, method: str, request: Any = None, **options: Any) -> Any:
         """Make a call and return its first response. ``options`` are the keyword arguments of ``stream``."""
@@ -185,7 +185,7 @@ class Lab:
         finally:
             channel.close()
 
-    async def answers(self, machine: Machine) -> bool:
+    async def is_reachable(self, machine: Machine) -> bool:
         """Return whether the Talos API responds to an authenticated client."""
         try:
             return bool((await self.call(machine, "Version")).messages)
@@ -214,7 +214,7 @@ class Lab:
 
     def named(self, name: str) -> Machine:
         """Return a machine by name."""
-        machine = self.world.find(name)
+        machine = self.simulation.find(name)
         assert machine, f"there is no machine {name}"
         return machine
 
@@ -223,7 +223,7 @@ class Lab:
         return self.journal.events(event, machine)
 
 
-def at_rest(machine: Machine) -> bool:
+def has_booted(machine: Machine) -> bool:
     """Return whether the machine has finished booting."""
     session = machine.session
     etcd = session.etcd if session else None
@@ -244,7 +244,7 @@ async def running(directory: Path, program: Path | None = None) -> AsyncIterator
     try:
         yield lab
     finally:
-        await lab.world.stop()
+        await lab.simulation.stop()
         lab.journal.close()
     assert lab.events("defect") == []
 

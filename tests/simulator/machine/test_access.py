@@ -6,20 +6,20 @@ import pytest
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.errors import Code
-from talos_stacks.machinery.identity import identity
+from talos_stacks.machinery.identity import issue_identity
 from talos_stacks.simulator.machine import Machine
 from tests.simulator.machine.lab import Lab
-from tests.simulator.machine.test_life import up
+from tests.simulator.machine.test_life import start_machine
 
 
 def client(lab: Lab, machine: Machine, role: str, now: datetime | None = None) -> Client:
-    pair = identity(lab.secrets.os, role, timedelta(hours=8), now).pair
+    pair = issue_identity(lab.secrets.os, role, timedelta(hours=8), now).pair
     credentials = Credentials(*(pem.encode() for pem in (lab.secrets.os.crt, pair.crt, pair.key)))
     return Client(machine.hardware.address, credentials)
 
 
 async def test_reader_can_read_version_but_not_reboot(lab: Lab) -> None:
-    async with client(lab, await up(lab, "a", 11), "os:reader") as reader:
+    async with client(lab, await start_machine(lab, "a", 11), "os:reader") as reader:
         assert (await reader.version()).tag.startswith("v1.")
         with pytest.raises(TalosError) as error:
             await reader.reboot()
@@ -27,7 +27,7 @@ async def test_reader_can_read_version_but_not_reboot(lab: Lab) -> None:
 
 
 async def test_operator_can_reboot_but_not_read_files(lab: Lab) -> None:
-    async with client(lab, await up(lab, "a", 11), "os:operator") as operator:
+    async with client(lab, await start_machine(lab, "a", 11), "os:operator") as operator:
         with pytest.raises(TalosError) as error:
             await operator.read("/etc/os-release")
         assert error.value.code is Code.PERMISSION_DENIED
@@ -35,7 +35,7 @@ async def test_operator_can_reboot_but_not_read_files(lab: Lab) -> None:
 
 
 async def test_expired_certificate_is_rejected(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     async with client(lab, machine, "os:admin", datetime.now(UTC) - timedelta(hours=9)) as expired:
         with pytest.raises(TalosError) as error:
             await expired.version()

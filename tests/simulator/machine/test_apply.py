@@ -12,9 +12,9 @@ from grpclib import GRPCError, Status
 from talos_stacks.clients.talos.gen.cosi_pb2 import GetRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest, UpgradeRequest
 from talos_stacks.simulator.machine import Machine
-from talos_stacks.simulator.machine.configuration import check, needs_reboot
+from talos_stacks.simulator.machine.configuration import needs_reboot, validate_config
 from tests.simulator.machine.lab import Lab, Mode, until
-from tests.simulator.machine.test_life import up
+from tests.simulator.machine.test_life import start_machine
 
 SYSCTL = "machine:\n  sysctls:\n    net.core.somaxconn: '65535'\n"
 FILE = "machine:\n  files:\n  - path: /var/lib/x\n    content: hello\n    permissions: 0o644\n    op: create\n"
@@ -47,15 +47,15 @@ def test_only_fields_that_talos_cannot_apply_live_need_a_reboot(
     tmp_path: Path, patch: str, paths: tuple[str, ...]
 ) -> None:
     lab = Lab(tmp_path)
-    before, _ = check(lab.configuration("a"))
-    after = check(lab.configuration("a", "controlplane", patch))[0]
+    before, _ = validate_config(lab.configuration("a"))
+    after = validate_config(lab.configuration("a", "controlplane", patch))[0]
     assert needs_reboot(before, after) == paths
     assert needs_reboot(before, before) == ()
 
 
 def test_changing_machine_type_needs_a_reboot(tmp_path: Path) -> None:
     lab = Lab(tmp_path)
-    before, after = (check(lab.configuration("a", role))[0] for role in ("controlplane", "worker"))
+    before, after = (validate_config(lab.configuration("a", role))[0] for role in ("controlplane", "worker"))
     assert ".machine.type" in needs_reboot(before, after)
 
 
@@ -65,7 +65,7 @@ async def wait_for_reboot(lab: Lab, machine: Machine) -> None:
 
 
 async def test_auto_mode_applies_live_change_without_reboot(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     session = machine.session
     response = await lab.apply(machine, lab.configuration("a", "controlplane", SYSCTL))
     assert (response.mode, response.mode_details) == (Mode.NO_REBOOT, "Applied configuration without a reboot")
@@ -74,8 +74,8 @@ async def test_auto_mode_applies_live_change_without_reboot(lab: Lab) -> None:
 
 
 async def test_auto_mode_reboots_and_rejects_configs_meanwhile(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
-    with lab.clock.held():
+    machine = await start_machine(lab, "a", 11)
+    with lab.clock.paused():
         response = await lab.apply(machine, lab.configuration("a", "controlplane", FILE))
         assert response.mode == Mode.REBOOT
         assert "+    files:" in response.mode_details
@@ -88,7 +88,7 @@ async def test_auto_mode_reboots_and_rejects_configs_meanwhile(lab: Lab) -> None
 
 @pytest.mark.parametrize("mode", [Mode.NO_REBOOT, Mode.TRY])
 async def test_no_reboot_and_try_modes_reject_change_needing_reboot(lab: Lab, mode: int) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     with pytest.raises(GRPCError, match="can't be applied in immediate mode") as error:
         await lab.apply(machine, lab.configuration("a", "controlplane", FILE), mode)
     assert error.value.status is Status.INVALID_ARGUMENT
@@ -96,7 +96,7 @@ async def test_no_reboot_and_try_modes_reject_change_needing_reboot(lab: Lab, mo
 
 
 async def test_staged_config_applies_after_power_loss(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     before = machine.session and machine.session.text
     response = await lab.apply(machine, lab.configuration("a", "controlplane", SYSCTL), Mode.STAGED)
     assert response.mode_details == "Staged configuration to be applied after the next reboot"
@@ -108,10 +108,10 @@ async def test_staged_config_applies_after_power_loss(lab: Lab) -> None:
 
 
 async def test_try_mode_config_is_reverted_and_never_persisted(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     request = ApplyConfigurationRequest(data=lab.configuration("a", "controlplane", SYSCTL).encode(), mode=Mode.TRY)
     request.try_mode_timeout.FromSeconds(100)
-    with lab.clock.held():
+    with lab.clock.paused():
         await lab.call(machine, "ApplyConfiguration", request)
         assert machine.session and "somaxconn" in str(machine.session.text)
         assert "somaxconn" not in str(machine.disk.configuration)
@@ -121,25 +121,25 @@ async def test_try_mode_config_is_reverted_and_never_persisted(lab: Lab) -> None
 
 async def test_config_applied_during_installation_is_installed(lab: Lab) -> None:
     machine = await lab.in_maintenance("a", 11)
-    with lab.clock.held():
+    with lab.clock.paused():
         await lab.apply(machine, lab.configuration("a"))
         await until(
             lambda: lab.events("install") and machine.session and machine.session.api_port.relay, "the installation"
         )
-        await until(lambda: lab.answers(machine), "the API during the installation")
+        await until(lambda: lab.is_reachable(machine), "the API during the installation")
         await lab.apply(machine, lab.configuration("a", "controlplane", FILE))
     await until(lambda: machine.session and machine.session.cri, "the boot")
     assert "/var/lib/x" in str(machine.session and machine.session.text)
 
 
 async def test_config_without_v1alpha1_document_is_rejected(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     with pytest.raises(GRPCError, match="doesn't contain v1alpha1 config"):
         await lab.apply(machine, VOLUME)
 
 
 async def test_full_disk_fails_apply_and_installation(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     lab.faults.set("a", "full-disk")
     with pytest.raises(GRPCError, match="no space left on device"):
         await lab.apply(machine, lab.configuration("a", "controlplane", SYSCTL))
@@ -151,7 +151,7 @@ async def test_full_disk_fails_apply_and_installation(lab: Lab) -> None:
 
 
 async def test_new_cert_san_takes_effect_without_reboot(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     extra = f"{lab.network}.77"
     await lab.apply(machine, lab.configuration("a", "controlplane", f"machine:\n  certSANs: ['{extra}']\n"))
 
@@ -170,12 +170,12 @@ async def test_new_cert_san_takes_effect_without_reboot(lab: Lab) -> None:
     await until(certificate_has_name, "a certificate with the new name")
 
 
-async def of_version(lab: Lab, version: str, role: str = "controlplane") -> Machine:
-    return await up(lab, "a", 11, role, platform="nocloud", talos_version=version)
+async def start_machine_with_version(lab: Lab, version: str, role: str = "controlplane") -> Machine:
+    return await start_machine(lab, "a", 11, role, platform="nocloud", talos_version=version)
 
 
 async def test_apply_never_reboots_since_1_14(lab: Lab) -> None:
-    machine = await of_version(lab, "v1.14.1")
+    machine = await start_machine_with_version(lab, "v1.14.1")
     session, changed = machine.session, lab.configuration("a", "controlplane", FILE)
     for mode in (Mode.AUTO, Mode.NO_REBOOT):
         assert (await lab.apply(machine, changed, mode, dry_run=True)).mode == Mode.NO_REBOOT
@@ -187,8 +187,8 @@ async def test_apply_never_reboots_since_1_14(lab: Lab) -> None:
 
 
 async def test_dry_run_cancels_try_mode_revert(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
-    with lab.clock.held():
+    machine = await start_machine(lab, "a", 11)
+    with lab.clock.paused():
         await lab.apply(machine, lab.configuration("a", "controlplane", SYSCTL), Mode.TRY)
         await lab.apply(machine, lab.configuration("a"), dry_run=True)
     await lab.clock.sleep(90)
@@ -206,7 +206,7 @@ async def test_dry_run_cancels_try_mode_revert(lab: Lab) -> None:
     ],
 )
 async def test_unsupported_kubernetes_version_is_rejected(lab: Lab, path: str, image: str) -> None:
-    machine = await of_version(lab, "v1.12.4")
+    machine = await start_machine_with_version(lab, "v1.12.4")
     section, key = path.split(".")
     patch = f"{section}:\n  {key}:\n    image: {image}\n"
     with pytest.raises(GRPCError, match=rf"{path}\.image") as error:
@@ -218,14 +218,14 @@ BLACKHOLE = "apiVersion: v1alpha1\nkind: BlackholeRouteConfig\nname: 10.9.0.0/16
 
 
 async def test_document_kind_unknown_to_the_version_is_rejected(lab: Lab) -> None:
-    machine = await of_version(lab, "v1.12.4")
+    machine = await start_machine_with_version(lab, "v1.12.4")
     with pytest.raises(GRPCError, match="BlackholeRouteConfig") as error:
         await lab.apply(machine, lab.configuration("a", "controlplane", BLACKHOLE))
     assert error.value.status is Status.INVALID_ARGUMENT
 
 
 async def test_downgrade_that_cannot_parse_stored_config_rolls_back(lab: Lab) -> None:
-    machine = await of_version(lab, "v1.13.2")
+    machine = await start_machine_with_version(lab, "v1.13.2")
     await lab.apply(machine, lab.configuration("a", "controlplane", BLACKHOLE))
     older = UpgradeRequest(image="ghcr.io/siderolabs/installer:v1.12.4", force=True)
     await lab.call(machine, "MachineService/Upgrade", older)
@@ -235,12 +235,12 @@ async def test_downgrade_that_cannot_parse_stored_config_rolls_back(lab: Lab) ->
 
 
 async def test_new_kubelet_image_restarts_the_kubelet(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     await until(lambda: machine.session and machine.session.kubelet.running, "the kubelet to start")
     assert (await resource_spec(lab, machine, "Services.v1alpha1.talos.dev", "kubelet"))["healthy"]
     image = "ghcr.io/siderolabs/kubelet:v1.34.3"
     patch = f"machine:\n  kubelet:\n    image: {image}\n"
-    with lab.clock.held():
+    with lab.clock.paused():
         await lab.apply(machine, lab.configuration("a", "controlplane", patch))
         await until(lambda: machine.session and not machine.session.kubelet.running, "the kubelet to stop")
         with pytest.raises(GRPCError, match="doesn't exist"):
@@ -250,7 +250,7 @@ async def test_new_kubelet_image_restarts_the_kubelet(lab: Lab) -> None:
 
 
 async def test_new_api_server_image_increments_resource_version(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     request = GetRequest(namespace="controlplane", type="APIServerConfigs.kubernetes.talos.dev", id="kube-apiserver")
     versions = []
     for patch in ("1.35.0", "1.35.0", "1.34.3"):

@@ -11,7 +11,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import ReadRequest, ResetRequest
 from talos_stacks.clients.talos.gen.resources_pb2 import TimeStatusSpec
 from talos_stacks.simulator.machine.apid.roles import can_call
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_life import up
+from tests.simulator.machine.test_life import start_machine
 
 
 @pytest.mark.parametrize(
@@ -35,7 +35,7 @@ def test_role_rules_match_talos(role: str, method: str, allowed: bool) -> None:
 
 
 async def test_reader_can_read_but_not_modify(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     assert (await lab.call(machine, "Version", role="os:reader")).messages
     for method in ("Kubeconfig", "Reboot", "Bootstrap"):
         with pytest.raises(GRPCError, match="not authorized"):
@@ -45,7 +45,7 @@ async def test_reader_can_read_but_not_modify(lab: Lab) -> None:
 
 
 async def test_control_plane_proxies_to_one_or_many_nodes(lab: Lab) -> None:
-    first, second = await up(lab, "a", 11), await up(lab, "b", 12)
+    first, second = await start_machine(lab, "a", 11), await start_machine(lab, "b", 12)
     address = second.hardware.address
     one = await lab.call(first, "Hostname", metadata=[("node", address)])
     assert one.messages[0].hostname == "b" and not one.messages[0].HasField("metadata")
@@ -59,19 +59,19 @@ async def test_control_plane_proxies_to_one_or_many_nodes(lab: Lab) -> None:
 
 
 async def test_proxied_call_keeps_the_callers_role(lab: Lab) -> None:
-    first, second = await up(lab, "a", 11), await up(lab, "b", 12)
+    first, second = await start_machine(lab, "a", 11), await start_machine(lab, "b", 12)
     with pytest.raises(GRPCError, match="not authorized"):
         await lab.call(first, "Reboot", role="os:reader", metadata=[("node", second.hardware.address)])
 
 
 async def test_role_metadata_does_not_grant_admin(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     with pytest.raises(GRPCError, match="not authorized"):
         await lab.call(machine, "Reboot", role="os:reader", metadata=[("talos-role", "os:admin")])
 
 
 async def test_resource_get_checks_target_role_and_id(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     request = GetRequest(namespace="config", type="MachineConfigs.config.talos.dev", id="v1alpha1")
     with pytest.raises(GRPCError, match="one-2-many proxying is not supported"):
         await lab.call(machine, "Get", request, metadata=[("nodes", machine.hardware.address)])
@@ -86,8 +86,8 @@ async def test_resource_get_checks_target_role_and_id(lab: Lab) -> None:
 
 
 async def test_member_is_listed_for_30_minutes_unless_reset(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    machine = await up(lab, "a", 11)
-    others = [await up(lab, name, octet) for name, octet in (("b", 12), ("c", 13))]
+    machine = await start_machine(lab, "a", 11)
+    others = [await start_machine(lab, name, octet) for name, octet in (("b", 12), ("c", 13))]
 
     async def members() -> list[str]:
         request = ListRequest(namespace="cluster", type="Members.cluster.talos.dev")
@@ -107,7 +107,7 @@ async def test_member_is_listed_for_30_minutes_unless_reset(lab: Lab, monkeypatc
 
 
 async def test_drop_fault_loses_every_nth_request(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     lab.faults.set("a", "drop", every=2)
     await lab.call(machine, "Version")
     with pytest.raises((StreamTerminatedError, OSError)):
@@ -118,7 +118,7 @@ async def test_drop_fault_loses_every_nth_request(lab: Lab) -> None:
 
 
 async def test_drop_fault_can_lose_only_the_response(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     lab.faults.set("a", "drop", every=1, answer=True)
     boots = len(lab.events("boot"))
     with pytest.raises((StreamTerminatedError, OSError, GRPCError)):
@@ -127,16 +127,16 @@ async def test_drop_fault_can_lose_only_the_response(lab: Lab) -> None:
 
 
 async def test_refuse_fault_closes_the_port_until_cleared(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     lab.faults.set("a", "refuse")
     with pytest.raises(OSError):
         await lab.call(machine, "Version")
     lab.faults.clear("a")
-    await until(lambda: lab.answers(machine), "the port to reopen")
+    await until(lambda: lab.is_reachable(machine), "the port to reopen")
 
 
 async def test_delay_fault_slows_calls(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     lab.faults.set("a", "delay", seconds=100.0)
     start = lab.clock.now()
     await lab.call(machine, "Version")
@@ -144,7 +144,7 @@ async def test_delay_fault_slows_calls(lab: Lab) -> None:
 
 
 async def test_never_back_fault_hangs_reboot_until_cleared(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     lab.faults.set("a", "never-back")
     await lab.call(machine, "Reboot")
     await until(lambda: machine.describe()["stage"] == "hangs", "the machine to hang")
@@ -169,11 +169,11 @@ async def test_clock_skew_invalidates_the_server_certificate(lab: Lab) -> None:
         "etcd to wait for time sync",
     )
     lab.faults.clear("a", "clock-skew")
-    await until(partial(lab.answers, machine), "a valid certificate")
+    await until(partial(lab.is_reachable, machine), "a valid certificate")
 
 
 async def test_clock_skew_shows_in_time_status_and_boot_time(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     request = GetRequest(namespace="runtime", type="TimeStatuses.v1alpha1.talos.dev", id="node")
 
     async def is_synced() -> bool:
@@ -191,7 +191,7 @@ async def test_clock_skew_shows_in_time_status_and_boot_time(lab: Lab) -> None:
 
 
 async def test_journal_redacts_machine_secrets(lab: Lab) -> None:
-    await up(lab, "a", 11)
+    await start_machine(lab, "a", 11)
     text = lab.journal.path.read_text()
     assert lab.secrets.trustd_token not in text and lab.secrets.bootstrap_token not in text
     lab.journal.record("call", "a", error=f"token {lab.secrets.trustd_token}")

@@ -11,11 +11,11 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen.cluster_pb2 import HealthCheckRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import EtcdMemberListRequest, EtcdRemoveMemberByIDRequest, ResetRequest
-from talos_stacks.machinery.pki import CLIENT
+from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.loadbalancer import LoadBalancer
 from talos_stacks.simulator.machine import Machine
-from talos_stacks.simulator.machine.http import Answer, ask
-from talos_stacks.simulator.machine.pki import Authority, client_context
+from talos_stacks.simulator.machine.http import Response, send_request
+from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.test_apply import FILE
 
@@ -28,14 +28,14 @@ async def members(lab: Lab, via: str = "cp1", **request: bool) -> dict[str, Any]
     return {member.hostname: member for member in response.messages[0].members}
 
 
-async def kubernetes(lab: Lab, host: str, path: str, organization: str | None = "system:masters") -> Answer:
-    authority = Authority(lab.secrets.k8s.crt.encode(), lab.secrets.k8s.key.encode())
-    pair = authority.issue("tester", [CLIENT], organization=organization) if organization else None
-    return await ask(host, 6443, client_context(authority.crt, pair), path)
+async def kubernetes(lab: Lab, host: str, path: str, organization: str | None = "system:masters") -> Response:
+    authority = CertificateAuthority(lab.secrets.k8s.crt.encode(), lab.secrets.k8s.key.encode())
+    pair = authority.issue("tester", [CLIENT_AUTH], organization=organization) if organization else None
+    return await send_request(host, 6443, client_context(authority.crt, pair), path)
 
 
 def vip_holder(lab: Lab) -> str:
-    return next((machine.name for machine in lab.world.machines.values() if machine.describe()["vips"]), "")
+    return next((machine.name for machine in lab.simulation.machines.values() if machine.describe()["vips"]), "")
 
 
 async def healthy_again(lab: Lab, machine: Machine, boots: int) -> None:
@@ -152,8 +152,8 @@ async def test_only_the_leader_forfeits_leadership(cluster: Lab) -> None:
 
 async def test_load_balanced_requests_succeed_during_rolling_reboot(cluster: Lab) -> None:
     """Talos stops the API server gracefully: it accepts no new connections and finishes in-flight requests."""
-    authority = Authority(cluster.secrets.k8s.crt.encode(), cluster.secrets.k8s.key.encode())
-    context = client_context(authority.crt, authority.issue("tester", [CLIENT], organization="system:masters"))
+    authority = CertificateAuthority(cluster.secrets.k8s.crt.encode(), cluster.secrets.k8s.key.encode())
+    context = client_context(authority.crt, authority.issue("tester", [CLIENT_AUTH], organization="system:masters"))
     context.check_hostname = False  # the load balancer's address is not in this cluster's certificates
     balancer = LoadBalancer([cluster.named(name).hardware.address for name in CONTROL_PLANES])
     front, results, done = f"{cluster.network}.6", list[str](), asyncio.Event()
@@ -162,7 +162,7 @@ async def test_load_balanced_requests_succeed_during_rolling_reboot(cluster: Lab
     async def probe_until_done() -> None:
         while not done.is_set():
             try:
-                results.append((await ask(front, 6443, context, "/readyz")).body.decode())
+                results.append((await send_request(front, 6443, context, "/readyz")).body.decode())
             except (OSError, TimeoutError) as error:
                 results.append(repr(error))
 

@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.machine import drain
-from talos_stacks.simulator.machine.http import Answer
+from talos_stacks.simulator.machine.http import Response
 from tests.clients.kubernetes.server import Api, pod
 
 
@@ -17,9 +17,9 @@ async def drain_node(api: Api, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     session = SimpleNamespace(hostname="a", clock=Clock(1e9), record=lambda _, pods: remaining.extend(pods))
     async with api.client() as client:
 
-        async def request(_: Any, path: str, method: str = "GET", body: object = None, headers: Any = None) -> Answer:
+        async def request(_: Any, path: str, method: str = "GET", body: object = None, headers: Any = None) -> Response:
             response = await client._http.request(method, path, json=body, headers=headers)
-            return Answer(response.status_code, response.content)
+            return Response(response.status_code, response.content)
 
         monkeypatch.setattr(drain, "_request", request)
         monkeypatch.setattr(drain, "_POLL", 0)

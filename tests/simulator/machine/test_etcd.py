@@ -151,7 +151,7 @@ async def test_cluster_without_quorum_is_restored_from_snapshot(cluster: Lab) ->
             await cluster.call(first, "Reset", labels("EPHEMERAL"))
         await until(lambda: state(cluster, name) == "Preparing", f"{name} waits")  # noqa: B023
         cluster.faults.clear(name)
-    await until(lambda: cluster.answers(first), "the API of cp1")
+    await until(lambda: cluster.is_reachable(first), "the API of cp1")
     await cluster.call(first, "Bootstrap", BootstrapRequest(recover_etcd=True))
     await until(lambda: state(cluster, "cp1") == "Failed", "the service fails without a snapshot")
     assert "no such file or directory" in cluster.events("etcd-restore-failed")[0]["why"]
@@ -209,5 +209,5 @@ def state(cluster: Lab, name: str) -> str:
 
 def all_healthy(cluster: Lab) -> bool:
     """Return whether every running etcd service is healthy."""
-    services = [machine.session.etcd for machine in cluster.world.machines.values() if machine.session]
+    services = [machine.session.etcd for machine in cluster.simulation.machines.values() if machine.session]
     return all(etcd.healthy for etcd in services if etcd)

@@ -2,13 +2,13 @@
 
 import pytest
 
-from talos_stacks.simulator.machine.etcd_client import EtcdError, Gateway, Member
+from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError, Member
 from talos_stacks.simulator.machine.services.etcd_join import initial_cluster, join
 
 URL = "https://10.0.0.31:2380"
 
 
-class FakeEtcd(Gateway):
+class FakeEtcd(EtcdClient):
     """An in-memory member list that rejects a duplicate peer URL, as etcd does."""
 
     def __init__(self, *members: Member) -> None:

@@ -4,13 +4,13 @@ import math
 
 import pytest
 
-from talos_stacks.simulator.faults import FaultError, Faults, misplaced
+from talos_stacks.simulator.faults import FaultError, Faults, unsupported_reason
 
 
 def test_fault_affects_only_its_machine_until_cleared() -> None:
     faults = Faults()
     faults.set("a", "reboot-late", seconds=7)
-    assert faults.on("a", "reboot-late") and not faults.on("b", "reboot-late")
+    assert faults.is_active("a", "reboot-late") and not faults.is_active("b", "reboot-late")
     assert faults.value("a", "reboot-late", "seconds") == 7
     faults.clear("a")
     assert faults.active("a") == {}
@@ -20,8 +20,8 @@ def test_fault_affects_only_its_machine_until_cleared() -> None:
 def test_drop_loses_every_nth_call() -> None:
     faults = Faults()
     faults.set("a", "drop", every=3)
-    assert [faults.drops("a") for _ in range(7)] == [False, False, True, False, False, True, False]
-    assert not faults.drops("b")
+    assert [faults.should_drop("a") for _ in range(7)] == [False, False, True, False, False, True, False]
+    assert not faults.should_drop("b")
 
 
 @pytest.mark.parametrize(
@@ -75,16 +75,20 @@ def test_watchers_are_notified_of_every_change() -> None:
 
 
 def test_kubeadm_and_talos_machines_have_different_faults() -> None:
-    assert misplaced("etcd-slow", kubeadm=True, pods=True) == misplaced("etcd-slow", kubeadm=False, pods=False) == ""
-    assert misplaced("refuse", kubeadm=True, pods=True) == (
+    assert (
+        unsupported_reason("etcd-slow", kubeadm=True, pods=True)
+        == unsupported_reason("etcd-slow", kubeadm=False, pods=False)
+        == ""
+    )
+    assert unsupported_reason("refuse", kubeadm=True, pods=True) == (
         "refuse does not apply to kubeadm machines; they support etcd-slow, keepalived-off and token-expired"
     )
-    assert misplaced("token-expired", kubeadm=False, pods=True) == (
+    assert unsupported_reason("token-expired", kubeadm=False, pods=True) == (
         "token-expired does not apply to Talos machines; they support all faults"
         " except keepalived-off and token-expired"
     )
 
 
 def test_budget_fault_requires_real_kubernetes() -> None:
-    assert misplaced("budget-at-zero", kubeadm=False, pods=True) == ""
-    assert "start the lab with LAB_KUBERNETES=real" in misplaced("budget-at-zero", kubeadm=False, pods=False)
+    assert unsupported_reason("budget-at-zero", kubeadm=False, pods=True) == ""
+    assert "start the lab with LAB_KUBERNETES=real" in unsupported_reason("budget-at-zero", kubeadm=False, pods=False)

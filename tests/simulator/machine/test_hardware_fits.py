@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.simulator.machine.boot import select_install_disk
-from talos_stacks.simulator.machine.configuration import read
+from talos_stacks.simulator.machine.configuration import parse_config
 from talos_stacks.simulator.machine.hardware import Disk
 from talos_stacks.simulator.machine.links import addresses, unreachable_reason
 from talos_stacks.simulator.machine.settings import Settings
@@ -21,7 +21,7 @@ DISKS = (Disk(bus_path="/pci0/ata1", serial="S1"), Disk(name="/dev/nvme0n1", bus
 
 
 def settings(lab: Lab, patch: str) -> Settings:
-    return read(lab.configuration("cp-1", "controlplane", patch))
+    return parse_config(lab.configuration("cp-1", "controlplane", patch))
 
 
 @pytest.mark.parametrize(

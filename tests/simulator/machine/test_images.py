@@ -11,12 +11,12 @@ from talos_stacks.simulator.machine import image_gc
 from talos_stacks.simulator.machine.api import images
 from talos_stacks.simulator.machine.image_gc import GRACE_SWEEPS, ImageCollector
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_apply import of_version
+from tests.simulator.machine.test_apply import start_machine_with_version
 from tests.simulator.machine.test_upgrade import NEXT, pull, request_of
 
 
 async def test_missing_kubernetes_image_is_not_found(lab: Lab) -> None:
-    machine = await of_version(lab, "v1.13.9")
+    machine = await start_machine_with_version(lab, "v1.13.9")
     request = ImagePullRequest(namespace=NS_CRI, reference="registry.k8s.io/kube-apiserver:v1.34.99")
     with pytest.raises(GRPCError, match=r"error pulling image: .*v1\.34\.99: not found") as error:
         await lab.call(machine, "ImagePull", request)
@@ -24,9 +24,9 @@ async def test_missing_kubernetes_image_is_not_found(lab: Lab) -> None:
 
 
 async def test_pull_is_retried_silently_until_registry_responds(lab: Lab) -> None:
-    machine = await of_version(lab, "v1.13.9")
+    machine = await start_machine_with_version(lab, "v1.13.9")
     lab.faults.set(machine.name, "registry-unreachable")
-    with lab.clock.held():
+    with lab.clock.paused():
         pulling = asyncio.create_task(pull(lab, machine, NEXT))
         await until(lambda: lab.events("pull-failed"), "a failed attempt")
         assert not pulling.done()
@@ -39,7 +39,7 @@ async def test_unreachable_registry_is_retried_only_before_1_14(
     lab: Lab, monkeypatch: pytest.MonkeyPatch, version: str, retried: bool
 ) -> None:
     monkeypatch.setattr(images, "_RETRY_FOR", 120.0)
-    machine = await of_version(lab, version)
+    machine = await start_machine_with_version(lab, version)
     lab.faults.set(machine.name, "registry-unreachable")
     with pytest.raises(GRPCError, match="i/o timeout") as error:
         await pull(lab, machine, NEXT)
@@ -49,7 +49,7 @@ async def test_unreachable_registry_is_retried_only_before_1_14(
 
 async def test_pulling_again_does_not_extend_gc_grace_period(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(image_gc, "INTERVAL", 1e9)  # only this test sweeps
-    machine = await of_version(lab, "v1.13.9")
+    machine = await start_machine_with_version(lab, "v1.13.9")
     assert machine.session
     kubelet, pod_image = machine.session.settings.machine["kubelet"]["image"], "registry.k8s.io/pause:3.10"
     await pull(lab, machine, kubelet)
@@ -67,7 +67,7 @@ async def test_pulling_again_does_not_extend_gc_grace_period(lab: Lab, monkeypat
 
 async def test_running_machine_deletes_unused_images(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(image_gc, "INTERVAL", 1.0)
-    machine = await of_version(lab, "v1.13.9")
+    machine = await start_machine_with_version(lab, "v1.13.9")
     await pull(lab, machine, NEXT)
     await until(lambda: lab.events("image-deleted"), "the deletion")
     assert (NS_SYSTEM, NEXT) not in machine.images

@@ -27,7 +27,7 @@ def test_entries_are_written_in_order_and_flushed(tmp_path: Path) -> None:
 
 def test_known_secret_is_redacted_and_reported(tmp_path: Path) -> None:
     journal = Journal(tmp_path / "journal.jsonl")
-    journal.keep_secret(["abcdef.0123456789abcdef"])
+    journal.add_secrets(["abcdef.0123456789abcdef"])
     journal.record("call", "a", error="token abcdef.0123456789abcdef is wrong")
     assert "0123456789abcdef" not in journal.path.read_text()
     assert journal.violations()[0]["invariant"] == "secret in a log"
@@ -52,7 +52,7 @@ def test_truncated_and_nested_keys_are_redacted(tmp_path: Path) -> None:
 
 def test_key_lines_are_redacted_without_pem_header(tmp_path: Path) -> None:
     journal = Journal(tmp_path / "journal.jsonl")
-    journal.keep_secret([base64.b64encode(KEY.encode()).decode()])
+    journal.add_secrets([base64.b64encode(KEY.encode()).decode()])
     journal.record(
         "call", output=["so: MC4CAQAwBQYDK2VwBCIEIJ0123456789abcdefghijklmnopqrstuvwxyzABCDEF", "nothing of interest"]
     )

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.machinery.pki import CLIENT
+from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine.api.kubeconfig import admin_kubeconfig
-from talos_stacks.simulator.machine.http import Answer, ask
-from talos_stacks.simulator.machine.pki import Authority, client_context
+from talos_stacks.simulator.machine.http import Response, send_request
+from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from tests.programs import find_program
 from tests.simulator.machine.lab import Lab
 
@@ -18,10 +18,10 @@ pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"}
 
 
-async def get(lab: Lab, path: str, headers: dict[str, str] | None = None, **options: Any) -> Answer:
-    authority = Authority(lab.secrets.k8s.crt.encode(), lab.secrets.k8s.key.encode())
-    pair = authority.issue("tester", [CLIENT], organization="system:masters")
-    return await ask(lab.vip, 6443, client_context(authority.crt, pair), path, headers=headers, **options)
+async def get(lab: Lab, path: str, headers: dict[str, str] | None = None, **options: Any) -> Response:
+    authority = CertificateAuthority(lab.secrets.k8s.crt.encode(), lab.secrets.k8s.key.encode())
+    pair = authority.issue("tester", [CLIENT_AUTH], organization="system:masters")
+    return await send_request(lab.vip, 6443, client_context(authority.crt, pair), path, headers=headers, **options)
 
 
 async def rows(lab: Lab, path: str = "/api/v1/nodes") -> dict[str, dict[str, str]]:

@@ -14,21 +14,21 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from talos_stacks.cli.kubeadm.encrypting import NAMESPACE, write_anew, written_with
+from talos_stacks.cli.kubeadm.secrets_encryption import NAMESPACE, recorded_fingerprint, rewrite_secrets
 from talos_stacks.clients.kubernetes import Client, KubernetesError, drain, inventory, managers
 from talos_stacks.clients.kubernetes.drain import DrainError
 from talos_stacks.clients.kubernetes.nodes import cordon, nodes, uncordon
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos.polling import Patience
-from talos_stacks.lifecycle.errors import Refused
-from talos_stacks.lifecycle.manifests.apply import Applying, Outcome
-from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_until_pods_may_go
-from talos_stacks.machinery.pki import CLIENT
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
+from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_for_disruption_budgets
+from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine.kubernetes.host import UNINITIALIZED
 from talos_stacks.simulator.machine.kubernetes.manifests import manifests
 from talos_stacks.simulator.machine.pki import client_context
-from talos_stacks.simulator.tools.kubernetes import programs
+from talos_stacks.simulator.tools.kubernetes import ensure_programs
 from talos_stacks.versions import Contract
 from tests.checkout import ROOT
 from tests.clients.kubernetes.static_pods import StaticPod, static_pods
@@ -56,7 +56,7 @@ def joined(lab: Lab) -> bool:
 async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Lab]:
     """One control plane node and two workers."""
     async for lab in running(tmp_path_factory.mktemp("kubernetes"), etcd()):
-        lab.kubernetes, lab.world.kubernetes = "1.34.3", programs(Contract(1, 34), print)
+        lab.kubernetes, lab.simulation.kubernetes = "1.34.3", ensure_programs(Contract(1, 34), print)
         for name, octet in MACHINES.items():
             machine = await lab.in_maintenance(name, octet)
             role, patches = ("controlplane", [WITHOUT_KEY]) if name == "cp1" else ("worker", [])
@@ -71,7 +71,7 @@ async def client(cluster: Lab) -> AsyncIterator[Client]:
     session = cluster.named("cp1").session
     assert session
     authority = session.settings.kubernetes_ca
-    pair = authority.issue("test", [CLIENT], organization="system:masters")
+    pair = authority.issue("test", [CLIENT_AUTH], organization="system:masters")
     async with Client(f"https://{session.address}:6443", client_context(authority.crt, pair)) as api_client:
         yield api_client
 
@@ -124,12 +124,12 @@ async def test_new_encryption_key_encrypts_secrets_once_rewritten(cluster: Lab, 
 
     async def all_encrypted() -> bool:
         with contextlib.suppress(KubernetesError):
-            await write_anew(client, "a-key")
+            await rewrite_secrets(client, "a-key")
         return all(map(_is_encrypted, (await stored(SECRETS)).values()))
 
     await until(all_encrypted, "all Secrets to be encrypted", within=90)
     assert (await stored(SECRETS)).keys() == before.keys()
-    assert written_with(await client.get(NAMESPACE)) == "a-key"
+    assert recorded_fingerprint(await client.get(NAMESPACE)) == "a-key"
 
 
 def _is_encrypted(value: bytes) -> bool:
@@ -209,8 +209,10 @@ async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab
         r"w2.*: waited \d+ s for disruption budgets that let its pods go; last seen: default/held-w2: 1 of .* get pdb"
     )
     with pytest.raises(NotReady, match=message):
-        await wait_until_pods_may_go([machine], planes, credentials, Patience(timeout=6))
-    with pytest.raises(Refused, match=r"w2: pods are still on it after .*held-w2: Cannot evict .*loosen their budget"):
+        await wait_for_disruption_budgets([machine], planes, credentials, WaitOptions(timeout=6))
+    with pytest.raises(
+        OperationError, match=r"w2: pods are still on it after .*held-w2: Cannot evict .*loosen their budget"
+    ):
         await upgrade.run()
     assert not upgrade.count("installed")
     cluster.faults.clear("w2")
@@ -221,7 +223,7 @@ async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab
 
 async def apply(client: Client, manifest: dict[str, Any]) -> Outcome:
     """Apply one object, as the provider does."""
-    applying = Applying(client, inventoried=True)
+    applying = Applier(client, inventoried=True)
     return await applying.run(await applying.manifest({"99-own": [manifest]}))
 
 
@@ -238,7 +240,7 @@ async def test_talos_creates_bootstrap_manifests_and_inventory(cluster: Lab, cli
 
     await until(is_in_inventory, "CoreDNS is in the inventory")
     deployment = await client.get("/apis/apps/v1/namespaces/kube-system/deployments/coredns")
-    assert inventory.owner(deployment) == inventory.NAME and managers.others(deployment) == []
+    assert inventory.owner(deployment) == inventory.NAME and managers.other_managers(deployment) == []
 
 
 async def test_apply_removes_field_written_by_older_talos_and_is_idempotent(
@@ -253,7 +255,7 @@ async def test_apply_removes_field_written_by_older_talos_and_is_idempotent(
 async def test_foreign_owned_object_is_kept_until_managed_fields_are_reset(client: Client) -> None:
     await apply(client, config_map(a="1"))
     await client.apply(f"{MAPS}/own", config_map(a="theirs", c="theirs"), "argocd-controller", force=True)
-    assert list((await apply(client, config_map(a="2"))).kept.values()) == ["argocd-controller"]
+    assert list((await apply(client, config_map(a="2"))).taken_over.values()) == ["argocd-controller"]
     assert (await client.get(f"{MAPS}/own"))["data"] == {"a": "theirs", "c": "theirs"}
     await client.merge(f"{MAPS}/own", {"metadata": {"managedFields": [{}]}})
     assert (await apply(client, config_map(a="2"))).changed
@@ -266,10 +268,10 @@ async def test_object_adopted_by_argo_cd_is_never_overwritten(client: Client) ->
     theirs = config_map(a="1")
     theirs["metadata"]["annotations"] = {"argocd.argoproj.io/tracking-id": "apps:/ConfigMap:default/own"}
     await client.apply(f"{MAPS}/own", theirs, "argocd-controller")
-    assert list((await apply(client, config_map(a="2"))).kept.values()) == ["Argo CD"]
+    assert list((await apply(client, config_map(a="2"))).taken_over.values()) == ["Argo CD"]
     assert (await client.get(f"{MAPS}/own"))["data"] == {"a": "1"}
     await client.apply(f"{MAPS}/own", theirs | {"data": {"a": "3"}}, "argocd-controller", force=True)
-    assert list((await apply(client, config_map(a="2"))).kept.values()) == ["Argo CD"]
+    assert list((await apply(client, config_map(a="2"))).taken_over.values()) == ["Argo CD"]
     assert (await client.get(f"{MAPS}/own"))["data"] == {"a": "3"}
     await client.delete(f"{MAPS}/own")
 
@@ -286,7 +288,7 @@ async def test_apply_keeps_scaled_replicas_and_rejects_selector_change(client: C
     assert (await apply(client, web("scaled", "a:2"))).changed
     spec = (await client.get(f"{APPS}/scaled"))["spec"]
     assert (spec["replicas"], spec["template"]["spec"]["containers"][0]["image"]) == (2, "a:2")
-    (refused,) = (await apply(client, web("other", "a:2"))).refused.values()
+    (refused,) = (await apply(client, web("other", "a:2"))).rejected.values()
     assert refused == "spec.selector never changes in an object that is there"
     await client.delete(f"{APPS}/scaled")
 

@@ -11,13 +11,13 @@ from talos_stacks.simulator.machine import Hardware, HardwareError, Machine
 from tests.simulator.machine.lab import Lab, insecure, until
 
 
-async def up(lab: Lab, name: str, octet: int, role: str = "controlplane", **hardware: object) -> Machine:
+async def start_machine(lab: Lab, name: str, octet: int, role: str = "controlplane", **hardware: object) -> Machine:
     """Create and configure a machine, and wait until it has booted."""
     machine = await lab.in_maintenance(name, octet, **hardware)
     await lab.apply(machine, lab.configuration(name, role))
     await until(lambda: machine.session and machine.session.cri, f"{name} runs")
     if role == "controlplane":
-        await until(lambda: lab.answers(machine), f"the API of {name}")
+        await until(lambda: lab.is_reachable(machine), f"the API of {name}")
     return machine
 
 
@@ -29,7 +29,7 @@ def event_names(lab: Lab, machine: str) -> list[str]:
 
 
 async def test_machine_installs_reboots_and_requires_mutual_tls(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     assert event_names(lab, "a") == [
         *("power-on", "boot", "maintenance", "configuration", "install", "installed", "reboot", "boot", "running"),
     ]
@@ -41,7 +41,7 @@ async def test_machine_installs_reboots_and_requires_mutual_tls(lab: Lab) -> Non
 
 
 async def test_client_of_another_cluster_cannot_connect(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     original, lab.secrets = lab.secrets, generate_secrets("v1.13")
     foreign_tls = lab.admin()
     lab.secrets = original
@@ -50,23 +50,23 @@ async def test_client_of_another_cluster_cannot_connect(lab: Lab) -> None:
 
 
 async def test_preinstalled_disk_needs_no_installation(lab: Lab) -> None:
-    await up(lab, "a", 11, platform="nocloud")
+    await start_machine(lab, "a", 11, platform="nocloud")
     assert event_names(lab, "a") == ["power-on", "boot", "maintenance", "configuration", "running"]
 
 
 async def test_worker_api_waits_for_a_control_plane_to_sign(lab: Lab) -> None:
-    worker = await up(lab, "w", 21, "worker")
+    worker = await start_machine(lab, "w", 21, "worker")
     with pytest.raises(OSError):
         await lab.call(worker, "Version")
-    await up(lab, "a", 11)
-    await until(lambda: lab.answers(worker), "the worker's API")
+    await start_machine(lab, "a", 11)
+    await until(lambda: lab.is_reachable(worker), "the worker's API")
     with pytest.raises(GRPCError, match="bootstrap is only available on control plane nodes") as error:
         await lab.call(worker, "Bootstrap")
     assert error.value.status is Status.UNIMPLEMENTED
 
 
 async def test_config_survives_power_cycle_and_session_does_not(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     session = machine.session
     await machine.power_off()
     assert machine.session is None and machine.describe()["stage"] == "off"
@@ -77,7 +77,7 @@ async def test_config_survives_power_cycle_and_session_does_not(lab: Lab) -> Non
 
 
 async def test_power_loss_during_reboot_closes_port_and_recovers(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     session = machine.session
     await lab.call(machine, "Reboot")
     await until(lambda: session and session.stage == "rebooting", "the shutdown")
@@ -86,25 +86,25 @@ async def test_power_loss_during_reboot_closes_port_and_recovers(lab: Lab) -> No
         await lab.call(machine, "Version")
     await machine.power_on()
     await until(lambda: machine.session not in (None, session) and machine.session.cri, "the next boot")
-    await until(lambda: lab.answers(machine), "the API")
+    await until(lambda: lab.is_reachable(machine), "the API")
 
 
 async def test_reset_machine_with_boot_media_enters_maintenance(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     await lab.call(machine, "Reset", ResetRequest(graceful=True, reboot=True))
     await until(lambda: len(lab.events("maintenance")) == 2, "maintenance after the reset")
     assert machine.disk.configuration is None
 
 
 async def test_reset_machine_without_boot_media_cannot_boot(lab: Lab) -> None:
-    machine = await up(lab, "a", 11, platform="nocloud")
+    machine = await start_machine(lab, "a", 11, platform="nocloud")
     await lab.call(machine, "Reset", ResetRequest(graceful=False, reboot=True))
     await until(lambda: lab.events("nothing-to-boot"), "nothing to boot")
     assert machine.describe()["stage"] == "nothing to boot from"
 
 
 async def test_wiping_state_partition_removes_only_the_config(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     request = ResetRequest(reboot=True)
     request.system_partitions_to_wipe.add(label="STATE", wipe=True)
     await lab.call(machine, "Reset", request)
@@ -113,7 +113,7 @@ async def test_wiping_state_partition_removes_only_the_config(lab: Lab) -> None:
 
 
 async def test_shut_down_machine_stays_off_until_powered_on(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     await lab.call(machine, "Shutdown")
     await until(lambda: machine.describe()["stage"] == "off", "off")
     await machine.power_on()

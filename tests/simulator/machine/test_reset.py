@@ -6,8 +6,8 @@ from grpclib import GRPCError
 from talos_stacks.clients.talos.gen.common_pb2 import Data
 from talos_stacks.clients.talos.gen.machine_pb2 import ResetRequest
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_apply import of_version
-from tests.simulator.machine.test_life import up
+from tests.simulator.machine.test_apply import start_machine_with_version
+from tests.simulator.machine.test_life import start_machine
 
 
 def labels(*names: str) -> ResetRequest:
@@ -31,7 +31,7 @@ def labels(*names: str) -> ResetRequest:
 async def test_reset_accepts_only_labels_of_the_version(
     lab: Lab, version: str, names: tuple[str, ...], error: str
 ) -> None:
-    machine = await of_version(lab, version)
+    machine = await start_machine_with_version(lab, version)
     if error:
         with pytest.raises(GRPCError, match=error):
             await lab.call(machine, "Reset", labels(*names))
@@ -44,7 +44,7 @@ async def test_reset_accepts_only_labels_of_the_version(
 
 
 async def test_wiping_ephemeral_without_reboot_deletes_snapshot_and_powers_off(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     await lab.call(machine, "EtcdRecover", Data(bytes=b"snapshot"))
     assert machine.snapshot.read_bytes() == b"snapshot"
     request = labels("EPHEMERAL")
@@ -55,13 +55,13 @@ async def test_wiping_ephemeral_without_reboot_deletes_snapshot_and_powers_off(l
 
 
 async def test_wiping_user_disks_keeps_the_system_disk(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     request = ResetRequest(reboot=True, mode=ResetRequest.USER_DISKS, user_disks_to_wipe=["/dev/sdb"])
     boots = len(lab.events("boot"))
     await lab.call(machine, "Reset", request)
     await until(lambda: len(lab.events("boot")) > boots and machine.session and machine.session.cri, "the next boot")
     assert lab.events("wiped") == []
     request.mode = ResetRequest.SYSTEM_DISK
-    await until(lambda: lab.answers(machine), "the API")
+    await until(lambda: lab.is_reachable(machine), "the API")
     with pytest.raises(GRPCError, match="SYSTEM_DISK doesn't support"):
         await lab.call(machine, "Reset", request)

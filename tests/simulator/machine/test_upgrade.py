@@ -16,9 +16,9 @@ from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.releases import can_upgrade
 from talos_stacks.simulator.machine.system_disk import SystemDisk, image_schematic, image_version
 from talos_stacks.simulator.registry import Registry
-from talos_stacks.simulator.schematic import canonical
+from talos_stacks.simulator.schematic import canonicalize
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_life import up
+from tests.simulator.machine.test_life import start_machine
 
 SCHEMATIC = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 NEXT = f"factory.talos.dev/metal-installer/{SCHEMATIC}:v1.14.1"
@@ -27,7 +27,7 @@ NEXT = f"factory.talos.dev/metal-installer/{SCHEMATIC}:v1.14.1"
 async def wait_for_version(lab: Lab, machine: Machine, version: str) -> None:
     """Wait until the machine runs this version and its API responds."""
     await until(lambda: machine.version == version and machine.session and machine.session.cri, f"{version} runs")
-    await until(lambda: lab.answers(machine), "the API")
+    await until(lambda: lab.is_reachable(machine), "the API")
 
 
 async def pull(lab: Lab, machine: Machine, image: str, namespace: Any = NS_SYSTEM) -> str:
@@ -94,12 +94,12 @@ def test_version_and_schematic_are_parsed_from_installer_image() -> None:
     ],
 )
 def test_registry_has_only_published_images(image: str, exists: bool) -> None:
-    assert Registry().missing(image) == ("" if exists else f"{image}: not found")
+    assert Registry().pull_error(image) == ("" if exists else f"{image}: not found")
 
 
 def test_registry_without_factory_accepts_any_schematic() -> None:
     image = f"factory.internal/metal-installer/{'0' * 64}:v1.13.0"
-    assert Registry(complete=False).missing(image) == ""
+    assert Registry(complete=False).pull_error(image) == ""
 
 
 @pytest.mark.parametrize(
@@ -128,9 +128,9 @@ def test_second_installation_before_boot_deletes_running_entry() -> None:
 
 @pytest.mark.parametrize(("stage", "boots"), [(False, 1), (True, 2)])
 async def test_legacy_upgrade_reboots_into_the_new_version(lab: Lab, stage: bool, boots: int) -> None:
-    machine = await up(lab, "a", 11, "worker")
-    await up(lab, "b", 12)
-    await until(lambda: lab.answers(machine), "the worker's API")
+    machine = await start_machine(lab, "a", 11, "worker")
+    await start_machine(lab, "b", 12)
+    await until(lambda: lab.is_reachable(machine), "the worker's API")
     proxy, before = lab.named("b"), len(lab.events("boot", "a"))
     metadata = [("node", machine.hardware.address)]
     response = await lab.call(
@@ -144,7 +144,7 @@ async def test_legacy_upgrade_reboots_into_the_new_version(lab: Lab, stage: bool
 
 
 async def test_lifecycle_upgrade_needs_pulled_image_and_does_not_reboot(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     for image, namespace in (("", None), (NEXT, NS_CRI)):
         if image:
             await pull(lab, machine, image, namespace)
@@ -165,21 +165,21 @@ async def test_lifecycle_upgrade_needs_pulled_image_and_does_not_reboot(lab: Lab
 
 
 async def test_pulled_image_needs_no_registry(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     pinned = await pull(lab, machine, NEXT)
     lab.faults.set(machine.name, "image-missing")
     assert await pull(lab, machine, NEXT) == pinned
 
 
 async def test_digest_name_from_pull_can_be_installed(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     pinned = await pull(lab, machine, NEXT)
     assert pinned.startswith(f"{NEXT.removesuffix(':v1.14.1')}@sha256:")
     assert (await lab.stream(machine, "LifecycleService/Upgrade", request_of(pinned)))[-1].progress.exit_code == 0
 
 
 async def test_missing_or_invalid_image_fails_pull_and_upgrade(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     missing = NEXT.replace(SCHEMATIC, "f" * 64)
     with pytest.raises(GRPCError, match="not found") as error:
         await pull(lab, machine, missing)
@@ -202,7 +202,7 @@ async def test_missing_or_invalid_image_fails_pull_and_upgrade(lab: Lab) -> None
 
 
 async def test_only_legacy_upgrade_exists_before_1_13(lab: Lab) -> None:
-    machine = await up(lab, "a", 11, platform="nocloud", talos_version="v1.12.4")
+    machine = await start_machine(lab, "a", 11, platform="nocloud", talos_version="v1.12.4")
     for method, request in (("Pull", ImageServicePullRequest(image_ref=NEXT)), ("Upgrade", request_of(NEXT))):
         service = "ImageService" if method == "Pull" else "LifecycleService"
         with pytest.raises(GRPCError, match=f"unknown service machine.{service}") as error:
@@ -212,7 +212,7 @@ async def test_only_legacy_upgrade_exists_before_1_13(lab: Lab) -> None:
 
 @pytest.mark.parametrize(("host", "target", "code"), [("v1.13.0", "v1.10.0", 1), ("v1.16.0", "v1.14.0", 4)])
 async def test_incompatible_installer_fails_without_changes(lab: Lab, host: str, target: str, code: int) -> None:
-    machine = await up(lab, "a", 11, platform="nocloud", talos_version=host)
+    machine = await start_machine(lab, "a", 11, platform="nocloud", talos_version=host)
     image = NEXT.replace("v1.14.1", target)
     exit_code, output = await install(lab, machine, image)
     assert exit_code == code and f"host version {host} is too far from {target}" in output
@@ -224,7 +224,7 @@ async def test_incompatible_installer_fails_without_changes(lab: Lab, host: str,
 
 
 async def test_installer_failure_is_an_exit_code_not_an_rpc_error(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     for fault, arguments, code in (("full-disk", {}, 6), ("installer-fails", {"exit": 3}, 3)):
         lab.faults.set("a", fault, **arguments)
         assert (await install(lab, machine, NEXT))[0] == code
@@ -233,9 +233,9 @@ async def test_installer_failure_is_an_exit_code_not_an_rpc_error(lab: Lab) -> N
 
 
 async def test_installation_is_exclusive_and_survives_caller_disconnect(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     await pull(lab, machine, NEXT)
-    with lab.clock.held():
+    with lab.clock.paused():
         calling = asyncio.ensure_future(lab.stream(machine, "LifecycleService/Upgrade", request_of(NEXT)))
         await until(lambda: machine.session and machine.session.upgrading.locked(), "the installation to start")
         calling.cancel()
@@ -247,9 +247,9 @@ async def test_installation_is_exclusive_and_survives_caller_disconnect(lab: Lab
 
 
 async def test_resources_show_booted_schematic_entry_and_boot_id(lab: Lab) -> None:
-    text = canonical("customization: { systemExtensions: { officialExtensions: [siderolabs/qemu-guest-agent] } }")
-    lab.world.registry.schematics[SCHEMATIC] = text
-    machine = await up(lab, "a", 11)
+    text = canonicalize("customization: { systemExtensions: { officialExtensions: [siderolabs/qemu-guest-agent] } }")
+    lab.simulation.registry.schematics[SCHEMATIC] = text
+    machine = await start_machine(lab, "a", 11)
     request = ListRequest(namespace="runtime", type="ExtensionStatuses.runtime.talos.dev")
     assert await lab.stream(machine, "State/List", request) == []
     with pytest.raises(GRPCError, match="not supported"):
@@ -267,7 +267,7 @@ async def test_resources_show_booted_schematic_entry_and_boot_id(lab: Lab) -> No
 
 
 async def test_version_that_fails_to_boot_rolls_back(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     lab.faults.set("a", "rolls-back")
     await install(lab, machine, NEXT)
     boots = len(lab.events("boot"))
@@ -279,7 +279,7 @@ async def test_version_that_fails_to_boot_rolls_back(lab: Lab) -> None:
 
 
 async def test_power_loss_during_reboot_boots_the_new_version(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     await install(lab, machine, NEXT)
     lab.faults.set("a", "hangs", stage=5)
     await lab.call(machine, "Reboot")
@@ -291,7 +291,7 @@ async def test_power_loss_during_reboot_boots_the_new_version(lab: Lab) -> None:
 
 
 async def test_running_upgrade_locks_out_reboot_and_reset(lab: Lab) -> None:
-    machine = await up(lab, "a", 11)
+    machine = await start_machine(lab, "a", 11)
     lab.faults.set("a", "hangs", stage=8)
     await lab.call(machine, "MachineService/Upgrade", UpgradeRequest(image=NEXT, force=True))
     await until(lambda: machine.session and machine.session.stage == "upgrading", "the upgrade")
@@ -309,9 +309,9 @@ async def test_running_upgrade_locks_out_reboot_and_reset(lab: Lab) -> None:
 
 
 async def test_worker_is_not_ready_before_its_node_registers(lab: Lab) -> None:
-    await up(lab, "b", 12)
-    machine = await up(lab, "a", 11, "worker")
-    await until(lambda: lab.answers(machine), "the worker's API")
+    await start_machine(lab, "b", 12)
+    machine = await start_machine(lab, "a", 11, "worker")
+    await until(lambda: lab.is_reachable(machine), "the worker's API")
     await until(lambda: machine.session and machine.session.stage == "running", "the running stage")
     status = await resource(lab, machine, "MachineStatuses.runtime.talos.dev", "machine")
     spec = MachineStatusSpec.FromString(status.spec.proto_spec)

@@ -7,13 +7,13 @@ from contextlib import suppress
 
 import pytest
 
-from talos_stacks.machinery.pki import SERVER
-from talos_stacks.simulator.machine.http import Answer, Client, Request, WebServer, ask
+from talos_stacks.machinery.pki import SERVER_AUTH
+from talos_stacks.simulator.machine.http import Client, HttpServer, Request, Response, send_request
 from talos_stacks.simulator.machine.pki import client_context, new_authority, server_context
 
 HOST, PORT = "127.0.10.202", 6443
 AUTHORITY = new_authority("web")
-PAIR = AUTHORITY.issue("web", [SERVER], hosts=[HOST])
+PAIR = AUTHORITY.issue("web", [SERVER_AUTH], hosts=[HOST])
 
 
 @pytest.fixture
@@ -21,11 +21,11 @@ async def server() -> AsyncIterator[list[Request]]:
     """Run a server that echoes the request body, and yield the list of its requests."""
     requests: list[Request] = []
 
-    async def echo(request: Request) -> Answer:
+    async def echo(request: Request) -> Response:
         requests.append(request)
-        return Answer(200, request.body, "text/plain")
+        return Response(200, request.body, "text/plain")
 
-    web = WebServer(echo)
+    web = HttpServer(echo)
     await web.listen(HOST, PORT, server_context(PAIR))
     yield requests
     web.close()
@@ -46,7 +46,9 @@ async def send_raw(text: bytes) -> bytes:
 
 
 async def test_request_gets_a_response(server: list[Request]) -> None:
-    response = await ask(HOST, PORT, client_tls(), "/a?b=c", method="PUT", body={"d": 1}, headers={"X-Own": "e"})
+    response = await send_request(
+        HOST, PORT, client_tls(), "/a?b=c", method="PUT", body={"d": 1}, headers={"X-Own": "e"}
+    )
     assert (response.status, response.json()) == (200, {"d": 1})
     (request,) = server
     assert (request.method, request.path, request.headers["x-own"]) == ("PUT", "/a?b=c", "e")
@@ -64,7 +66,7 @@ async def test_client_reuses_connection_and_reconnects_after_restart() -> None:
     client, bodies = Client(client_tls()), list[bytes]()
     for _ in range(2):
         async with await asyncio.start_server(number_connections, HOST, PORT, ssl=server_context(PAIR)):
-            bodies += [(await client.ask(HOST, PORT, "/")).body for _ in range(3)]
+            bodies += [(await client.request(HOST, PORT, "/")).body for _ in range(3)]
             for writer in connections:
                 writer.transport.abort()
         await asyncio.sleep(0)
@@ -99,7 +101,7 @@ async def test_server_keeps_connection_alive(server: list[Request]) -> None:
 async def test_malformed_request_closes_the_connection(text: bytes, server: list[Request]) -> None:
     assert await send_raw(text) == b""
     assert not server
-    assert (await ask(HOST, PORT, client_tls(), "/")).status == 200, "the server still serves other clients"
+    assert (await send_request(HOST, PORT, client_tls(), "/")).status == 200, "the server still serves other clients"
 
 
 async def test_truncated_response_raises_connection_error() -> None:
@@ -110,4 +112,4 @@ async def test_truncated_response_raises_connection_error() -> None:
 
     async with await asyncio.start_server(send_half, HOST, PORT, ssl=server_context(PAIR)):
         with pytest.raises(ConnectionError, match=rf"{HOST}:{PORT} closed the connection in the middle of a response"):
-            await ask(HOST, PORT, client_tls(), "/")
+            await send_request(HOST, PORT, client_tls(), "/")

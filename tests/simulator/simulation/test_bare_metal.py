@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from talos_stacks.simulator.bare_metal import machine
+from talos_stacks.simulator.bare_metal import hardware_for_node
 from talos_stacks.simulator.machine.hardware import Hardware
 
 NODE = {"name": "w-1", "role": "worker", "address": "10.1.0.21"}
@@ -12,7 +12,7 @@ LINK = {"link": {"name": "bond0", "bond": {"members": ["0000:18:00.0", "0000:18:
 
 
 def build(platform: Any = None, **node: Any) -> Hardware:
-    return Hardware.read(machine({**NODE, **node}, platform or {}, "v1.13.9", ""))
+    return Hardware.read(hardware_for_node({**NODE, **node}, platform or {}, "v1.13.9", ""))
 
 
 def test_install_disk_comes_before_data_disks() -> None:

@@ -25,14 +25,14 @@ def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def test_report_shows_the_stack_file_as_rehearsed(project: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     stack = read("trial", project)
-    inputs = html_summary.Subject.of(stack)
+    inputs = html_summary.RehearsalInputs.of(stack)
 
     def edit(*_: Any) -> int:
         assert inputs.drawing.result().value
         (project / "Pulumi.trial.yaml").write_text("nothing that can be drawn")
         return 1
 
-    monkeypatch.setattr(html_summary.Subject, "of", lambda _: inputs)
+    monkeypatch.setattr(html_summary.RehearsalInputs, "of", lambda _: inputs)
     monkeypatch.setattr(bringup, "execute", edit)
     monkeypatch.setattr(control, "status", lambda **_: {"violations": [], "machines": [], "faults": {}})
     monkeypatch.setattr(bringup, "failure_hint", lambda _: "")

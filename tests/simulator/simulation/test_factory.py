@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.simulator.authority import issue
+from talos_stacks.simulator.certificates import issue_server_certificate
 from talos_stacks.simulator.factory import Factory, serve
 from talos_stacks.simulator.images import FORMATS
-from talos_stacks.simulator.schematic import SchematicError, canonical, identity
+from talos_stacks.simulator.schematic import SchematicError, canonicalize, schematic_id
 
 EMPTY = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 GUEST_AGENT = "ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515"
@@ -40,7 +40,7 @@ def events() -> list[str]:
 
 @pytest.fixture
 def client(tmp_path: Path, events: list[str]) -> Iterator[Client]:
-    bundle, certificate = issue(tmp_path, "127.0.0.1")
+    bundle, certificate = issue_server_certificate(tmp_path, "127.0.0.1")
     server = serve(Factory(lambda event, **_: events.append(event)), "127.0.0.1", 0, certificate)
     yield Client(server.server_address[1], bundle)
     server.shutdown()
@@ -48,16 +48,16 @@ def client(tmp_path: Path, events: list[str]) -> Iterator[Client]:
 
 
 def test_schematic_ids_match_the_real_factory() -> None:
-    assert identity(canonical("")) == EMPTY
-    assert identity(canonical("customization: {}\n")) == EMPTY
-    assert identity(canonical(WITH_AGENT)) == GUEST_AGENT
+    assert schematic_id(canonicalize("")) == EMPTY
+    assert schematic_id(canonicalize("customization: {}\n")) == EMPTY
+    assert schematic_id(canonicalize(WITH_AGENT)) == GUEST_AGENT
 
 
 def test_extension_order_matters_but_key_order_does_not() -> None:
-    one = canonical("customization: {extraKernelArgs: [a=b], bootloader: sd-boot}")
-    assert one == canonical("customization: {bootloader: sd-boot, extraKernelArgs: [a=b]}")
+    one = canonicalize("customization: {extraKernelArgs: [a=b], bootloader: sd-boot}")
+    assert one == canonicalize("customization: {bootloader: sd-boot, extraKernelArgs: [a=b]}")
     pair = "customization: {{systemExtensions: {{officialExtensions: [siderolabs/{}, siderolabs/{}]}}}}"
-    assert canonical(pair.format("zfs", "drbd")) != canonical(pair.format("drbd", "zfs"))
+    assert canonicalize(pair.format("zfs", "drbd")) != canonicalize(pair.format("drbd", "zfs"))
 
 
 @pytest.mark.parametrize(
@@ -72,7 +72,7 @@ def test_extension_order_matters_but_key_order_does_not() -> None:
 )
 def test_invalid_schematic_is_rejected(text: str, message: str) -> None:
     with pytest.raises(SchematicError, match=message):
-        canonical(text)
+        canonicalize(text)
 
 
 def test_images_exist_only_after_the_schematic_is_uploaded(client: Client, events: list[str]) -> None:

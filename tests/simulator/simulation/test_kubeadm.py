@@ -10,7 +10,7 @@ from talos_stacks.simulator import control, namespace
 from tests.simulator.simulation.conftest import STACK, Lab
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.skipif(namespace.obstacle() is not None, reason=f"{namespace.obstacle()}")
+pytestmark = pytest.mark.skipif(namespace.unavailable_reason() is not None, reason=f"{namespace.unavailable_reason()}")
 CONTROL_PLANES = ["192.168.7.41", "192.168.7.42", "192.168.7.43"]
 KUBEADM_NODES = """\
     kubeadm:
@@ -32,11 +32,11 @@ def run_script(lab: Lab, name: str, *arguments: str) -> Any:
 
 
 def machines(lab: Lab) -> list[str]:
-    return [item["name"] for item in control.machines(at=lab.run().socket)]
+    return [item["name"] for item in control.list_machines(at=lab.run().socket)]
 
 
 def is_etcd_healthy(lab: Lab, name: str) -> bool:
-    machine = next(item for item in control.machines(at=lab.run().socket) if item["name"] == name)
+    machine = next(item for item in control.list_machines(at=lab.run().socket) if item["name"] == name)
     return bool(machine["etcd"] and machine["etcd"]["healthy"])
 
 

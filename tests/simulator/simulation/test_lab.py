@@ -18,7 +18,9 @@ from tests.checkout import ROOT
 from tests.simulator.simulation.conftest import STACK, Lab
 from tests.waiting import eventually
 
-needs_namespaces = pytest.mark.skipif(namespace.obstacle() is not None, reason=f"{namespace.obstacle()}")
+needs_namespaces = pytest.mark.skipif(
+    namespace.unavailable_reason() is not None, reason=f"{namespace.unavailable_reason()}"
+)
 LOOPBACK = STACK.replace("192.168.7.", "127.0.77.")
 UNKNOWN_STACK = "no stack nope in {}; available stacks: other, trial\n"
 
@@ -45,7 +47,7 @@ def test_up_uses_the_stack_addresses_and_down_leaves_nothing(lab: Lab) -> None:
     assert {path.stat().st_mode & 0o077 for path in (run.folder, run.passphrase, run.socket)} == {0}
     output = lab("run", "trial", "--", "pulumi", "stack", "output", "--json")
     assert output.stdout.strip() == '{\n  "password": "[secret]"\n}'
-    assert [machine["address"] for machine in control.machines(at=run.socket)] == ["192.168.7.11", "192.168.7.21"]
+    assert [machine["address"] for machine in control.list_machines(at=run.socket)] == ["192.168.7.11", "192.168.7.21"]
     assert (lab.project / "Pulumi.trial.yaml").read_text() == STACK
 
     down = lab("down", "trial")
@@ -222,7 +224,7 @@ def test_new_node_gets_a_machine_before_pulumi_runs(lab: Lab) -> None:
     path.write_text(LOOPBACK + "      - {name: w-2, role: worker, address: 127.0.77.22}\n")
     assert lab("run", "trial", "--", "sh", "-c", "seq 4 | xargs -P 4 -I N pulumi version").returncode == 0
     assert lab("run", "trial", "--", "pulumi", "preview").returncode == 0
-    names = [machine["name"] for machine in control.machines(at=lab.run().socket)]
+    names = [machine["name"] for machine in control.list_machines(at=lab.run().socket)]
     assert names == ["cp-1", "w-1", "w-2"]
 
 
@@ -301,10 +303,10 @@ def test_pending_operations_are_read_from_the_state(tmp_path: Path) -> None:
     stacks = tmp_path / ".pulumi" / "stacks" / "talos-stacks"
     stacks.mkdir(parents=True)
     files = StateFiles(f"file://{tmp_path}", "trial")
-    assert files.pending() == []
+    assert files.pending_operations() == []
     for latest, count in [("null", 0), ("{}", 0), ('{"pending_operations": [{"type": "creating"}]}', 1), ("{", 0)]:
         (stacks / "trial.json").write_text(f'{{"version": 3, "checkpoint": {{"latest": {latest}}}}}')
-        assert len(files.pending()) == count
+        assert len(files.pending_operations()) == count
 
 
 def test_unusable_lab_home_is_rejected(lab: Lab, tmp_path: Path) -> None:
@@ -381,10 +383,10 @@ def test_unset_secret_is_generated_with_a_warning(lab: Lab) -> None:
 
 def test_control_client_explains_a_missing_simulator(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(control.ControlError, match=r"cannot connect to a lab at .*; start one with `make lab`"):
-        control.machines(at=tmp_path / "none.sock")
-    monkeypatch.delenv(control.VARIABLE, raising=False)
+        control.list_machines(at=tmp_path / "none.sock")
+    monkeypatch.delenv(control.SOCKET_VARIABLE, raising=False)
     with pytest.raises(control.ControlError, match="LAB_SOCKET is not set; run this command inside a lab"):
-        control.machines()
+        control.list_machines()
 
 
 def test_missing_real_plugins_are_reported(lab: Lab, tmp_path: Path) -> None:

@@ -108,7 +108,7 @@ def test_endpoint_hostname_resolves_to_the_load_balancers() -> None:
     )
     assert (stack_file.load_balancers, stack_file.endpoint_port) == (["10.9.0.5", "10.9.0.6", "fd00::5"], 443)
     assert stack_file.control_planes == ["10.1.0.11"]
-    assert stack_file.names()["k8s.example.net"] == ["10.9.0.5", "10.9.0.6", "fd00::5"]
+    assert stack_file.host_addresses()["k8s.example.net"] == ["10.9.0.5", "10.9.0.6", "fd00::5"]
     assert {str(address) for address in stack_file.addresses} >= {"10.9.0.5", "10.9.0.6"}
 
 
@@ -116,8 +116,8 @@ def test_only_addresses_in_the_node_network_are_managed() -> None:
     addresses = {"loadBalancers": ["172.16.20.5", "203.0.113.9"]}
     network = {"nodes": ["x", "172.16.20.0/24", "fd00::/64"]}
     stack_file = stack(apiServer=addresses, network=network, platform={"kind": "scaleway", "loadBalancer": "LB-S"})
-    assert stack_file.made_load_balancers == ["172.16.20.5"]
-    assert stack(apiServer=addresses, network=network, platform={"kind": "scaleway"}).made_load_balancers == []
+    assert stack_file.managed_load_balancers == ["172.16.20.5"]
+    assert stack(apiServer=addresses, network=network, platform={"kind": "scaleway"}).managed_load_balancers == []
 
 
 def test_invalid_content_gives_no_load_balancer() -> None:
@@ -129,5 +129,5 @@ def test_endpoint_hostname_includes_kubeadm_control_planes() -> None:
     old = {"nodes": [{"name": "old", "role": "controlplane", "address": "10.1.0.11"}]}
     nodes = [{"name": "new", "role": "controlplane", "address": address} for address in ("10.1.0.11", "10.1.0.12")]
     stack_file = stack(endpoint="https://k8s.example.net:6443", kubeadm=old, nodes=nodes)
-    assert stack_file.names()["k8s.example.net"] == ["10.1.0.11", "10.1.0.12"]
+    assert stack_file.host_addresses()["k8s.example.net"] == ["10.1.0.11", "10.1.0.12"]
     assert stack_file.endpoint_host == "k8s.example.net"

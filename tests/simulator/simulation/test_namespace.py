@@ -37,7 +37,9 @@ for target in ("192.0.2.77", "198.51.100.1"):
 print(sorted(name for _, name in socket.if_nameindex()))
 """
 
-needs_namespaces = pytest.mark.skipif(namespace.obstacle() is not None, reason=f"{namespace.obstacle()}")
+needs_namespaces = pytest.mark.skipif(
+    namespace.unavailable_reason() is not None, reason=f"{namespace.unavailable_reason()}"
+)
 
 
 @pytest.fixture
@@ -86,13 +88,13 @@ def test_missing_command_is_reported_in_one_line(sealed: int) -> None:
 @needs_namespaces
 @pytest.mark.parametrize("kind", ["mnt", "net"])
 def test_only_processes_inside_the_namespace_are_listed(sealed: int, kind: str) -> None:
-    outer = namespace.lab_of("self", kind)
+    outer = namespace.namespace_id("self", kind)
     command = [sys.executable, "-m", "talos_stacks.simulator.namespace", str(sealed), "sh", "-c", "echo in; read line"]
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert process.stdout
     process.stdout.readline()
-    assert namespace.inside(sealed, outer) == [process.pid]
-    assert namespace.inside(os.getpid(), outer) == [], "a process that is not isolated has no lab"
+    assert namespace.processes_inside(sealed, outer) == [process.pid]
+    assert namespace.processes_inside(os.getpid(), outer) == [], "a process that is not isolated has no lab"
     process.communicate(b"\n")
 
 
@@ -113,9 +115,9 @@ def test_blocked_namespace_error_names_the_sysctl(monkeypatch: pytest.MonkeyPatc
     denied = subprocess.CompletedProcess([], 1, "", "unshare: Operation not permitted\n")
     monkeypatch.setattr(subprocess, "run", lambda *_, **__: denied)
     monkeypatch.setattr(namespace, "_sysctl", lambda name: "0" if name == "kernel/unprivileged_userns_clone" else None)
-    assert namespace.obstacle() == (
+    assert namespace.unavailable_reason() == (
         "the kernel does not allow a network namespace (unshare: Operation not permitted); "
         "run as root: sysctl -w kernel.unprivileged_userns_clone=1"
     )
     monkeypatch.setattr(sys, "platform", "darwin")
-    assert "need Linux" in (namespace.obstacle() or "")
+    assert "need Linux" in (namespace.unavailable_reason() or "")

@@ -93,13 +93,13 @@ def test_down_stops_the_old_simulator_and_deletes_its_folder(run: Run, spawn: Sp
     assert not run.folder.exists()
 
 
-@pytest.mark.skipif(namespace.obstacle() is not None, reason=f"{namespace.obstacle()}")
+@pytest.mark.skipif(namespace.unavailable_reason() is not None, reason=f"{namespace.unavailable_reason()}")
 @pytest.mark.parametrize("kind", ["net", "mnt"])
 def test_down_stops_commands_inside_an_old_isolated_lab(run: Run, spawn: Spawn, kind: str) -> None:
     simulator = spawn("-m", "lab.world", "trial", "isolated")
-    assert namespace.lab_of(simulator.pid) != namespace.lab_of("self")
+    assert namespace.namespace_id(simulator.pid) != namespace.namespace_id("self")
     shell = spawn("-m", "talos_stacks.simulator.namespace", str(simulator.pid), "sh", "-c", "echo ready; read line")
-    run.save(pid=simulator.pid, sealed=True, outer=namespace.lab_of("self", kind))
+    run.save(pid=simulator.pid, sealed=True, outer=namespace.namespace_id("self", kind))
     assert cli.main(["down"]) == 0
     assert (simulator.wait(timeout=60), shell.wait(timeout=60)) == (-signal.SIGTERM, -signal.SIGTERM)
 

@@ -132,7 +132,7 @@ def test_other_content_is_copied_verbatim_and_original_is_unchanged(run: Run, ch
 
 
 def test_stack_hostnames_resolve_to_lab_addresses(checkout: Path) -> None:
-    assert read("trial", checkout).names() == {
+    assert read("trial", checkout).host_addresses() == {
         "factory.talos.dev": [FACTORY_ADDRESS],
         "factory.example.internal": [FACTORY_ADDRESS],
         "k8s.example.internal": ["10.0.0.5"],

@@ -10,11 +10,11 @@ from talos_stacks.pulumi_cli import language_host
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import CHECKOUT
 from tools.bench import render_report, topologies
-from tools.bench.chain import Chain, chain, upgrading
+from tools.bench.chain import CriticalPath, creation_path, upgrade_path_seconds
 from tools.bench.day_two_report import section, write
 from tools.bench.day_two_results import StatusResult, UpgradeResult
 from tools.bench.measurements import Measurement, Previews
-from tools.bench.processes import Cost, Use, classify
+from tools.bench.processes import Cost, Usage, classify
 from tools.bench.report import goals
 
 PROSE = "# Performance\n\nHandwritten text.\n"
@@ -68,7 +68,7 @@ def test_critical_path_counts_parallel_machines_once() -> None:
         ("b", "etcd-voting", 115.0),
     ]
     entries = [{"machine": machine, "event": event, "at": at} for machine, event, at in events]
-    path = chain(entries, speed=10.0)
+    path = creation_path(entries, speed=10.0)
     assert (path.installing, path.joining, path.seconds) == (6.0, 2.0, 8.0)
 
 
@@ -76,11 +76,11 @@ def measured(nodes: int, *, new: float, deployed: float, up: float) -> Measureme
     """Return a measurement with the given ratios to the floor."""
 
     def previews(ratio: float) -> Previews:
-        cost = Cost(ratio, {"engine": Use(1.0, 186.0), "program": Use(1.0, 141.0)})
+        cost = Cost(ratio, {"engine": Usage(1.0, 186.0), "program": Usage(1.0, 141.0)})
         return Previews([cost], [Cost(1.0, {})], [Cost(1.0, {})])
 
     none = Cost(0.0, {})
-    return Measurement(nodes, 0, 0, previews(new), previews(deployed), Cost(up, {}), none, Chain(0.5, 0.5))
+    return Measurement(nodes, 0, 0, previews(new), previews(deployed), Cost(up, {}), none, CriticalPath(0.5, 0.5))
 
 
 def test_goals_are_compared_with_measurements() -> None:
@@ -105,7 +105,7 @@ def test_upgrade_critical_path_is_longest_sequence_of_machines() -> None:
         ("c", "kubelet-joined", 160.0),
     ]
     entries = [{"machine": machine, "event": event, "at": at} for machine, event, at in events]
-    assert upgrading(entries, speed=10.0) == pytest.approx(0.6 + 8.0 + 5.5), "the image pull, then a, then c"
+    assert upgrade_path_seconds(entries, speed=10.0) == pytest.approx(0.6 + 8.0 + 5.5), "the image pull, then a, then c"
 
 
 def test_day_two_section_notes_high_load_and_is_replaced(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ import pytest
 from talos_stacks.cli.plugins import PACKAGES
 from talos_stacks.pulumi_cli.tools import PULUMI
 from tests.checkout import ROOT
-from tools.release.bundle import fill
+from tools.release.bundle import populate
 
 WHEELS = ROOT / "dist/wheels"
 DISK = "/dev/disk/by-path/pci-0000:00:17.0-ata-1"
@@ -117,7 +117,7 @@ def test_bundle_installs_and_rehearses_offline(tmp_path: Path) -> None:
     wheels = tmp_path / "wheels"
     shutil.copytree(WHEELS, wheels, ignore=shutil.ignore_patterns("talos_stacks*"))
     build_wheel(wheels)
-    missing = list(fill(tmp_path / "bundle", wheels))
+    missing = list(populate(tmp_path / "bundle", wheels))
     assert not [line for line in missing if not line.startswith("plugin ")]
     script = f"""set -e
 {tmp_path}/bundle/install {tmp_path}/program

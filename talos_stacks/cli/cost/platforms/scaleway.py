@@ -36,7 +36,7 @@ def parts(topology: Topology) -> Iterator[Part]:
             yield from (_volume(f"{node.name} {name}", volume) for name, volume in _volumes(node))
 
 
-def below(foundation: Foundation) -> Iterator[Part]:
+def foundation_parts(foundation: Foundation) -> Iterator[Part]:
     """Yield the resources that a foundation creates. Existing ones that it references by id are left out."""
     gateway, database = foundation.gateway, foundation.database
     if gateway and not gateway.id:

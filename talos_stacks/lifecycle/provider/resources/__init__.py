@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.provider.resources.base import Resource
 from talos_stacks.lifecycle.provider.resources.departure import DepartureResource
 from talos_stacks.lifecycle.provider.resources.guard import GuardResource
@@ -34,5 +34,5 @@ def resource_of(urn: str) -> Resource:
     """Return the resource implementation for the type in a URN. Raises Refused."""
     token = urn.split("::")[-2].rpartition("$")[2]
     if token not in RESOURCES:
-        raise Refused(f"unknown resource type {token}; this provider has: {', '.join(RESOURCES)}")
+        raise OperationError(f"unknown resource type {token}; this provider has: {', '.join(RESOURCES)}")
     return RESOURCES[token]

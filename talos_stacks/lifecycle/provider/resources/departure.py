@@ -3,7 +3,7 @@
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
 from talos_stacks.lifecycle.kubeadm_removal import spec
-from talos_stacks.lifecycle.kubeadm_removal.spec import BACK, Departure
+from talos_stacks.lifecycle.kubeadm_removal.spec import BACK, KubeadmRemoval
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 
 
@@ -18,14 +18,14 @@ class DepartureResource(Resource):
 
     async def create(self, inputs: Values, call: Call) -> Values:
         """Remove the machine, or resume its removal."""
-        from talos_stacks.lifecycle.kubeadm_removal.run import depart
+        from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 
-        await depart(Departure.of(inputs), call.credentials, call.report, call.cloud)
+        await remove_kubeadm_machine(KubeadmRemoval.of(inputs), call.credentials, call.report, call.cloud)
         return {}
 
     async def read(self, state: Values, call: Call) -> Values:
         """Detect whether the machine was started again."""
         from talos_stacks.lifecycle.kubeadm_removal.run import is_back
 
-        back = await is_back(Departure.of(state), call.credentials)
+        back = await is_back(KubeadmRemoval.of(state), call.credentials)
         return {} if back is None else {BACK: back or None}

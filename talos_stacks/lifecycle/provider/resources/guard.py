@@ -27,6 +27,6 @@ class GuardResource(Resource):
 
 
 async def _require_unused(state: Values, call: Call) -> None:
-    from talos_stacks.lifecycle.foundation_guard.check import nobody_stands_on
+    from talos_stacks.lifecycle.foundation_guard.check import require_unused_network
 
-    await nobody_stands_on(state["network"], call.keys)
+    await require_unused_network(state["network"], call.keys)

@@ -14,7 +14,7 @@ class ImageFileResource(Resource):
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Replace the file if its location changes."""
-        return difference(spec.moved(state, inputs), PropertyDiffKind.UPDATE_REPLACE)
+        return difference(spec.changed_location(state, inputs), PropertyDiffKind.UPDATE_REPLACE)
 
     async def create(self, inputs: Values, call: Call) -> Values:
         """Upload the image, unless the bucket already has it."""

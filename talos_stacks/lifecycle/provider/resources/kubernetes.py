@@ -3,7 +3,7 @@
 from pulumi.provider.experimental.provider import DiffResponse
 
 from talos_stacks.lifecycle.kubernetes_upgrade import spec
-from talos_stacks.lifecycle.kubernetes_upgrade.spec import Kubernetes
+from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 
 
@@ -29,10 +29,10 @@ class KubernetesResource(Resource):
         from talos_stacks.lifecycle.provider import refresh
 
         stored = state["outputs"]["nodes"]
-        return {"nodes": await refresh.kubernetes(state["nodes"], Kubernetes.of(state), call.credentials, stored)}
+        return {"nodes": await refresh.kubernetes(state["nodes"], KubernetesTarget.of(state), call.credentials, stored)}
 
     async def _upgrade(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
-        from talos_stacks.lifecycle.kubernetes_upgrade.run import bring
+        from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
 
-        await bring(Kubernetes.of(inputs), call.credentials, call.report, adopt=adopt)
+        await upgrade_kubernetes(KubernetesTarget.of(inputs), call.credentials, call.report, adopt=adopt)
         return {}

@@ -43,6 +43,8 @@ class ManifestsResource(Resource):
         return await refresh.manifests(Manifests.of(state), call.credentials)
 
     async def _sync(self, inputs: Values, call: Call, *, prunes: bool) -> Values:
-        from talos_stacks.lifecycle.manifests.run import bring
+        from talos_stacks.lifecycle.manifests.run import sync_manifests
 
-        return {"drift": await bring(Manifests.of(inputs), call.credentials, call.report, prunes=prunes) or None}
+        return {
+            "drift": await sync_manifests(Manifests.of(inputs), call.credentials, call.report, prunes=prunes) or None
+        }

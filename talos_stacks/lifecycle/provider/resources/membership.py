@@ -26,7 +26,7 @@ class MembershipResource(Resource):
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Replace a membership that has ended. Delete first, so that its leftovers are gone before it rejoins."""
         self._remember(inputs)
-        result = difference(spec.ended(state, inputs), PropertyDiffKind.UPDATE_REPLACE)
+        result = difference(spec.replacement_reasons(state, inputs), PropertyDiffKind.UPDATE_REPLACE)
         result.delete_before_replace = True
         return result
 
@@ -44,13 +44,13 @@ class MembershipResource(Resource):
 
     async def delete(self, state: Values, call: Call) -> None:
         """Remove the node from the cluster. If its machine was only renamed, delete just the old Node."""
-        from talos_stacks.lifecycle.node_removal.run import end, end_name
+        from talos_stacks.lifecycle.node_removal.run import remove_node, remove_old_name
 
         membership = Membership.of({**state, "controlPlanes": self._merge_control_planes(state["controlPlanes"])})
         if self._node_at.get(membership.machine.address, membership.machine.name) != membership.machine.name:
-            await end_name(membership, call.credentials, call.report)
+            await remove_old_name(membership, call.credentials, call.report)
         else:
-            await end(membership, call.credentials, call.report)
+            await remove_node(membership, call.credentials, call.report)
 
     def _remember(self, inputs: Values) -> None:
         self._node_at[str(inputs.get("address"))] = str(inputs.get("node"))

@@ -6,7 +6,7 @@ from functools import partial
 
 from pulumi.provider.experimental.provider import DiffResponse
 
-from talos_stacks.lifecycle.provider.inputs import mistakes
+from talos_stacks.lifecycle.provider.inputs import check_inputs
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 
 _LENGTH = 32
@@ -19,7 +19,7 @@ _SETS = (string.ascii_lowercase, string.ascii_uppercase, string.digits, _SPECIAL
 class PasswordResource(Resource):
     """A random password in the ``value`` output, which changes with the ``version`` input."""
 
-    failures = staticmethod(partial(mistakes, kinds={"version": int}, resource="Password"))
+    failures = staticmethod(partial(check_inputs, kinds={"version": int}, resource="Password"))
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Report a change if the version differs."""

@@ -5,12 +5,12 @@ from typing import TYPE_CHECKING
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import marker_in
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 from talos_stacks.lifecycle.talos_upgrade import spec
-from talos_stacks.lifecycle.talos_upgrade.spec import Release
+from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 
 if TYPE_CHECKING:
     from talos_stacks.clients.kubernetes import Node  # slow to import, and a preview does not need it
@@ -30,8 +30,8 @@ class ReleaseResource(Resource):
         if spec.is_new(state):
             return difference(["stage"], PropertyDiffKind.DELETE_REPLACE)
         diffs = spec.changed(state, inputs)
-        if diffs and (problem := spec.path_refusal(state, inputs)):
-            raise Refused(f"{inputs['node']}: cannot install {inputs['version']}: {problem}")
+        if diffs and (problem := spec.path_error(state, inputs)):
+            raise OperationError(f"{inputs['node']}: cannot install {inputs['version']}: {problem}")
         return difference(diffs)
 
     async def create(self, inputs: Values, call: Call) -> Values:
@@ -54,7 +54,9 @@ class ReleaseResource(Resource):
         if "version" not in live:
             return live
         if self._nodes is None:
-            self._nodes = asyncio.create_task(nodes_by_address(Release.of(state).control_planes, call.credentials))
+            self._nodes = asyncio.create_task(
+                nodes_by_address(TalosInstallation.of(state).control_planes, call.credentials)
+            )
         nodes = await asyncio.shield(self._nodes)
         if nodes is None:  # without the Nodes, assume that a changed or interrupted upgrade is unfinished
             is_unfinished = bool(spec.changed(state, {"address": state["address"], **live}))
@@ -66,6 +68,6 @@ class ReleaseResource(Resource):
         return {"stage": None, spec.UNFINISHED: is_unfinished or None, "cordoned": cordoned or None, **live}
 
     async def _upgrade(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
-        from talos_stacks.lifecycle.talos_upgrade.run import bring
+        from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 
-        return await bring(Release.of(inputs), call.credentials, call.report, adopt=adopt)
+        return await upgrade_node(TalosInstallation.of(inputs), call.credentials, call.report, adopt=adopt)

@@ -2,7 +2,7 @@
 
 from pulumi.provider.experimental.provider import DiffResponse
 
-from talos_stacks.lifecycle.errors import Refused
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 from talos_stacks.lifecycle.rotation import spec
 
@@ -14,16 +14,16 @@ class RotatedSecretsResource(Resource):
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Report the kinds to rotate, and reject a lowered rotation counter."""
-        if lowered := spec.turned_back(state, inputs):
-            raise Refused(f"cannot undo a rotation ({', '.join(lowered)}); rotate again instead")
+        if lowered := spec.lowered_counters(state, inputs):
+            raise OperationError(f"cannot undo a rotation ({', '.join(lowered)}); rotate again instead")
         return difference(spec.changed(state, inputs))
 
     def planned(self, state: Values, inputs: Values) -> Values:
         """Preview the existing secrets, so that other resources are diffed against known values."""
-        return spec.kept(state, inputs)
+        return spec.existing_secrets(state, inputs)
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Generate a CA or a token for each new rotation."""
-        from talos_stacks.lifecycle.rotation.generate import made
+        from talos_stacks.lifecycle.rotation.generate import generate_secrets
 
-        return made(state, inputs)
+        return generate_secrets(state, inputs)

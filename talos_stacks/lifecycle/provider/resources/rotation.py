@@ -19,14 +19,14 @@ class RotationResource(Resource):
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Run the remaining steps of the rotation."""
         from talos_stacks.lifecycle.rotation.ca import rotate
-        from talos_stacks.lifecycle.rotation.generate import Authorities
+        from talos_stacks.lifecycle.rotation.generate import CaHistory
 
         control_planes, workers = (list(_machines(inputs[kind])) for kind in ("controlPlanes", "workers"))
         if control_planes:
             leaving = {node["node"] for node in (*inputs["controlPlanes"], *inputs["workers"]) if node["leaves"]}
             tokens = inputs.get("tokens") or ()  # absent in states from before token rotation existed
             timeout = float(inputs["timeout"])
-            await rotate(Authorities.of(inputs), tokens, control_planes, workers, timeout, call.report, leaving=leaving)
+            await rotate(CaHistory.of(inputs), tokens, control_planes, workers, timeout, call.report, leaving=leaving)
         return {}
 
 

@@ -3,8 +3,8 @@
 ``preflight`` is a pure function of the provided objects. ``CHECKS`` lists the checks by id.
 """
 
-from talos_stacks.migration.kubeadm.preflight.checks import CHECKS, LISTS, foreseen, preflight
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Plan
+from talos_stacks.migration.kubeadm.preflight.checks import CHECKS, LISTS, offline_findings, preflight
+from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, MigrationTarget
 from talos_stacks.migration.kubeadm.preflight.remediations import TOKEN_FILE, read_token, remediation_files
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Report, Severity
 
@@ -13,11 +13,11 @@ __all__ = [
     "LISTS",
     "TOKEN_FILE",
     "Cluster",
-    "Plan",
+    "MigrationTarget",
     "Problem",
     "Report",
     "Severity",
-    "foreseen",
+    "offline_findings",
     "preflight",
     "read_token",
     "remediation_files",

@@ -6,8 +6,8 @@ from typing import Any
 
 from talos_stacks.findings import show
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Workload, name_of, place_of
-from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, stops, unknown
+from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Workload, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown
 from talos_stacks.ports import KUBERNETES_API_PORT
 
 _AVAILABLE = (
@@ -31,20 +31,20 @@ _CREDENTIALS = re.compile(r"(?i)authorization|bearer|--cert\b|--token\b|--kubeco
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
-def host_paths(cluster: Cluster) -> Iterator[Problem]:
+def check_host_paths(cluster: Cluster) -> Iterator[Problem]:
     """Find workloads that mount a host path that does not exist on Talos."""
-    if not cluster.knows(_WORKLOADS):
-        cure = "pass the output of `kubectl get daemonset,deployment,statefulset,cronjob -A -o yaml`, or --kubeconfig"
-        yield unknown(INPUT, "no workloads were provided", cure)
+    if not cluster.has_kind(_WORKLOADS):
+        hint = "pass the output of `kubectl get daemonset,deployment,statefulset,cronjob -A -o yaml`, or --kubeconfig"
+        yield unknown(INPUT, "no workloads were provided", hint)
     available = _AVAILABLE if cluster.plan.talos.contract.after(13) else (*_AVAILABLE, _PLUGINS)
     for workload in cluster.workloads:
         for volume in workload.pod.get("volumes") or ():
             path = str((volume.get("hostPath") or {}).get("path", ""))
             if path and not _exists_on_talos(path, available):
                 message = f"mounts the host path {show(path)}, which does not exist on Talos"
-                cure = "use a Secret, ConfigMap or volume instead, or keep the workload off the Talos nodes"
-                location = place_of(workload.read, "volumes", str(volume.get("name")))
-                yield stops(location, message, cure, name_of(workload.read))
+                hint = "use a Secret, ConfigMap or volume instead, or keep the workload off the Talos nodes"
+                location = location_of(workload.source, "volumes", str(volume.get("name")))
+                yield blocker(location, message, hint, name_of(workload.source))
 
 
 def _exists_on_talos(path: str, available: tuple[str, ...]) -> bool:
@@ -56,26 +56,26 @@ def _is_below(path: str, parents: tuple[str, ...]) -> bool:
     return any(f"{path}/".startswith(f"{parent}/") for parent in parents)
 
 
-def probes(cluster: Cluster) -> Iterator[Problem]:
+def check_probes(cluster: Cluster) -> Iterator[Problem]:
     """Find pods that call an API server's health endpoints without credentials."""
     if _sets_anonymous_auth(cluster):
         return
     for workload in cluster.workloads:
         for container in workload.containers:
             if _probes_anonymously(container):
-                location = place_of(workload.read, "containers", str(container.get("name")))
+                location = location_of(workload.source, "containers", str(container.get("name")))
                 message = "checks an API server's health anonymously, which Talos rejects"
-                cure = "authenticate as the ServiceAccount kube-system/health-probe, which --write generates"
-                yield stops(location, message, cure, name_of(workload.read))
+                hint = "authenticate as the ServiceAccount kube-system/health-probe, which --write generates"
+                yield blocker(location, message, hint, name_of(workload.source))
 
 
-def endpoint_health(cluster: Cluster) -> Iterator[Problem]:
+def check_endpoint_health(cluster: Cluster) -> Iterator[Problem]:
     """Report that the load balancer's health check cannot be inspected from inside the cluster."""
     config = cluster.configuration
     if config.endpoint and not _sets_anonymous_auth(cluster) and not cluster.other_pods:
         message = f"cannot determine how {show(config.endpoint)} checks the health of the API servers"
-        cure = "make sure that it uses a TCP check (Talos rejects anonymous HTTPS checks), then waive this"
-        yield unknown(config.place("controlPlaneEndpoint"), message, cure)
+        hint = "make sure that it uses a TCP check (Talos rejects anonymous HTTPS checks), then waive this"
+        yield unknown(config.location("controlPlaneEndpoint"), message, hint)
 
 
 def _sets_anonymous_auth(cluster: Cluster) -> bool:
@@ -96,18 +96,18 @@ def _probes_anonymously(container: Mapping[str, Any]) -> bool:
     return bool(_HEALTH_URL.search(text)) and not _CREDENTIALS.search(text)
 
 
-def budgets(cluster: Cluster) -> Iterator[Problem]:
+def check_budgets(cluster: Cluster) -> Iterator[Problem]:
     """Find PodDisruptionBudgets that allow no eviction, which would block a drain forever."""
-    if not cluster.knows("PodDisruptionBudget"):
-        cure = "pass the output of `kubectl get pdb -A -o yaml`, or --kubeconfig; waive this if there are none"
-        yield unknown(INPUT, "no PodDisruptionBudgets were provided", cure)
+    if not cluster.has_kind("PodDisruptionBudget"):
+        hint = "pass the output of `kubectl get pdb -A -o yaml`, or --kubeconfig; waive this if there are none"
+        yield unknown(INPUT, "no PodDisruptionBudgets were provided", hint)
     for budget in cluster.all("PodDisruptionBudget"):
         why = _blocking_reason(cluster, budget)
         if why:
-            cure = "allow one disruption, or add a replica"
+            hint = "allow one disruption, or add a replica"
             if _allows_eviction_when_healthy(budget):
-                cure = "wait until all its pods are healthy, or fix those that are not"
-            yield stops(place_of(budget), f"allows no eviction: {why}", cure, name_of(budget))
+                hint = "wait until all its pods are healthy, or fix those that are not"
+            yield blocker(location_of(budget), f"allows no eviction: {why}", hint, name_of(budget))
 
 
 def _allows_eviction_when_healthy(budget: Object) -> bool:
@@ -135,10 +135,10 @@ def _blocking_reason(cluster: Cluster, budget: Object) -> str:
 
 
 def _replicas(workload: Workload) -> int:
-    return int((workload.read.value.get("spec") or {}).get("replicas", 1))
+    return int((workload.source.value.get("spec") or {}).get("replicas", 1))
 
 
 def _selects(budget: Object, workload: Workload) -> bool:
     selector = ((budget.value.get("spec") or {}).get("selector") or {}).get("matchLabels") or {}
-    namespaces = [(item.value.get("metadata") or {}).get("namespace") for item in (budget, workload.read)]
+    namespaces = [(item.value.get("metadata") or {}).get("namespace") for item in (budget, workload.source)]
     return bool(selector) and namespaces[0] == namespaces[1] and selector.items() <= workload.labels.items()

@@ -5,12 +5,12 @@ from dataclasses import dataclass
 
 from cryptography import x509
 
-from talos_stacks.findings import Place, join_names
+from talos_stacks.findings import Location, join_names
 from talos_stacks.migration.kubeadm import encryption
-from talos_stacks.migration.kubeadm.conversion_report import Transcript
+from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.objects import CERTIFICATE
 from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Machine
-from talos_stacks.migration.kubeadm.preflight.report import Problem, Severity, stops, unknown
+from talos_stacks.migration.kubeadm.preflight.report import Problem, Severity, blocker, unknown
 
 _LOCAL = ("127.0.0.1", "localhost")
 _API_SERVER_SAN = "kubernetes.default.svc"
@@ -26,7 +26,7 @@ _PROVIDE_HINT = "pass /etc/kubernetes/pki/apiserver.crt from each of these nodes
 class _Certificate:
     """The SANs of a certificate, and its location in the input."""
 
-    place: Place
+    place: Location
     names: frozenset[str]
 
     @property
@@ -34,13 +34,13 @@ class _Certificate:
         return join_names(name for name in _LOCAL if name not in self.names)
 
 
-def certificates(cluster: Cluster) -> Iterator[Problem]:
+def check_certificates(cluster: Cluster) -> Iterator[Problem]:
     """Find API server certificates that fail through KubePrism, which nodes reach at 127.0.0.1 or localhost."""
     provided = list(_parse_certificates(cluster))
     for certificate in provided:
         if certificate.missing:
             message = f"the API server's certificate lacks {certificate.missing}"
-            yield stops(certificate.place, message, _RENEW_HINT, _owner(cluster, certificate))
+            yield blocker(certificate.place, message, _RENEW_HINT, _owner(cluster, certificate))
     names = frozenset[str]().union(*(certificate.names for certificate in provided))
     unchecked = [machine for machine in cluster.control_planes if not {machine.name, machine.address} & names]
     if unchecked or not provided:
@@ -50,21 +50,21 @@ def certificates(cluster: Cluster) -> Iterator[Problem]:
 def _check_cert_sans(cluster: Cluster, unchecked: list[Machine]) -> Problem:
     """Fall back on ``certSANs``. kubeadm adds the local names to a certificate only if they are listed there."""
     config = cluster.configuration
-    location, owners = config.place("apiServer", "certSANs"), join_names(unchecked) or "the control plane nodes"
+    location, owners = config.location("apiServer", "certSANs"), join_names(unchecked) or "the control plane nodes"
     missing = join_names(name for name in _LOCAL if name not in config.cert_sans)
     if missing:
-        return stops(location, f"lacks {missing}, and so does the certificate of {owners}", _RENEW_HINT)
+        return blocker(location, f"lacks {missing}, and so does the certificate of {owners}", _RENEW_HINT)
     message = f"includes 127.0.0.1 and localhost, but the certificate of {owners} may predate them"
     return unknown(location, message, _PROVIDE_HINT)
 
 
 def _parse_certificates(cluster: Cluster) -> Iterator[_Certificate]:
     """Yield the API server certificates among the provided files and the node evidence."""
-    texts = [(item.place(), str(item.value["text"])) for item in cluster.all(CERTIFICATE)]
+    texts = [(item.location(), str(item.value["text"])) for item in cluster.all(CERTIFICATE)]
     for machine in cluster.control_planes:
         evidence = cluster.evidence(machine)
         if evidence and evidence.value.get("certificate"):
-            texts.append((evidence.place("certificate"), str(evidence.value["certificate"])))
+            texts.append((evidence.location("certificate"), str(evidence.value["certificate"])))
     for location, text in texts:
         try:
             parsed = x509.load_pem_x509_certificate(text.encode())
@@ -80,10 +80,10 @@ def _owner(cluster: Cluster, certificate: _Certificate) -> str:
     return next((node.name for node in cluster.control_planes if {node.name, node.address} & certificate.names), "")
 
 
-def encryption_keys(cluster: Cluster) -> Iterator[Problem]:
+def check_encryption_keys(cluster: Cluster) -> Iterator[Problem]:
     """Find encryption at rest that the Talos API servers cannot decrypt."""
     for argument in cluster.arguments("apiServer").get("encryption-provider-config", ()):
-        out = Transcript({})
-        encryption.carry(cluster, argument, cluster.plan.talos, out)
-        severity = Severity.STOP if cluster.one("EncryptionConfiguration") else Severity.UNKNOWN
-        yield from (Problem(severity, finding) for finding in out.refused)
+        out = ConversionBuilder({})
+        encryption.convert(cluster, argument, cluster.plan.talos, out)
+        severity = Severity.STOP if cluster.first("EncryptionConfiguration") else Severity.UNKNOWN
+        yield from (Problem(severity, finding) for finding in out.unsupported)

@@ -2,30 +2,32 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.migration.kubeadm.nodes import of_kubeadm
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, name_of, place_of
-from talos_stacks.migration.kubeadm.preflight.report import Problem, stops, warns
+from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects
+from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.report import Problem, blocker, warning
 
 _CINDER = "cinder.csi.openstack.org"
 _UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
 _NAMING_HINT = "name each Talos node after its server, without a domain such as .novalocal"
 
 
-def provider(cluster: Cluster) -> Iterator[Problem]:
+def check_provider(cluster: Cluster) -> Iterator[Problem]:
     """Find Nodes that the cloud controller has not initialized, and warn about its naming requirement."""
-    for node in of_kubeadm(cluster):
+    for node in kubeadm_node_objects(cluster):
         if any(taint.get("key") == _UNINITIALIZED for taint in (node.value.get("spec") or {}).get("taints") or ()):
             message = "has not been initialized by the cloud controller, so Talos nodes would not be either"
-            yield stops(place_of(node, "taints"), message, "repair the cloud controller manager first", name_of(node))
+            yield blocker(
+                location_of(node, "taints"), message, "repair the cloud controller manager first", name_of(node)
+            )
     for argument in cluster.arguments("controllerManager").get("cloud-provider", ()):
         if argument.value == "external":
-            yield warns(argument.place, "the cloud controller finds a Node's server by its name", _NAMING_HINT)
+            yield warning(argument.location, "the cloud controller finds a Node's server by its name", _NAMING_HINT)
 
 
-def cinder(cluster: Cluster) -> Iterator[Problem]:
+def check_cinder(cluster: Cluster) -> Iterator[Problem]:
     """Warn about the Cinder CSI driver's requirements."""
     for driver in cluster.all("CSIDriver"):
         if name_of(driver) == _CINDER:
             message = "finds the server to attach a volume to by the Node's name or by metadata"
-            cure = f"{_NAMING_HINT}; drain a node before you delete its server, so that its volumes are detached"
-            yield warns(place_of(driver), message, cure)
+            hint = f"{_NAMING_HINT}; drain a node before you delete its server, so that its volumes are detached"
+            yield warning(location_of(driver), message, hint)

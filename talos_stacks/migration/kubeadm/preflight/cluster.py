@@ -6,12 +6,12 @@ from datetime import datetime
 from functools import cached_property
 from typing import Any
 
-from talos_stacks.findings import Place
+from talos_stacks.findings import Location
 from talos_stacks.migration.kubeadm.configuration import Argument
-from talos_stacks.migration.kubeadm.conversion_report import Transcript
-from talos_stacks.migration.kubeadm.nodes import address_of, is_control_plane, of_kubeadm
+from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
+from talos_stacks.migration.kubeadm.nodes import address_of, is_control_plane, kubeadm_node_objects
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.source_cluster import Existing
+from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.topology import Topology
 from talos_stacks.versions import Version
 
@@ -28,7 +28,7 @@ _TEMPLATES = {
 
 
 @dataclass(frozen=True)
-class Plan:
+class MigrationTarget:
     """The target of the migration."""
 
     talos: Version
@@ -36,13 +36,13 @@ class Plan:
     """The current time, with a time zone."""
     token: str = ""
     """The ID of the bootstrap token in the machine config, if known."""
-    opens_cilium_alone: bool | None = None
+    opens_only_cilium_ports: bool | None = None
     """Whether the firewall opens only Cilium's CNI ports. None if there is no stack yet."""
     topology: Topology | None = None
     """The stack's topology, if there is one."""
 
     @classmethod
-    def of(cls, topology: Topology, now: datetime, token: str = "") -> "Plan":
+    def of(cls, topology: Topology, now: datetime, token: str = "") -> "MigrationTarget":
         """Return the target that a stack describes."""
         has_firewall = topology.firewall is not None or topology.platform.has_security_groups
         newest = max(map(topology.talos_of, topology.controlplanes))
@@ -56,8 +56,8 @@ class Machine:
     name: str
     address: str
     is_control_plane: bool
-    place: Place
-    is_silent: bool = False
+    location: Location
+    is_unreachable: bool = False
     """Whether its kubelet has stopped reporting."""
 
     def __str__(self) -> str:
@@ -69,7 +69,7 @@ class Machine:
 class Workload:
     """An object that creates pods, with the labels and spec of its pod template."""
 
-    read: Object
+    source: Object
     labels: Mapping[str, str]
     pod: Mapping[str, Any]
 
@@ -80,41 +80,41 @@ class Workload:
             yield from self.pod.get(key) or ()
 
 
-class Cluster(Existing):
+class Cluster(SourceCluster):
     """A kubeadm cluster and its migration target. Raises FindingsError without a valid ClusterConfiguration."""
 
-    def __init__(self, objects: Sequence[Object], plan: Plan) -> None:
+    def __init__(self, objects: Sequence[Object], plan: MigrationTarget) -> None:
         super().__init__(objects)
         self.plan = plan
 
-    def knows(self, kind: str) -> bool:
+    def has_kind(self, kind: str) -> bool:
         """Return whether objects of a kind were provided. An empty list, such as a ``SecretList``, counts."""
         return bool(self.all(kind) or self.all(f"{kind}List"))
 
     def arguments(self, section: str) -> Mapping[str, tuple[Argument, ...]]:
         """Return the flags of a component that differ from kubeadm's defaults."""
-        return self.running(section, Transcript({})).arguments
+        return self.effective_settings(section, ConversionBuilder({})).arguments
 
     @cached_property
     def machines(self) -> tuple[Machine, ...]:
         """The kubeadm machines. Without Nodes, these are the control plane nodes whose manifests were provided."""
         nodes = tuple(
-            Machine(name_of(node), address_of(node), is_control_plane(node), place_of(node), _is_unreachable(node))
-            for node in of_kubeadm(self)
+            Machine(name_of(node), address_of(node), is_control_plane(node), location_of(node), _is_unreachable(node))
+            for node in kubeadm_node_objects(self)
         )
         return nodes or tuple(
-            Machine("", pod.address.rpartition(":")[0], True, pod.place()) for pod in self.pods if pod.address
+            Machine("", pod.address.rpartition(":")[0], True, pod.location()) for pod in self.pods if pod.address
         )
 
     @property
-    def heard(self) -> tuple[Machine, ...]:
+    def reachable_machines(self) -> tuple[Machine, ...]:
         """The machines that can provide evidence. Each unreachable one is reported once, by the check ``nodes``."""
-        return tuple(machine for machine in self.machines if not machine.is_silent)
+        return tuple(machine for machine in self.machines if not machine.is_unreachable)
 
     @property
     def control_planes(self) -> tuple[Machine, ...]:
         """The reachable control plane machines."""
-        return tuple(machine for machine in self.heard if machine.is_control_plane)
+        return tuple(machine for machine in self.reachable_machines if machine.is_control_plane)
 
     @cached_property
     def workloads(self) -> tuple[Workload, ...]:
@@ -138,7 +138,7 @@ class Cluster(Existing):
         return next((document for document in self.all(EVIDENCE) if _host(document) == _short_name(machine.name)), None)
 
     @property
-    def evidence_from_elsewhere(self) -> list[Object]:
+    def external_evidence(self) -> list[Object]:
         """The evidence from hosts outside the cluster, which represent the future Talos nodes."""
         names = {_short_name(machine.name) for machine in self.machines}
         return [document for document in self.all(EVIDENCE) if _host(document) not in names]
@@ -150,10 +150,10 @@ def name_of(item: Object) -> str:
     return "/".join(str(metadata[key]) for key in ("namespace", "name") if metadata.get(key))
 
 
-def place_of(item: Object, *path: str | int) -> Place:
+def location_of(item: Object, *path: str | int) -> Location:
     """Return an object's location: its file, if it has one, and its kind and name."""
     is_from_the_api = "uid" in (item.value.get("metadata") or {})
-    return Place(file="" if is_from_the_api else item.file, path=(f"{item.kind}/{name_of(item)}", *path))
+    return Location(file="" if is_from_the_api else item.file, path=(f"{item.kind}/{name_of(item)}", *path))
 
 
 def _is_unreachable(node: Object) -> bool:

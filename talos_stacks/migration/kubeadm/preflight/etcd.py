@@ -3,13 +3,13 @@
 import re
 from collections.abc import Iterator
 
-from talos_stacks.compatibility import ETCD, etcd_refusal
-from talos_stacks.findings import Finding, Place, join_names
+from talos_stacks.compatibility import ETCD, etcd_join_error
+from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.migration.kubeadm import control_plane
-from talos_stacks.migration.kubeadm.api_server import etcd_servers
-from talos_stacks.migration.kubeadm.conversion_report import Transcript
+from talos_stacks.migration.kubeadm.api_server import check_etcd_servers
+from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.preflight.cluster import Cluster
-from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, Severity, stops, unknown
+from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, Severity, blocker, unknown
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
 from talos_stacks.versions import Contract, Version
 
@@ -26,48 +26,50 @@ _CLEAN = "No custom content found"
 _CUSTOM = "custom content"
 
 
-def stacked(cluster: Cluster) -> Iterator[Problem]:
+def check_stacked(cluster: Cluster) -> Iterator[Problem]:
     """Find etcd members that are not at an API server's address, which is the only place where Talos looks."""
-    out = Transcript({})
-    control_plane.external_etcd(cluster, out)
+    out = ConversionBuilder({})
+    control_plane.reject_external_etcd(cluster, out)
     for argument in cluster.arguments("apiServer").get("etcd-servers", ()):
-        etcd_servers(argument, out)
+        check_etcd_servers(argument, out)
     yield from (
-        Problem(Severity.STOP, Finding(finding.place, finding.message, finding.cure)) for finding in out.refused
+        Problem(Severity.STOP, Finding(finding.location, finding.message, finding.hint)) for finding in out.unsupported
     )
     expected = {f"https://{pod.address.rpartition(':')[0]}:{_PORT}" for pod in cluster.pods if pod.address}
     for pod in _members(cluster):
         advertised = ",".join(pod.arguments.get("advertise-client-urls", ()))
         if expected and advertised and not expected & set(advertised.split(",")):
             message = f"{advertised} is not an API server's address with port {_PORT}, where Talos looks for members"
-            yield stops(pod.place("--advertise-client-urls"), message, "make etcd listen on and advertise that address")
+            yield blocker(
+                pod.location("--advertise-client-urls"), message, "make etcd listen on and advertise that address"
+            )
 
 
-def versions(cluster: Cluster) -> Iterator[Problem]:
+def check_versions(cluster: Cluster) -> Iterator[Problem]:
     """Find members whose etcd version is incompatible with Talos's."""
     talos = cluster.plan.talos
     joining = ETCD.get(talos.contract)
     if joining is None:
         message = f"the etcd version of Talos {talos} is unknown"
-        yield unknown(cluster.configuration.place(), message, "choose another version with --talos")
+        yield unknown(cluster.configuration.location(), message, "choose another version with --talos")
         return
     if talos.contract == _FIRST_SAFE_TALOS.contract and talos < _FIRST_SAFE_TALOS:
         message = f"Talos {talos} has an etcd version that can lose a learner's promotion"
-        yield stops(INPUT, message, f"use {_FIRST_SAFE_TALOS} or newer")
+        yield blocker(INPUT, message, f"use {_FIRST_SAFE_TALOS} or newer")
     if not cluster.configuration.external_etcd and len(_members(cluster)) < max(1, len(cluster.control_planes)):
         yield unknown(INPUT, "the etcd manifests of some control plane nodes were not provided", _MANIFESTS_HINT)
     for location, image in _images(cluster):
         running = _version(image)
         if running is None:
-            cure = "use a version tag in the manifest, or check `etcdctl endpoint status` and waive this"
-            yield unknown(location, "the image tag does not show the etcd version", cure)
-        elif why := etcd_refusal(running, joining):
-            cure = (
+            hint = "use a version tag in the manifest, or check `etcdctl endpoint status` and waive this"
+            yield unknown(location, "the image tag does not show the etcd version", hint)
+        elif why := etcd_join_error(running, joining):
+            hint = (
                 _UPGRADE_HINT
                 if joining >= running.contract and joining.minor <= running.minor + 1
                 else _version_gap_hint(running)
             )
-            yield stops(location, f"etcd {joining} of Talos {talos} {why}", cure)
+            yield blocker(location, f"etcd {joining} of Talos {talos} {why}", hint)
 
 
 def _version_gap_hint(running: Version) -> str:
@@ -78,7 +80,7 @@ def _version_gap_hint(running: Version) -> str:
     return f"migrate to Talos {join_names(compatible, conjunction='or')} first"
 
 
-def v2_data(cluster: Cluster) -> Iterator[Problem]:
+def check_v2_data(cluster: Cluster) -> Iterator[Problem]:
     """Find custom data in etcd's v2 store, which keeps etcd 3.6 from starting."""
     joining = ETCD.get(cluster.plan.talos.contract)
     if joining is None or joining <= _LAST_WITH_V2:
@@ -92,8 +94,8 @@ def v2_data(cluster: Cluster) -> Iterator[Problem]:
             *(variable.value for variable in pod.variables if variable.name == "ETCD_ENABLE_V2"),
         ]
         if "true" in enabled:
-            yield stops(
-                pod.place("--enable-v2"),
+            yield blocker(
+                pod.location("--enable-v2"),
                 "etcd's v2 API is enabled, but etcd 3.6 does not have it",
                 "migrate its clients to the v3 API, then disable it",
             )
@@ -106,11 +108,11 @@ def _check_v2_evidence(cluster: Cluster) -> Iterator[Problem]:
         evidence = cluster.evidence(machine)
         output = str(evidence.value.get("v2store", "")) if evidence else ""
         if evidence and _CLEAN not in output and _CUSTOM in output:
-            cure = "remove it as described in etcd's 3.6 upgrade guide"
-            yield stops(
-                evidence.place("v2store"),
+            hint = "remove it as described in etcd's 3.6 upgrade guide"
+            yield blocker(
+                evidence.location("v2store"),
                 "etcd has custom data in its v2 store, so etcd 3.6 would not start",
-                cure,
+                hint,
                 machine.name,
             )
         elif _CLEAN not in output:
@@ -124,11 +126,11 @@ def _members(cluster: Cluster) -> list[StaticPod]:
     return [pod for pod in cluster.pods if pod.section == "etcd"]
 
 
-def _images(cluster: Cluster) -> list[tuple[Place, str]]:
+def _images(cluster: Cluster) -> list[tuple[Location, str]]:
     """Return the members' images. Without manifests, use the tag in the ClusterConfiguration."""
     config, path = cluster.configuration, ("etcd", "local", "imageTag")
-    configured = [(config.place(*path), f":{config.value(*path)}")] if config.has(*path) else []
-    return [(pod.place("image"), pod.image) for pod in _members(cluster)] or configured
+    configured = [(config.location(*path), f":{config.value(*path)}")] if config.has(*path) else []
+    return [(pod.location("image"), pod.image) for pod in _members(cluster)] or configured
 
 
 def _version(image: str) -> Version | None:

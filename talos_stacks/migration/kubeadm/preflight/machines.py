@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import Place, join_names
+from talos_stacks.findings import Location, join_names
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Machine, name_of, place_of
-from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, stops, unknown
+from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Machine, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown
 
 _EVIDENCE_HINT = "pass evidence from those hosts (see --help)"
 _INBOUND_PORTS = {True: ("2379", "2380", "6443", "10250"), False: ("10250",)}
@@ -17,26 +17,26 @@ _NOT_BLOCKED = ("open", "refused")
 _HOSTNAME = "kubernetes.io/hostname"
 
 
-def nodes(cluster: Cluster) -> Iterator[Problem]:
+def check_nodes(cluster: Cluster) -> Iterator[Problem]:
     """Report a missing Node list and unreachable Nodes."""
-    if not cluster.knows("Node"):
-        cure = "pass the output of `kubectl get node -o yaml`, or --kubeconfig"
-        yield unknown(INPUT, "no Nodes were provided, so there may be more control plane nodes", cure)
+    if not cluster.has_kind("Node"):
+        hint = "pass the output of `kubectl get node -o yaml`, or --kubeconfig"
+        yield unknown(INPUT, "no Nodes were provided, so there may be more control plane nodes", hint)
     for machine in cluster.machines:
-        if machine.is_silent:
-            cure = f"bring it back, or waive this if it is permanently off (object: {machine.name})"
-            yield unknown(machine.place, "is unreachable, so its machine cannot be checked", cure, machine.name)
+        if machine.is_unreachable:
+            hint = f"bring it back, or waive this if it is permanently off (object: {machine.name})"
+            yield unknown(machine.location, "is unreachable, so its machine cannot be checked", hint, machine.name)
 
 
-def clocks(cluster: Cluster) -> Iterator[Problem]:
+def check_clocks(cluster: Cluster) -> Iterator[Problem]:
     """Find unsynchronized control plane clocks, which make certificates and tokens appear expired or not yet valid."""
     unchecked = []
     for machine in cluster.control_planes:
         evidence = cluster.evidence(machine)
         synchronized = str(evidence.value.get("synchronized", "")).lower() if evidence else ""
         if evidence and synchronized in ("no", "false"):
-            cure = "synchronize it with the NTP servers that the Talos nodes will use"
-            yield stops(evidence.place("synchronized"), "the clock is not synchronized", cure, machine.name)
+            hint = "synchronize it with the NTP servers that the Talos nodes will use"
+            yield blocker(evidence.location("synchronized"), "the clock is not synchronized", hint, machine.name)
         elif synchronized not in ("yes", "true"):
             unchecked.append(str(machine))
     if unchecked or not cluster.control_planes:
@@ -44,10 +44,10 @@ def clocks(cluster: Cluster) -> Iterator[Problem]:
         yield unknown(INPUT, message, _EVIDENCE_HINT)
 
 
-def ports(cluster: Cluster) -> Iterator[Problem]:
+def check_ports(cluster: Cluster) -> Iterator[Problem]:
     """Find blocked and untested ports between the kubeadm machines and the future Talos nodes."""
     untested = []
-    for machine in cluster.heard:
+    for machine in cluster.reachable_machines:
         probes = list(_inbound_probes(cluster, machine))
         for port in _INBOUND_PORTS[machine.is_control_plane]:
             results = [(location, answers[port]) for location, answers in probes if port in answers]
@@ -77,16 +77,16 @@ def _check_outbound(cluster: Cluster) -> Iterator[Problem]:
                 untested.append(f"{machine}:{port}")
             for address, answer in results.items():
                 if evidence and answer not in _NOT_BLOCKED:
-                    yield _blocked_problem(evidence.place("reaches"), f"{address}:{port}", answer, machine)
+                    yield _blocked_problem(evidence.location("reaches"), f"{address}:{port}", answer, machine)
     if untested:
         names = dict.fromkeys(target.rpartition(":")[0] for target in untested)
         yield _untested_problem(list(names), "to the Talos nodes' network from")
 
 
-def _blocked_problem(location: Place, target: str, answer: str, machine: Machine) -> Problem:
+def _blocked_problem(location: Location, target: str, answer: str, machine: Machine) -> Problem:
     problem = "nothing listens at" if answer == "refused" else "cannot connect to"
-    cure = "open the port in security groups and firewalls, and make the service listen on that address"
-    return stops(location, f"{problem} {target}", cure, machine.name)
+    hint = "open the port in security groups and firewalls, and make the service listen on that address"
+    return blocker(location, f"{problem} {target}", hint, machine.name)
 
 
 def _untested_problem(targets: list[str], direction: str) -> Problem:
@@ -94,10 +94,10 @@ def _untested_problem(targets: list[str], direction: str) -> Problem:
     return unknown(INPUT, message, _EVIDENCE_HINT)
 
 
-def _inbound_probes(cluster: Cluster, machine: Machine) -> Iterator[tuple[Place, dict[str, str]]]:
+def _inbound_probes(cluster: Cluster, machine: Machine) -> Iterator[tuple[Location, dict[str, str]]]:
     """Yield the results of port probes from hosts outside the cluster to this machine."""
-    for evidence in cluster.evidence_from_elsewhere:
-        yield evidence.place("reaches"), _probe_results(evidence).get(machine.address, {})
+    for evidence in cluster.external_evidence:
+        yield evidence.location("reaches"), _probe_results(evidence).get(machine.address, {})
 
 
 def _probe_results(evidence: Object) -> dict[str, dict[str, str]]:
@@ -109,11 +109,11 @@ def _probe_results(evidence: Object) -> dict[str, dict[str, str]]:
     return by_address
 
 
-def local_volumes(cluster: Cluster) -> Iterator[Problem]:
+def check_local_volumes(cluster: Cluster) -> Iterator[Problem]:
     """Find PersistentVolumes whose data is on the disk of a machine that will be removed."""
-    if not cluster.knows("PersistentVolume"):
-        cure = "pass the output of `kubectl get pv -o yaml`, or --kubeconfig; waive this if there are none"
-        yield unknown(INPUT, "no PersistentVolumes were provided", cure)
+    if not cluster.has_kind("PersistentVolume"):
+        hint = "pass the output of `kubectl get pv -o yaml`, or --kubeconfig; waive this if there are none"
+        yield unknown(INPUT, "no PersistentVolumes were provided", hint)
     removed = {machine.name for machine in cluster.machines}
     for volume in cluster.all("PersistentVolume"):
         spec = volume.value.get("spec") or {}
@@ -123,8 +123,8 @@ def local_volumes(cluster: Cluster) -> Iterator[Problem]:
         claim = spec.get("claimRef") or {}
         owner = f" of {claim.get('namespace')}/{claim.get('name')}" if claim else ""
         disk = f"the disk of {join_names(sorted(hosts))}" if hosts else "the disk of one machine"
-        cure = "move it to shared storage, or waive this if the application can recreate it"
-        yield stops(place_of(volume), f"the data{owner} is on {disk} and would be lost", cure, name_of(volume))
+        hint = "move it to shared storage, or waive this if the application can recreate it"
+        yield blocker(location_of(volume), f"the data{owner} is on {disk} and would be lost", hint, name_of(volume))
 
 
 def _hosts(volume: Object) -> Iterator[str]:

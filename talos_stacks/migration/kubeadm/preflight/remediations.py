@@ -6,12 +6,12 @@ from datetime import timedelta
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.migration.kubeadm.cluster import endpoint
-from talos_stacks.migration.kubeadm.conversion_report import Transcript
+from talos_stacks.migration.kubeadm.cluster import convert_endpoint
+from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.preflight.cilium import ENVOY, agents
 from talos_stacks.migration.kubeadm.preflight.cluster import Cluster
 from talos_stacks.migration.kubeadm.preflight.token import GROUPS, TYPE
-from talos_stacks.migration.yaml_writer import Noted, block, comment
+from talos_stacks.migration.yaml_writer import Commented, block, comment
 
 TOKEN_FILE = "bootstrap-token.yaml"  # noqa: S105 - a file name
 _TOKEN = re.compile(r"([a-z0-9]{6})\.([a-z0-9]{16})")
@@ -55,15 +55,15 @@ def health_probe() -> str:
 
 def cilium_values(cluster: Cluster) -> str | None:
     """Return Cilium's Helm values for the migration, or None without Cilium or an endpoint."""
-    out = Transcript({})
-    endpoint(cluster, out)
+    out = ConversionBuilder({})
+    convert_endpoint(cluster, out)
     if not any(agents(cluster)) or "endpoint" not in out.stack:
         return None
     url = urlsplit(out.stack["endpoint"])
     has_envoy = any(agents(cluster, ENVOY))
     values = {
-        "updateStrategy": Noted({"type": "OnDelete"}, ("Agents on kubeadm nodes keep running unchanged.",)),
-        "k8sServiceHost": Noted(
+        "updateStrategy": Commented({"type": "OnDelete"}, ("Agents on kubeadm nodes keep running unchanged.",)),
+        "k8sServiceHost": Commented(
             url.hostname,
             (
                 "Both kubeadm and Talos nodes reach this endpoint, and the operator may run on either. After the",
@@ -78,7 +78,7 @@ def cilium_values(cluster: Cluster) -> str | None:
                 "cleanCiliumState": ["NET_ADMIN", "SYS_ADMIN", "SYS_RESOURCE"],
             }
         },
-        "envoy": Noted(
+        "envoy": Commented(
             {"updateStrategy": {"type": "OnDelete"}} if has_envoy else {"enabled": False},
             ("Keeps Envoy as it is: it is not installed if absent, and not restarted if present.",),
         ),

@@ -4,10 +4,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
-from talos_stacks.findings import Finding, Place, near, show
+from talos_stacks.findings import Finding, Location, did_you_mean, show
 from talos_stacks.migration.kubeadm.conversion_report import Waived
 
-INPUT = Place(file="input")
+INPUT = Location(file="input")
 """The location of findings about missing input."""
 
 
@@ -24,26 +24,26 @@ class Severity(StrEnum):
 
 @dataclass(frozen=True)
 class Problem:
-    """A finding and its severity. ``about`` names the object or node that a waiver can be limited to."""
+    """A finding and its severity. ``subject`` names the object or node that a waiver can be limited to."""
 
     severity: Severity
     finding: Finding
-    about: str = ""
+    subject: str = ""
 
 
-def stops(location: Place, message: str, cure: str, about: str = "") -> Problem:
+def blocker(location: Location, message: str, hint: str, about: str = "") -> Problem:
     """Return a problem that blocks the migration."""
-    return Problem(Severity.STOP, Finding(location, message, cure), about)
+    return Problem(Severity.STOP, Finding(location, message, hint), about)
 
 
-def unknown(location: Place, message: str, cure: str, about: str = "") -> Problem:
+def unknown(location: Location, message: str, hint: str, about: str = "") -> Problem:
     """Return a problem that needs more evidence."""
-    return Problem(Severity.UNKNOWN, Finding(location, message, cure), about)
+    return Problem(Severity.UNKNOWN, Finding(location, message, hint), about)
 
 
-def warns(location: Place, message: str, cure: str, about: str = "") -> Problem:
+def warning(location: Location, message: str, hint: str, about: str = "") -> Problem:
     """Return a warning."""
-    return Problem(Severity.WARNING, Finding(location, message, cure), about)
+    return Problem(Severity.WARNING, Finding(location, message, hint), about)
 
 
 @dataclass(frozen=True)
@@ -53,7 +53,7 @@ class Report:
     problems: tuple[Problem, ...]
     waived: tuple[Waived, ...]
 
-    def of(self, severity: Severity) -> tuple[Finding, ...]:
+    def with_severity(self, severity: Severity) -> tuple[Finding, ...]:
         """Return the findings of one severity."""
         return tuple(problem.finding for problem in self.problems if problem.severity is severity)
 
@@ -63,16 +63,16 @@ class Report:
         return all(problem.severity is Severity.WARNING for problem in self.problems)
 
 
-def judged(
-    problems: Iterable[Problem], waivers: Mapping[str, str], checks: Iterable[str], kept: Place | None
+def apply_waivers(
+    problems: Iterable[Problem], waivers: Mapping[str, str], checks: Iterable[str], waivers_location: Location | None
 ) -> Report:
     """Apply waivers, named ``check`` or ``check@object``. A waiver that matches nothing blocks the migration.
 
-    If the waivers come from a file (``kept``), an unused one is only a warning, because its problem may be fixed.
+    If the waivers come from a file (``waivers_location``), an unused one is only a warning, because its problem may be fixed.
     """
     remaining, waived, unused = [], [], dict(waivers)
     for problem in problems:
-        names = (problem.finding.check, f"{problem.finding.check}@{problem.about}")
+        names = (problem.finding.check, f"{problem.finding.check}@{problem.subject}")
         matching = [name for name in names if name in waivers]
         for name in matching:
             unused.pop(name, None)
@@ -82,8 +82,12 @@ def judged(
             remaining.append(problem)
     for name in unused:
         is_known = name.partition("@")[0] in checks
-        cure = f"remove it{'' if is_known else near(name, checks)}"
+        hint = f"remove it{'' if is_known else did_you_mean(name, checks)}"
         message = f"{show(name)} matches no finding"
-        remaining.append(warns(kept, message, cure) if kept else stops(Place(file="--waive"), message, cure))
+        remaining.append(
+            warning(waivers_location, message, hint)
+            if waivers_location
+            else blocker(Location(file="--waive"), message, hint)
+        )
     order = list(Severity)
     return Report(tuple(sorted(remaining, key=lambda problem: order.index(problem.severity))), tuple(waived))

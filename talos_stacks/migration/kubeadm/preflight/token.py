@@ -6,37 +6,37 @@ from datetime import UTC, datetime, timedelta
 
 from talos_stacks.findings import join_names
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, place_of
-from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, stops, unknown, warns
+from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, location_of
+from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
 
 TYPE = "bootstrap.kubernetes.io/token"
 GROUPS = ("system:bootstrappers:kubeadm:default-node-token", "system:bootstrappers:nodes")
 """The groups that kubeadm and Talos allow to join. A token needs both, as Talos never updates an existing Secret."""
 _USAGE = "usage-bootstrap-authentication"
 _SOON = timedelta(days=1)
-_CURE = "generate a Secret for the stack's token with --write and --token, then apply it"
+_HINT = "generate a Secret for the stack's token with --write and --token, then apply it"
 
 
-def tokens(cluster: Cluster) -> Iterator[Problem]:
+def check_tokens(cluster: Cluster) -> Iterator[Problem]:
     """Check that at least one bootstrap token is usable."""
     secrets = [secret for secret in cluster.all("Secret") if secret.value.get("type") == TYPE]
     if not secrets and not cluster.all("SecretList"):
         yield unknown(INPUT, "no bootstrap token was provided", "use --kubeconfig, with permission to read Secrets")
         return
-    candidates = [secret for secret in secrets if cluster.plan.token in ("", content(secret).get("token-id"))]
+    candidates = [secret for secret in secrets if cluster.plan.token in ("", token_fields(secret).get("token-id"))]
     if not candidates:
         description = f"bootstrap token {cluster.plan.token}" if cluster.plan.token else "bootstrap token"
-        yield stops(INPUT, f"there is no {description}, so Talos nodes cannot join", _CURE)
+        yield blocker(INPUT, f"there is no {description}, so Talos nodes cannot join", _HINT)
         return
-    errors = {id(secret): list(_token_errors(content(secret), cluster.plan.now)) for secret in candidates}
+    errors = {id(secret): list(_token_errors(token_fields(secret), cluster.plan.now)) for secret in candidates}
     usable = [secret for secret in candidates if not errors[id(secret)]]
     for secret in () if usable else candidates:
-        yield stops(place_of(secret), f"the bootstrap token {join_names(errors[id(secret)])}", _CURE)
-    expirations = [_expiration(content(secret)) for secret in usable]
+        yield blocker(location_of(secret), f"the bootstrap token {join_names(errors[id(secret)])}", _HINT)
+    expirations = [_expiration(token_fields(secret)) for secret in usable]
     lasting = [expiration for expiration in expirations if expiration is None or expiration - cluster.plan.now > _SOON]
     if usable and not lasting:
         message = "the bootstrap token expires within a day, after which nodes cannot join"
-        yield warns(place_of(usable[0]), message, _CURE)
+        yield warning(location_of(usable[0]), message, _HINT)
 
 
 def _token_errors(token: Mapping[str, str], now: datetime) -> Iterator[str]:
@@ -51,7 +51,7 @@ def _token_errors(token: Mapping[str, str], now: datetime) -> Iterator[str]:
         yield f"is not in {join_names(missing)}"
 
 
-def content(secret: Object) -> dict[str, str]:
+def token_fields(secret: Object) -> dict[str, str]:
     """Return the fields of a token's Secret, except ``token-secret``."""
     data, plain = secret.value.get("data") or {}, secret.value.get("stringData") or {}
     fields = {**{key: _decode(str(value)) for key, value in data.items()}, **plain}

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Things
+from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.openstack import package
 from talos_stacks.simulator.fake_providers.openstack.network import allocate_address
@@ -24,7 +24,7 @@ class LoadBalancer(CloudResource):
     replaced_by = frozenset(package.BALANCER.inputs) - _NO_REPLACEMENT - {"securityGroupIds", "vipQosPolicyId"}
     computed = ("vipPortId",)
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Allocate the VIP."""
         return allocate_address(planned["vipAddress"], planned["vipSubnetId"], resource_id, inventory)
 
@@ -75,7 +75,7 @@ class Member(CloudResource):
     )
     replaced_by = frozenset({"address", "poolId", "protocolPort", "region", "subnetId", "tenantId"})
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a duplicate member."""
         member = [planned[key] for key in ("poolId", "address", "protocolPort")]
         if any(entry.get("member") == member for other_id, entry in inventory.items() if other_id != resource_id):

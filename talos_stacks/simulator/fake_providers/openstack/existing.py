@@ -12,7 +12,7 @@ from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.fake_providers import cloud
 
 
-def preexisting() -> cloud.Things:
+def preexisting() -> cloud.Inventory:
     """Return the preexisting resources of the current lab, by id."""
     return cloud.preexisting(lambda stack: from_cluster(stack.cluster))
 
@@ -56,11 +56,11 @@ def from_cluster(cluster: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     return {str(resource_id): entry for resource_id, entry in resources.items() if resource_id}
 
 
-def _server(node: Mapping[str, Any], reused_port: str | None, subnet: str | None, pool: str | None) -> cloud.Things:
+def _server(node: Mapping[str, Any], reused_port: str | None, subnet: str | None, pool: str | None) -> cloud.Inventory:
     """Return a kubeadm server with its port and pool membership. A Talos node takes over ``reused_port``."""
     server, name, address = node["server"], node["name"], node["address"]
     port = reused_port or _derived_id(server, "port")
-    resources: cloud.Things = {
+    resources: cloud.Inventory = {
         server: {"kind": "server", "name": name, "uses": [port]},
         port: {
             "kind": "port",

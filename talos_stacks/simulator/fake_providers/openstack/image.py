@@ -5,7 +5,7 @@ import re
 from typing import Any
 
 from talos_stacks.simulator.fake_providers import images
-from talos_stacks.simulator.fake_providers.cloud import Things
+from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.openstack import package
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
@@ -45,11 +45,11 @@ class Image(CloudResource):
         """Check the image's format, and read its Talos version and schematic."""
         url, disk_format = planned["imageSourceUrl"], planned["diskFormat"]
         head, _ = await asyncio.to_thread(images.fetch, url)
-        if not planned.get("decompress") and not images.looks_like(disk_format, head):
+        if not planned.get("decompress") and not images.has_signature(disk_format, head):
             raise ProviderError(f"{url}: the file does not begin like a {disk_format} image")
-        self._metadata[url] = await asyncio.to_thread(images.facts, url)
+        self._metadata[url] = await asyncio.to_thread(images.read_metadata, url)
         return await super().create(planned, inputs)
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Store the image's Talos version and schematic."""
         return {"facts": self._metadata.get(planned["imageSourceUrl"]) or inventory[resource_id]["facts"]}

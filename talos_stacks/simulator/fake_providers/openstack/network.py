@@ -3,7 +3,7 @@
 import ipaddress
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Things, dependents
+from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.openstack import package
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
@@ -13,7 +13,7 @@ _AUTOMATIC = ("slaac", "dhcpv6-stateless")
 """The IPv6 modes in which servers choose their own address."""
 
 
-def allocate_address(address: str, subnet: str, resource_id: str, inventory: Things) -> dict[str, Any]:
+def allocate_address(address: str, subnet: str, resource_id: str, inventory: Inventory) -> dict[str, Any]:
     """Return the attributes for an address. Raises ProviderError if it is outside the subnet or in use."""
     cidr = ipaddress.ip_network(inventory[subnet]["cidr"])
     if inventory[subnet].get("automatic"):
@@ -43,7 +43,7 @@ class Subnet(CloudResource):
         | {"tenantId", "valueSpecs"}
     )
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a CIDR that overlaps another subnet, and invalid allocation pools."""
         cidr, gateway = ipaddress.ip_network(planned["cidr"]), planned.get("gatewayIp")
         version = get(planned, "ipVersion", default=4)
@@ -80,7 +80,7 @@ class RouterInterface(CloudResource):
     )
     replaced_by = frozenset({"portId", "region", "routerId", "subnetId"})
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Allocate the gateway address."""
         return allocate_address(inventory[planned["subnetId"]]["gateway"], planned["subnetId"], resource_id, inventory)
 
@@ -95,7 +95,7 @@ class FloatingIpAssociate(CloudResource):
     )
     replaced_by = frozenset({"floatingIp", "region"})
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a port whose subnet has no route to the external network."""
         subnet = next(used for used in inventory[planned["portId"]]["uses"] if inventory[used]["kind"] == "subnet")
         if not inventory[subnet].get("routed") and not dependents(inventory, subnet, "router interface"):

@@ -3,7 +3,7 @@
 import ipaddress
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Things
+from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.openstack import package
 from talos_stacks.simulator.fake_providers.openstack.network import allocate_address
@@ -30,7 +30,7 @@ class SecGroupRule(CloudResource):
     weak_references = frozenset({"securityGroupId"})
     replaced_by = frozenset(package.SECURITY_GROUP_RULE.inputs)
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a port range without TCP or UDP, a prefix of the wrong IP family, and a duplicate rule."""
         prefix = planned.get("remoteIpPrefix")
         if planned.get("portRangeMin") and planned.get("protocol") not in ("tcp", "udp"):
@@ -66,7 +66,7 @@ class Port(CloudResource):
             failures.append(Failure("fixedIps", reason))
         return failures
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Allocate the addresses."""
         attributes: dict[str, Any] = {}
         for attribute, fixed in zip(("address", "second"), planned["fixedIps"], strict=False):

@@ -3,9 +3,9 @@
 import base64
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Things, dependents
+from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
-from talos_stacks.simulator.fake_providers.difference import changed
+from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.openstack import package
 from talos_stacks.simulator.fake_providers.openstack.port import mac
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get, warn
@@ -31,7 +31,7 @@ class ServerGroup(CloudResource):
         is_known = inputs.get("policies") in (UNKNOWN, *_POLICIES)
         return [] if is_known else [Failure("policies", f"policies: must be one of {', '.join(_POLICIES)}")]
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Store the policy."""
         return {"policy": planned["policies"]}
 
@@ -75,7 +75,7 @@ class Server(CloudResource):
         kept = {"networks": state["networks"]} if state and not get(inputs, "networks", 0, "port") else {}
         return {"powerState": "active", **await super().plan(state, inputs), **kept}
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Attach the port, and pick a host that satisfies the server group's policy."""
         current = inventory.get(resource_id, {})
         port = get(planned, "networks", 0, "port", default=current.get("port"))
@@ -101,7 +101,7 @@ class Server(CloudResource):
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Report the server's address, since an import cannot read its port."""
         _, properties = await super().import_resource(resource_id)
-        with self._cloud.change() as inventory:
+        with self._cloud.transaction() as inventory:
             address = inventory[resource_id].get("address")
         return resource_id, {
             "availabilityZone": "nova",
@@ -122,7 +122,7 @@ class Server(CloudResource):
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Update the server. A new image wipes its disk, and a new flavor reboots it."""
         updated = await super().update(resource_id, state, planned, inputs)
-        names, machines = set(changed(state, planned)), self._cloud.machines
+        names, machines = set(changed_properties(state, planned)), self._cloud.machines
         if names & _REBUILT_BY:
             await warn(f"server {updated['name']} is rebuilt from another image: everything on its disk is lost")
             await machines.delete(resource_id)
@@ -140,7 +140,7 @@ class Server(CloudResource):
 
     async def _boot(self, resource_id: str, state: Properties) -> str:
         """Create the server's simulated machine, and return its address."""
-        with self._cloud.change() as inventory:
+        with self._cloud.transaction() as inventory:
             server = inventory[resource_id]
             image = next(inventory[used]["facts"] for used in server["uses"] if inventory[used]["kind"] == "image")
         if reason := _boot_problem(state, image):
@@ -171,7 +171,7 @@ def _boot_problem(server: Properties, image: dict[str, Any]) -> str:
     return "" if server["userData"].startswith("#cloud-config") else "Talos reads its user data as a machine config"
 
 
-def _pick_host(group: str | None, inventory: Things, hosts: int | None) -> int:
+def _pick_host(group: str | None, inventory: Inventory, hosts: int | None) -> int:
     """Return the first host without a server of this group. Raises ProviderError if anti-affinity cannot be met."""
     taken = {entry["host"] for entry in inventory.values() if group and entry.get("group") == group}
     free = next(number for number in range(1, len(taken) + 2) if number not in taken)

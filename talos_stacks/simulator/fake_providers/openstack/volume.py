@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Things, dependents
+from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.openstack import package
 from talos_stacks.simulator.fake_providers.resource import ProviderError
@@ -20,7 +20,7 @@ class Volume(CloudResource):
     )
     importable = ("availabilityZone", "size", "volumeType")
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject shrinking, and growing an attached volume without ``enableOnlineResize``."""
         before = inventory.get(resource_id, {}).get("size", planned["size"])
         if planned["size"] < before:
@@ -45,7 +45,7 @@ class VolumeAttach(CloudResource):
         """Return ``SERVER/VOLUME``."""
         return f"{planned['instanceId']}/{planned['volumeId']}"
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a volume that is already attached."""
         if others := dependents(inventory, planned["volumeId"], self.kind):
             raise ProviderError(f"volume {planned['volumeId']} is already attached ({others[0]['name']})")

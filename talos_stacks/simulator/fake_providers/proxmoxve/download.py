@@ -57,10 +57,10 @@ class File(Resource):
             images.fetch, planned["url"], verify=planned["verify"], timeout=planned["uploadTimeout"]
         )
         _check_content(planned, head)
-        metadata = await asyncio.to_thread(images.facts, planned["url"])
+        metadata = await asyncio.to_thread(images.read_metadata, planned["url"])
         resource_id = f"{planned['datastoreId']}:{planned['contentType']}/{planned['fileName']}"
         key = _key(resource_id, planned)
-        with self._session.store.change() as state:
+        with self._session.store.transaction() as state:
             if key in state["files"] and not planned["overwriteUnmanaged"]:
                 raise ProviderError(
                     f"file already exists in the datastore: {resource_id} on {planned['nodeName']}; it was created "
@@ -82,7 +82,7 @@ class File(Resource):
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Remove the file."""
         self._session.authorize()
-        with self._session.store.change() as changed:
+        with self._session.store.transaction() as changed:
             changed["files"].pop(_key(resource_id, state), None)
 
 
@@ -114,7 +114,7 @@ def _input_errors(inputs: Properties) -> dict[str, str]:
 
 
 def _check_content(planned: Properties, head: bytes) -> None:
-    compression = images.archive(head)
+    compression = images.detect_compression(head)
     algorithm = planned.get("decompressionAlgorithm")
     name = str(planned["fileName"])
     if compression != algorithm:
@@ -123,5 +123,5 @@ def _check_content(planned: Properties, head: bytes) -> None:
     if compression:
         return
     extension = name.rpartition(".")[2]
-    if not images.looks_like(extension, head):
+    if not images.has_signature(extension, head):
         raise ProviderError(f"{name}: the file does not begin like a .{extension} file")

@@ -35,7 +35,7 @@ class Pool(Resource):
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Create the pool, unless its name is taken."""
         self._session.authorize()
-        with self._session.store.change() as state:
+        with self._session.store.transaction() as state:
             if planned["poolId"] in state["pools"]:
                 raise ProviderError(f"create pool failed: pool '{planned['poolId']}' already exists")
             state["pools"][planned["poolId"]] = {}
@@ -53,7 +53,7 @@ class Pool(Resource):
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Delete the pool, unless it has members."""
         self._session.authorize()
-        with self._session.store.change() as changed:
+        with self._session.store.transaction() as changed:
             members = [vm for vm, entry in changed["vms"].items() if entry.get("pool") == resource_id]
             if members:
                 raise ProviderError(f"delete pool failed: pool '{resource_id}' is not empty (VM {', '.join(members)})")
@@ -88,7 +88,7 @@ class PciMapping(Resource):
         name = planned.get("name")
         if not name:
             raise ProviderError("a PCI mapping needs a name")
-        with self._session.store.change() as state:
+        with self._session.store.transaction() as state:
             if name in state["pci"]:
                 raise ProviderError(f"PCI mapping '{name}' already exists")
             state["pci"][name] = {"devices": _devices(planned)}
@@ -102,14 +102,14 @@ class PciMapping(Resource):
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Change the devices."""
         self._session.authorize()
-        with self._session.store.change() as changed:
+        with self._session.store.transaction() as changed:
             changed["pci"][resource_id] = {"devices": _devices(planned)}
         return planned
 
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Remove the mapping."""
         self._session.authorize()
-        with self._session.store.change() as changed:
+        with self._session.store.transaction() as changed:
             changed["pci"].pop(resource_id, None)
 
 

@@ -64,7 +64,7 @@ def check_disk(node: str, datastore: str, subject: str) -> None:
     check_datastore(node, datastore, _DISKS, subject)
 
 
-def devices(mapping: str) -> Mapping[str, int] | None:
+def pci_device_counts(mapping: str) -> Mapping[str, int] | None:
     """Return a PCI mapping's device count by host, or None if the site description does not list mappings."""
     mappings = _read_description().get("pciMappings")
     return None if mappings is None else (mappings.get(mapping) or {})

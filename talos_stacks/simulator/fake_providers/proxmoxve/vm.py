@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.difference import changed
+from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.machines import Machines
 from talos_stacks.simulator.fake_providers.proxmoxve import vm_changes, vm_rules, vm_state
 from talos_stacks.simulator.fake_providers.proxmoxve.machines import hardware
@@ -48,7 +48,7 @@ class Vm(Resource):
         """Create the VM, and boot it if ``started`` is set."""
         self._session.authorize()
         self._check_token_permissions(planned)
-        with self._session.store.change() as state:
+        with self._session.store.transaction() as state:
             number = vm_state.allocate_vmid(planned, state)
             vm = vm_state.with_computed({**planned, "vmId": number})
             image = vm_state.boot_image(vm, state)
@@ -58,7 +58,7 @@ class Vm(Resource):
             if vm["started"] and not vm["template"]:
                 await self._boot(vm, image)
         except ProviderError:
-            with self._session.store.change() as state:
+            with self._session.store.transaction() as state:
                 state["vms"].pop(str(number), None)
             raise
         return str(number), vm
@@ -75,7 +75,7 @@ class Vm(Resource):
                 vm.update(vm_state.NO_AGENT_DATA)
                 await warn(f"VM {vm['name']}: the guest agent is enabled but not in the image: every wait times out")
             await self._machines.create(hardware(vm_state.machine_uuid(vm), vm, image))
-            with self._session.store.change() as state:
+            with self._session.store.transaction() as state:
                 state["vms"][str(vm["vmId"])]["machine"] = True
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
@@ -101,7 +101,7 @@ class Vm(Resource):
         self._check_token_permissions(planned)
         vm_changes.check_update(state, planned)
         vm = vm_state.with_computed(planned)
-        with self._session.store.change() as store:
+        with self._session.store.transaction() as store:
             stored = store["vms"].get(resource_id)
             if stored is None:
                 raise ProviderError(f"VM {resource_id} does not exist")
@@ -117,7 +117,7 @@ class Vm(Resource):
         self, state: Properties, vm: Properties, stored: dict[str, Any], image: dict[str, Any] | None
     ) -> None:
         """Power the machine on or off, or reboot it, as the update requires."""
-        reboot = vm_changes.needs_reboot(state, vm, changed(state, vm))
+        reboot = vm_changes.needs_reboot(state, vm, changed_properties(state, vm))
         if not stored["machine"]:
             if vm["started"]:
                 await self._boot(vm, image)
@@ -135,7 +135,7 @@ class Vm(Resource):
             raise ProviderError(
                 f"VM {resource_id} is protected: can't remove VM {resource_id} - protection mode enabled"
             )
-        with self._session.store.change() as store:
+        with self._session.store.transaction() as store:
             stored = store["vms"].pop(resource_id, None)
             if stored:
                 vm_changes.check_host(resource_id, stored["node"], state["nodeName"])

@@ -47,7 +47,7 @@ def check_references(vm: Properties, number: int, state: State) -> None:
     required = Counter(device.get("mapping") for device in get(vm, "hostpcis", default=[]))
     for name in filter(None, required):
         used = sum(entry["mappings"].count(name) for entry in others)
-        devices = state["pci"][name]["devices"] if name in state["pci"] else site.devices(name)
+        devices = state["pci"][name]["devices"] if name in state["pci"] else site.pci_device_counts(name)
         # The size of a manually created mapping is unknown, so assume that one VM uses all of its devices.
         available = (0 if used else required[name]) + used if devices is None else devices.get(node, 0)
         if available - used < required[name]:

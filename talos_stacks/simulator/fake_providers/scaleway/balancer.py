@@ -3,7 +3,7 @@
 import re
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Things
+from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.resource import get
 from talos_stacks.simulator.fake_providers.scaleway import package
@@ -28,7 +28,7 @@ class LoadBalancer(CloudResource):
         reason = "assignFlexibleIp: the lab only simulates private load balancers; set it to false"
         return [Failure("assignFlexibleIp", reason)] if public else []
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Attach the reserved address."""
         network, address = (get(planned, "privateNetworks", 0, key) for key in ("privateNetworkId", "ipamIds"))
         return {"address": attach(address, network, resource_id, inventory)}
@@ -51,7 +51,7 @@ class Backend(CloudResource):
         ]
         return [Failure(key, f"{key}: expected a duration such as 5s") for key in invalid]
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Store the servers and their port."""
         return {"servers": planned.get("serverIps") or [], "port": planned["forwardPort"]}
 
@@ -66,6 +66,6 @@ class Frontend(CloudResource):
     )
     replaced_by = frozenset({"backendId", "lbId"})
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Store the port."""
         return {"port": planned["inboundPort"]}

@@ -5,7 +5,7 @@ import ipaddress
 import re
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Things, dependents
+from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.scaleway import package
@@ -48,7 +48,7 @@ class Instance(CloudResource):
         kept = before if before.get("pnId") == planned["privateNetwork"]["pnId"] else {"ip": UNKNOWN, "port": _PORT}
         return {**planned, "privateNetwork": {**kept, **planned["privateNetwork"]}}
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Allocate the requested address, or else the highest free one."""
         endpoint = planned["privateNetwork"]
         if endpoint["ip"] is UNKNOWN:
@@ -58,7 +58,7 @@ class Instance(CloudResource):
         return {"address": endpoint["ip"]}
 
 
-def _allocate_address(endpoint: Properties, taken: set[str], inventory: Things) -> str:
+def _allocate_address(endpoint: Properties, taken: set[str], inventory: Inventory) -> str:
     if requested := str(endpoint.get("ipNet") or "").partition("/")[0]:
         if requested in taken:
             raise ProviderError(f"address {requested} is already booked")
@@ -96,7 +96,7 @@ class User(_Named):
         """Require ``password``. Whether the real plugin sends its write-only variant is unverified."""
         return [] if "password" in inputs else [Failure("password", "password: required in the lab")]
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a password that is too simple."""
         password = planned["password"]
         if not 8 <= len(password) <= 128 or not all(re.search(pattern, password) for pattern in _CHARACTER_CLASSES):
@@ -111,7 +111,7 @@ class Privilege(CloudResource):
     references = (("instanceId", "database instance"),)
     replaced_by = frozenset({"instanceId", "region"})
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a missing user or database."""
         for kind, name in ((Database.kind, planned["databaseName"]), (User.kind, planned["userName"])):
             if name not in {entry["name"] for entry in dependents(inventory, planned["instanceId"], kind)}:

@@ -6,7 +6,7 @@ from typing import Any
 from talos_stacks.simulator.fake_providers import cloud
 
 
-def preexisting() -> cloud.Things:
+def preexisting() -> cloud.Inventory:
     """Return the preexisting resources of the current lab, by id."""
     return cloud.preexisting(lambda stack: from_cluster(stack.cluster) | from_foundation(stack.foundation))
 

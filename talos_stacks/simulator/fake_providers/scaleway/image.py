@@ -2,14 +2,14 @@
 
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Things
+from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.scaleway import package
 from talos_stacks.simulator.fake_providers.scaleway.cloud import Cloud
 from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.values import Properties
-from talos_stacks.simulator.images import label
+from talos_stacks.simulator.images import read_label
 
 _AVAILABLE, _ERROR = "available", "error"
 
@@ -56,11 +56,11 @@ class Snapshot(CloudResource):
         """Read the file's label. With the quota ``import=0``, the import fails silently."""
         self._cloud.authorize(planned)
         file = planned["import"]["bucket"], planned["import"]["key"]
-        image_label = label(await self._cloud.storage.read(*file))
+        image_label = read_label(await self._cloud.storage.read(*file))
         self._labels[file] = {} if self._cloud.limit("import") == 0 else image_label
         return await super().create(planned, inputs)
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Store the image's label, which is empty after a failed import."""
         file = planned["import"]["bucket"], planned["import"]["key"]
         image_label = self._labels[file] if file in self._labels else inventory[resource_id]["facts"]
@@ -75,14 +75,14 @@ class Image(CloudResource):
     replaced_by = frozenset({"projectId", "rootVolumeId", "zone"})
     computed = ("state",)
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Copy the snapshot's label."""
         return {"facts": inventory[planned["rootVolumeId"]]["facts"], "tags": planned.get("tags") or []}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Succeed even for a broken snapshot. Only the ``state`` output shows the error."""
         resource_id, created = await super().create(planned, inputs)
-        with self._cloud.change() as inventory:
+        with self._cloud.transaction() as inventory:
             return resource_id, {**created, "state": _AVAILABLE if inventory[resource_id]["facts"] else _ERROR}
 
 

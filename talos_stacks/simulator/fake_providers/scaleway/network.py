@@ -3,7 +3,7 @@
 import ipaddress
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Things, dependents
+from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.scaleway import package
@@ -37,7 +37,7 @@ class PrivateNetwork(CloudResource):
         """Return a regional id. The ``zone`` property is a leftover from earlier provider versions."""
         return self._cloud.generate_id({"region": planned["region"]})
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a subnet that overlaps another network of the VPC."""
         cidr = ipaddress.ip_network(planned["ipv4Subnet"]["subnet"])
         for other in dependents(inventory, planned["vpcId"], self.kind):
@@ -59,7 +59,7 @@ class Address(CloudResource):
         """Require an address, since the lab does not assign one."""
         return [] if inputs.get("address") else [Failure("address", "address: the lab needs an explicit address")]
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject an address that is outside the subnet, reserved by Scaleway or already booked."""
         address, network = ipaddress.ip_address(planned["address"]), planned["sources"][0]["privateNetworkId"]
         cidr = ipaddress.ip_network(inventory[network]["cidr"])
@@ -74,14 +74,14 @@ class Address(CloudResource):
         return {"addressCidr": f"{planned['address']}/32"}
 
 
-def booked_addresses(network: str, inventory: Things, resource_id: str) -> set[str]:
+def booked_addresses(network: str, inventory: Inventory, resource_id: str) -> set[str]:
     """Return the addresses that other resources have booked in a network."""
     kinds = (Address.kind, "database instance")
     holders = (entry for entry in dependents(inventory, network) if entry["kind"] in kinds)
     return {entry["address"] for entry in holders if entry is not inventory.get(resource_id)}
 
 
-def attach(address: str, network: str, resource_id: str, inventory: Things) -> str:
+def attach(address: str, network: str, resource_id: str, inventory: Inventory) -> str:
     """Return the IP of a reservation. Raises ProviderError if it is in another network or already attached."""
     reserved = inventory[address]
     if reserved["network"] != network:
@@ -99,7 +99,7 @@ class PublicGateway(CloudResource):
     references = (("ipId", "public address"),)
     replaced_by = frozenset({"ipId", "projectId", "zone"})
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject an address that another gateway uses."""
         for other in dependents(inventory, planned.get("ipId", ""), self.kind):
             if other is not inventory.get(resource_id):
@@ -123,7 +123,7 @@ class GatewayNetwork(CloudResource):
         legacy = [key for key in ("dhcpId", "enableDhcp", "cleanupDhcp", "staticAddress") if key in inputs]
         return [Failure(key, f"{key}: only legacy gateways support it; use ipamConfigs") for key in legacy]
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Attach the reserved address."""
         config = get(planned, "ipamConfigs", 0, default={})
         if address := config.get("ipamIpId"):
@@ -131,7 +131,7 @@ class GatewayNetwork(CloudResource):
         return {"routes": bool(config.get("pushDefaultRoute")) and planned.get("enableMasquerade", True)}
 
 
-def has_default_route(network: str, inventory: Things) -> bool:
+def has_default_route(network: str, inventory: Inventory) -> bool:
     """Return whether DHCP in a private network provides a default route."""
     return inventory[network].get("routed") or any(
         entry["routes"] for entry in dependents(inventory, network, GatewayNetwork.kind)

@@ -7,8 +7,8 @@ from talos_stacks.simulator.fake_providers.resource import ProviderError, Resour
 from talos_stacks.simulator.fake_providers.scaleway import package
 from talos_stacks.simulator.fake_providers.scaleway.cloud import Cloud
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
-from talos_stacks.simulator.machine.http import ask
-from talos_stacks.simulator.stackfile import HTTPS, SCALEWAY
+from talos_stacks.simulator.machine.http import send_request
+from talos_stacks.simulator.stackfile import HTTPS, SCALEWAY_HOST
 
 _COMPUTED = ("createdAt", "organizationId", "updatedAt")
 _API_FIELDS = {
@@ -52,7 +52,9 @@ class Port(Resource):
 
     async def _call_api(self, method: str, zone: str, rule: str, body: Any = None) -> Any:
         path, context = f"/vpc-gw/v2/zones/{zone}/pat-rules{rule}", ssl.create_default_context()
-        response = await ask(SCALEWAY, HTTPS, context, path, method=method, body=body, headers=self._cloud.auth_headers)
+        response = await send_request(
+            SCALEWAY_HOST, HTTPS, context, path, method=method, body=body, headers=self._cloud.auth_headers
+        )
         if response.status >= 400:
             raise ProviderError(f"scaleway-sdk-go: {response.json()['message']}")
         return response.json() if response.body else None

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Things, dependents
+from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.scaleway import package
 from talos_stacks.simulator.fake_providers.scaleway.database import digest
@@ -29,7 +29,7 @@ class Version(CloudResource):
         """Require ``data``. Whether the real plugin sends its write-only variant is unverified."""
         return [] if "data" in inputs else [Failure("data", "data: required in the lab")]
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Assign the next revision number."""
         revisions = [version["revision"] for version in dependents(inventory, planned["secretId"], self.kind)]
         current = inventory.get(resource_id, {"revision": max(revisions, default=0) + 1})
@@ -38,5 +38,5 @@ class Version(CloudResource):
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Create the version, and return its revision."""
         resource_id, created = await super().create(planned, inputs)
-        with self._cloud.change() as inventory:
+        with self._cloud.transaction() as inventory:
             return resource_id, {**created, "revision": str(inventory[resource_id]["revision"])}

@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Things, dependents
+from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
-from talos_stacks.simulator.fake_providers.difference import changed
+from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get, warn
 from talos_stacks.simulator.fake_providers.scaleway import package
 from talos_stacks.simulator.fake_providers.scaleway.image import check_bootable
@@ -22,7 +22,7 @@ class PlacementGroup(CloudResource):
     schema, kind = package.PLACEMENT_GROUP, "placement group"
     replaced_by = frozenset({"projectId", "zone"})
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Store whether the policy is enforced."""
         return {"insists": planned.get("policyMode") == "enforced"}
 
@@ -60,7 +60,7 @@ class Server(CloudResource):
             names.remove("rootVolume")
         return [*names, *(["image"] if "image" in changed else [])]
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Attach the volumes and pick a host. A running Instance cannot change its placement group."""
         current, group = inventory.get(resource_id, {}), planned.get("placementGroupId")
         if current and current["group"] != group:
@@ -79,7 +79,7 @@ class Server(CloudResource):
         facts = current.get("facts") or inventory[planned["image"]]["facts"]
         return {"group": group, "root": root, "volumes": volumes, "facts": facts, "runs": current.get("runs", False)}
 
-    def _check_free_host(self, group: str | None, inventory: Things) -> None:
+    def _check_free_host(self, group: str | None, inventory: Inventory) -> None:
         hosts, taken = self._cloud.limit("hosts"), sum(entry.get("group") == group for entry in inventory.values())
         if group and inventory[group]["insists"] and hosts is not None and taken >= hosts:
             raise ProviderError(f"placement group {inventory[group]['name']} cannot be respected: no host is free")
@@ -93,9 +93,9 @@ class Server(CloudResource):
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Update the Instance. A new type power-cycles it."""
         updated = await super().update(resource_id, state, planned, inputs)
-        with self._cloud.change() as inventory:
+        with self._cloud.transaction() as inventory:
             is_running = inventory[resource_id]["runs"]
-        if is_running and "type" in changed(state, planned):
+        if is_running and "type" in changed_properties(state, planned):
             await self._cloud.machines.power(uuid_of(resource_id), "cycle")
         return updated
 
@@ -125,7 +125,7 @@ class PrivateNic(CloudResource):
             return [Failure("ipamIpIds", "ipamIpIds: the lab only simulates NICs with one reserved address")]
         return []
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Attach the reserved address."""
         return {"address": attach(planned["ipamIpIds"][0], planned["privateNetworkId"], resource_id, inventory)}
 
@@ -136,7 +136,7 @@ class PrivateNic(CloudResource):
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Attach the NIC, and create or power on the simulated machine."""
         resource_id, created = await super().create(planned, inputs)
-        with self._cloud.change() as inventory:
+        with self._cloud.transaction() as inventory:
             server, nic = inventory[planned["serverId"]], inventory[resource_id]
             is_running, routed = server["runs"], has_default_route(planned["privateNetworkId"], inventory)
             server["runs"] = routed
@@ -150,7 +150,7 @@ class PrivateNic(CloudResource):
 
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Detach the NIC, which makes the machine unreachable."""
-        with self._cloud.change() as inventory:
+        with self._cloud.transaction() as inventory:
             is_running = inventory.get(state["serverId"], {}).get("runs")
         await super().delete(resource_id, state)
         if is_running:

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Things
+from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.scaleway import package
@@ -22,6 +22,6 @@ class Volume(CloudResource):
             raise ProviderError("cannot shrink size_in_gb: it can only grow")
         return super().replacements(state, planned, changed)
 
-    def admit(self, resource_id: str, planned: Properties, inventory: Things) -> dict[str, Any]:
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Store the size."""
         return {"size": planned["sizeInGb"]}

@@ -8,7 +8,7 @@ from cryptography import x509
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import Bundle, ConfigError, client_certificate, secrets
-from talos_stacks.machinery.secrets import encoded
+from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.values import Properties, Value
 
@@ -33,9 +33,9 @@ def client_configuration(bundle: Bundle) -> Properties:
     """Issue new os:admin credentials that are valid for a year."""
     certificate = client_certificate(bundle.os)
     return {
-        "caCertificate": encoded(bundle.os.crt),
-        "clientCertificate": encoded(certificate.crt),
-        "clientKey": encoded(certificate.key),
+        "caCertificate": encode_pem(bundle.os.crt),
+        "clientCertificate": encode_pem(certificate.crt),
+        "clientKey": encode_pem(certificate.key),
     }
 
 

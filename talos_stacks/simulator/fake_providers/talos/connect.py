@@ -11,7 +11,7 @@ from typing import TypeVar
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.errors import Code, CredentialsError
-from talos_stacks.machinery.go_formats import duration
+from talos_stacks.machinery.go_formats import parse_go_duration
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.values import Properties
@@ -28,7 +28,7 @@ def timeout_of(properties: Properties, operation: str) -> float:
     text = get(properties, "timeouts", operation)
     if text is None:
         return DEFAULT_TIMEOUT
-    nanoseconds = duration(text)
+    nanoseconds = parse_go_duration(text)
     if nanoseconds is None:
         raise ProviderError(f"timeouts.{operation}: {text} is not a duration such as 90s or 10m")
     return nanoseconds / 1e9

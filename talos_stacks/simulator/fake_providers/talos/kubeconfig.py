@@ -5,7 +5,7 @@ from datetime import timedelta
 import yaml
 
 from talos_stacks.clients.talos import Client
-from talos_stacks.machinery.go_formats import duration
+from talos_stacks.machinery.go_formats import parse_go_duration
 from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource, get
 from talos_stacks.simulator.fake_providers.talos import bundle, connect, package
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, Value
@@ -44,7 +44,7 @@ def _expires_soon(state: Properties, planned: Properties) -> bool:
     text = planned["certificateRenewalDuration"]
     if certificate is None or text is UNKNOWN:
         return False
-    nanoseconds = duration(text)
+    nanoseconds = parse_go_duration(text)
     if nanoseconds is None:
         raise ProviderError(f"failed to parse certificate renewal duration in plan: {text}")
     return bundle.expires_within(certificate, "kubernetes client certificate", timedelta(seconds=nanoseconds / 1e9))

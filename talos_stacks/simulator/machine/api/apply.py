@@ -12,7 +12,13 @@ from talos_stacks.simulator.machine.api.dispatch import Call
 from talos_stacks.simulator.machine.api.maintenance import has_maintenance_service
 from talos_stacks.simulator.machine.apid.roles import ADMIN
 from talos_stacks.simulator.machine.boot_session import BootSession
-from talos_stacks.simulator.machine.configuration import RefusedError, UnparsableError, check, diff, needs_reboot
+from talos_stacks.simulator.machine.configuration import (
+    ConfigRejectedError,
+    UnparsableError,
+    diff,
+    needs_reboot,
+    validate_config,
+)
 from talos_stacks.simulator.machine.settings import Settings
 
 Request = ApplyConfigurationRequest
@@ -78,10 +84,10 @@ def _validate(session: BootSession, request: ApplyConfigurationRequest) -> tuple
     try:
         text = request.data.decode()
         mode = "metal" if session.hardware.platform == "metal" else "cloud"
-        settings, warnings = check(text, session.entry.version, mode)
+        settings, warnings = validate_config(text, session.entry.version, mode)
     except UnicodeDecodeError as error:
         raise GRPCError(Status.INVALID_ARGUMENT, "the configuration is not UTF-8 text") from error
-    except RefusedError as error:
+    except ConfigRejectedError as error:
         session.record("configuration-refused")
         raise _rejection(session, error) from error
     if not settings.complete and session.configured:
@@ -93,7 +99,7 @@ def _validate(session: BootSession, request: ApplyConfigurationRequest) -> tuple
     return text, settings, warnings
 
 
-def _rejection(session: BootSession, error: RefusedError) -> GRPCError:
+def _rejection(session: BootSession, error: ConfigRejectedError) -> GRPCError:
     if not has_maintenance_service(session):
         return GRPCError(Status.INVALID_ARGUMENT, str(error))
     if isinstance(error, UnparsableError):

@@ -78,7 +78,7 @@ async def _serve(session: BootSession, path: str, implementation: RpcHandler | N
 
 async def _handle(session: BootSession, path: str, implementation: RpcHandler | None, stream: Stream[Any, Any]) -> None:
     machine = session.machine
-    lost = session.simulation.faults.drops(machine.name)
+    lost = session.simulation.faults.should_drop(machine.name)
     drops_response = bool(machine.fault_value("drop", "answer"))
     code = Status.OK.name
     extra: dict[str, object] = {"lost": True} if lost else {}

@@ -47,7 +47,7 @@ def _event(name: str, value: bytes, number: int, actor: str = "") -> Event:
 
 
 def _status(session: BootSession) -> bytes:
-    missing = status.unmet(session)
+    missing = status.unmet_conditions(session)
     readiness = MachineStatusEvent.MachineStatus(ready=not missing)
     for name, reason in missing:
         readiness.unmet_conditions.add(name=name, reason=reason)

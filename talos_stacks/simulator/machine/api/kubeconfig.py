@@ -10,10 +10,10 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from talos_stacks.clients.talos.gen.common_pb2 import Data
 from talos_stacks.machinery import KeyPair, kubeconfig_of
-from talos_stacks.machinery.pki import CLIENT, issue, named
+from talos_stacks.machinery.pki import CLIENT_AUTH, issue_certificate, subject_name
 from talos_stacks.simulator.machine.api.dispatch import Call
 from talos_stacks.simulator.machine.api.lifecycle import require_control_plane
-from talos_stacks.simulator.machine.pki import Authority
+from talos_stacks.simulator.machine.pki import CertificateAuthority
 from talos_stacks.simulator.machine.settings import Settings
 
 _LIFETIME = timedelta(days=365)
@@ -43,8 +43,10 @@ def admin_kubeconfig(settings: Settings) -> str:
 
 
 @cache
-def _admin_certificate(authority: Authority) -> KeyPair:
+def _admin_certificate(authority: CertificateAuthority) -> KeyPair:
     """Issue one admin certificate per CA. Its key is always ECDSA, because generating an RSA key takes seconds."""
     pair = KeyPair(authority.crt.decode(), authority.key.decode())
     key = ec.generate_private_key(ec.SECP256R1())
-    return issue(pair, key, named("system:masters", "admin"), [CLIENT], now=datetime.now(UTC), lifetime=_LIFETIME)
+    return issue_certificate(
+        pair, key, subject_name("system:masters", "admin"), [CLIENT_AUTH], now=datetime.now(UTC), lifetime=_LIFETIME
+    )

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from grpclib.const import Handler
 
-from talos_stacks.simulator.loopback import answers
+from talos_stacks.simulator.loopback import can_listen
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.apid.identity import Identity, configured_identity, maintenance_identity
 from talos_stacks.simulator.machine.apid.listener import Listener
@@ -89,7 +89,7 @@ class ApiPort:
 
     async def _serve(self, identity: Identity) -> None:
         first, *others = self._session.addresses
-        local = [first, *filter(answers, others)]  # the host may have no IPv6
+        local = [first, *filter(can_listen, others)]  # the host may have no IPv6
         self._listener = Listener(local, identity.server, self._methods)
         await self._listen(self._listener)
 

@@ -13,7 +13,7 @@ from grpclib.const import Handler
 from grpclib.exceptions import StreamTerminatedError
 from multidict import MultiDict
 
-from talos_stacks.clients.talos.address_map import written
+from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.clients.talos.connection import NoDetails
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.simulator.machine.apid.roles import ROLE_METADATA
@@ -75,7 +75,9 @@ class Proxy:
                 async for response in stream:
                     yield response
         except (OSError, StreamTerminatedError, TimeoutError) as error:
-            reason = f"connection error: {written(target, TALOS_API_PORT)} does not answer ({type(error).__name__})"
+            reason = (
+                f"connection error: {format_host_port(target, TALOS_API_PORT)} does not answer ({type(error).__name__})"
+            )
             raise GRPCError(Status.UNAVAILABLE, reason) from error
         finally:
             channel.close()

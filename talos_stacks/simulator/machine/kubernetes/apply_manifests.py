@@ -2,7 +2,7 @@
 
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.http import Answer
+from talos_stacks.simulator.machine.http import Response
 from talos_stacks.simulator.machine.kubernetes.components import ControlPlaneProcesses
 from talos_stacks.simulator.machine.kubernetes.manifests import Object, manifests
 from talos_stacks.simulator.machine.settings import Settings
@@ -80,7 +80,7 @@ class ManifestApplier:
             self._kinds[root] = {resource["kind"]: resource for resource in resources if "/" not in resource["name"]}
         return self._kinds[root].get(kind)
 
-    async def _send(self, path: str, obj: Object) -> Answer | None:
+    async def _send(self, path: str, obj: Object) -> Response | None:
         if not self._keeps_inventory:
             return await self._control_plane.call(f"{path}?fieldManager=talos", "POST", obj)
         metadata = obj["metadata"]

@@ -11,7 +11,7 @@ from talos_stacks.simulator.machine.kubernetes.files import ComponentFiles
 from talos_stacks.simulator.machine.services.etcd_process import client_url
 from talos_stacks.simulator.machine.services.kubelet import node_ips
 
-NOTICING = {"node-monitor-grace-period": "25s", "node-monitor-period": "1s"}
+NODE_MONITOR_ARGUMENTS = {"node-monitor-grace-period": "25s", "node-monitor-period": "1s"}
 """Mark a Node as unreachable sooner than the default 50 s, but late enough to tolerate a busy host."""
 _FILE_ARGUMENTS = ("audit-policy-file", "audit-log-path", "admission-control-config-file", "authentication-config")
 """Arguments that name files that a simulated machine does not have."""
@@ -76,7 +76,7 @@ def controller_manager(session: BootContext, files: ComponentFiles) -> dict[str,
         "controllers": "*,tokencleaner",
         "kubeconfig": kubeconfig,
         "leader-elect": "true",
-        **NOTICING,
+        **NODE_MONITOR_ARGUMENTS,
         "profiling": "false",
         "root-ca-file": files("accepted-cas.crt"),
         "service-account-private-key-file": files("service-account.key"),

@@ -1,6 +1,6 @@
 """The ``budget-at-zero`` fault: a pod on the machine, with a PodDisruptionBudget that blocks its eviction."""
 
-from talos_stacks.simulator.machine.environment import MachineWorld
+from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.kubernetes.components import ControlPlaneProcesses
 from talos_stacks.simulator.machine.views import MachineView
 
@@ -10,7 +10,7 @@ _BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
 _EXISTS, _GONE = (201, 409), (200, 404)
 
 
-async def reconcile_blocking_pdbs(simulation: MachineWorld, control_plane: ControlPlaneProcesses) -> None:
+async def reconcile_blocking_pdbs(simulation: Simulation, control_plane: ControlPlaneProcesses) -> None:
     """Create the pod and budget for machines with the fault, and delete them for others. The next call retries."""
     for machine in simulation.machines.values():
         has_fault = machine.fault(_FAULT)

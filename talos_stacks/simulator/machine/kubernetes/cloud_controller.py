@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, TypeAlias
 
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.http import Answer, ask
+from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.kubernetes.host import UNINITIALIZED, TalosHost
 from talos_stacks.simulator.machine.pki import client_context
 
@@ -20,7 +20,7 @@ _REQUIRED_VARIABLES = {
 _KUBE_PRISM = ("localhost", "7445")
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
 _MERGE = {"content-type": "application/merge-patch+json"}
-KubeletRequest: TypeAlias = Callable[..., Awaitable[Answer | None]]
+KubeletRequest: TypeAlias = Callable[..., Awaitable[Response | None]]
 """Sends a request to an API server with the kubelet's credentials: path, method, body."""
 
 
@@ -104,7 +104,7 @@ class CloudController:
         context = client_context(self._host.authority)
         for host, port in self._host.servers():
             try:
-                response = await ask(host, port, context, path, **options)
+                response = await send_request(host, port, context, path, **options)
             except (OSError, TimeoutError):
                 continue
             if response.status not in (200, 201, tolerated):

@@ -13,7 +13,7 @@ from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.loadbalancer import LoadBalancer
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.child import ChildProcess
-from talos_stacks.simulator.machine.http import Answer, Client
+from talos_stacks.simulator.machine.http import Client, Response
 
 API_SERVER = "kube-apiserver"
 _POLL = 0.2  # real seconds, because the components run in real time
@@ -112,7 +112,9 @@ class ControlPlaneProcesses(ABC):
         response = await self.call("/api/v1/nodes")
         return list(response.json()["items"]) if response and response.status == 200 else []
 
-    async def call(self, path: str, method: str = "GET", body: object = None, content_type: str = "") -> Answer | None:
+    async def call(
+        self, path: str, method: str = "GET", body: object = None, content_type: str = ""
+    ) -> Response | None:
         """Send a request to this API server as an admin. Return None if it does not respond.
 
         ``content_type`` defaults to a merge patch for PATCH, and to JSON otherwise.
@@ -121,7 +123,7 @@ class ControlPlaneProcesses(ABC):
         headers = {"content-type": content_type or default_type}
         self._client = self._client or Client(self.admin_tls())
         try:
-            return await self._client.ask(
+            return await self._client.request(
                 self.address, KUBERNETES_API_PORT, path, method=method, body=body, headers=headers
             )
         except (OSError, TimeoutError):

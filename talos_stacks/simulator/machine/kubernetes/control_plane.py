@@ -12,7 +12,7 @@ from talos_stacks.clients.talos.desired_pods import SECRETS_VERSION
 from talos_stacks.clients.talos.kubernetes_images import tag
 from talos_stacks.simulator.machine.child import ChildProcess
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.etcd_client import Gateway
+from talos_stacks.simulator.machine.etcd_client import EtcdClient
 from talos_stacks.simulator.machine.kubernetes import arguments
 from talos_stacks.simulator.machine.kubernetes.apply_manifests import ManifestApplier
 from talos_stacks.simulator.machine.kubernetes.blocking_pdb import reconcile_blocking_pdbs
@@ -20,8 +20,8 @@ from talos_stacks.simulator.machine.kubernetes.components import API_SERVER, Con
 from talos_stacks.simulator.machine.kubernetes.files import ComponentFiles
 from talos_stacks.simulator.machine.pods import Container, Pod
 from talos_stacks.simulator.machine.services.endpoints import admin_tls
-from talos_stacks.simulator.settings import chosen
-from talos_stacks.simulator.tools.kubernetes import built
+from talos_stacks.simulator.settings import is_enabled
+from talos_stacks.simulator.tools.kubernetes import find_programs
 
 _COMPONENTS: Mapping[str, Callable[[BootContext, ComponentFiles], dict[str, str]]] = {
     API_SERVER: arguments.api_server,
@@ -66,7 +66,7 @@ class ControlPlane(ControlPlaneProcesses):
         session = self._session
         await session.static_pods.start()
         assert session.etcd  # noqa: S101 - etcd is healthy by now
-        if session.machine.restored and not chosen("LAB_IMPORT"):
+        if session.machine.restored and not is_enabled("LAB_IMPORT"):
             session.record("left-out", objects=await _delete_unusable_objects(session.etcd.local()))
         session.machine.restored = False
         await self.supervise()
@@ -103,7 +103,7 @@ class ControlPlane(ControlPlaneProcesses):
 
     def program(self, name: str) -> Path | None:
         """Return the binary for the pod's version, or None if that version is not built."""
-        folder = built(tag(self._session.static_pods.polled[name].image))
+        folder = find_programs(tag(self._session.static_pods.polled[name].image))
         return folder / name if folder else None
 
     def admin_tls(self) -> ssl.SSLContext:
@@ -123,7 +123,7 @@ class ControlPlane(ControlPlaneProcesses):
     async def _passes_startup_probe(self, name: str) -> bool:
         with contextlib.suppress(OSError, TimeoutError, ValueError):
             async with asyncio.timeout(_PROBE_TIMEOUT):
-                return (await https.ask(self.address, _PORTS[name], _PROBE, "/healthz")).status == 200
+                return (await https.fetch(self.address, _PORTS[name], _PROBE, "/healthz")).status == 200
         return False
 
     def _write_files(self) -> None:
@@ -135,7 +135,7 @@ class ControlPlane(ControlPlaneProcesses):
             self._files.encrypt(json.dumps({**head, **settings.encryption}))
 
 
-async def _delete_unusable_objects(etcd: Gateway) -> int:
+async def _delete_unusable_objects(etcd: EtcdClient) -> int:
     """Delete the Secrets and webhooks of a restored snapshot, and return their number. Raises EtcdError."""
     keys = [key for prefix in (_SECRETS, *_WEBHOOKS) for key in await etcd.range(prefix)]
     for key in keys:

@@ -6,12 +6,12 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 
-from talos_stacks.clients.talos.address_map import written
-from talos_stacks.machinery.pki import CLIENT, SERVER
+from talos_stacks.clients.talos.address_map import format_host_port
+from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.documents import authority, section
-from talos_stacks.simulator.machine.pki import Pair
+from talos_stacks.simulator.machine.documents import decode_ca, section
+from talos_stacks.simulator.machine.pki import CertKeyPair
 
 _SERVICE_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1")
 
@@ -36,17 +36,17 @@ class ComponentFiles:
         self._folder.mkdir(parents=True, mode=0o700)
         settings = session.settings
         ca, cluster = settings.kubernetes_ca, settings.cluster
-        front = authority(cluster.get("aggregatorCA"))
-        self._write_pair("ca", Pair(ca.crt, ca.key))
+        front = decode_ca(cluster.get("aggregatorCA"))
+        self._write_pair("ca", CertKeyPair(ca.crt, ca.key))
         self._write("accepted-cas.crt", settings.accepted_kubernetes_cas)
-        self._write_pair("server", ca.issue("kube-apiserver", [SERVER], hosts=[*_SERVICE_NAMES, *hosts]))
-        kubelet = ca.issue("apiserver-kubelet-client", [CLIENT], organization="system:masters")
+        self._write_pair("server", ca.issue("kube-apiserver", [SERVER_AUTH], hosts=[*_SERVICE_NAMES, *hosts]))
+        kubelet = ca.issue("apiserver-kubelet-client", [CLIENT_AUTH], organization="system:masters")
         self._write_pair("kubelet-client", kubelet)
         self._write("front-ca.crt", front.crt)
-        self._write_pair("front-client", front.issue("front-proxy-client", [CLIENT]))
+        self._write_pair("front-client", front.issue("front-proxy-client", [CLIENT_AUTH]))
         self._write("service-account.key", base64.b64decode(str(section(cluster.get("serviceAccount")).get("key", ""))))
         for name in ("kube-controller-manager", "kube-scheduler"):
-            pair = ca.issue(f"system:{name}", [CLIENT])
+            pair = ca.issue(f"system:{name}", [CLIENT_AUTH])
             self._write(
                 f"{name}.kubeconfig",
                 json.dumps(_kubeconfig(session.address, settings.accepted_kubernetes_cas, pair)).encode(),
@@ -61,7 +61,7 @@ class ComponentFiles:
         """Return whether a file exists."""
         return (self._folder / name).exists()
 
-    def _write_pair(self, name: str, pair: Pair) -> None:
+    def _write_pair(self, name: str, pair: CertKeyPair) -> None:
         self._write(f"{name}.crt", pair.crt)
         self._write(f"{name}.key", pair.key)
 
@@ -70,11 +70,14 @@ class ComponentFiles:
         (self._folder / name).write_bytes(data)
 
 
-def _kubeconfig(address: str, ca: bytes, pair: Pair) -> Mapping[str, object]:
+def _kubeconfig(address: str, ca: bytes, pair: CertKeyPair) -> Mapping[str, object]:
     def encode(data: bytes) -> str:
         return base64.b64encode(data).decode()
 
-    server = {"server": f"https://{written(address, KUBERNETES_API_PORT)}", "certificate-authority-data": encode(ca)}
+    server = {
+        "server": f"https://{format_host_port(address, KUBERNETES_API_PORT)}",
+        "certificate-authority-data": encode(ca),
+    }
     user = {"client-certificate-data": encode(pair.crt), "client-key-data": encode(pair.key)}
     return {
         "apiVersion": "v1",

@@ -15,10 +15,10 @@ from cryptography.x509.oid import NameOID
 
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.machine import durations
-from talos_stacks.simulator.machine.http import Answer, Client
+from talos_stacks.simulator.machine.http import Client, Response
 from talos_stacks.simulator.machine.kubernetes.cloud_controller import CloudController
 from talos_stacks.simulator.machine.kubernetes.host import Host
-from talos_stacks.simulator.machine.pki import Pair, client_context, issued_by
+from talos_stacks.simulator.machine.pki import CertKeyPair, client_context, issued_by
 
 _SYNC_INTERVAL = 1.0  # real seconds between two syncs, because the API server runs in real time
 _HEARTBEAT_INTERVAL = 4.0
@@ -43,7 +43,7 @@ class PodlessKubelet:
         self.running = self.joined = False
         self._started = ""
         self._client: Client | None = None
-        self._pair: Pair | None = None
+        self._pair: CertKeyPair | None = None
         self._headers: dict[str, str] = {}
         self._reported: dict[str, Any] = {}
         self._report_at = 0.0
@@ -121,7 +121,7 @@ class PodlessKubelet:
             pem = key.private_bytes(
                 serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
             )
-            self._pair = Pair(base64.b64decode(certificate), pem)
+            self._pair = CertKeyPair(base64.b64decode(certificate), pem)
             self._client = Client(client_context(authority, self._pair))
 
     async def _register(self) -> bool:
@@ -223,12 +223,12 @@ class PodlessKubelet:
 
     async def _request(
         self, path: str, method: str = "GET", body: object = None, headers: dict[str, str] | None = None
-    ) -> Answer | None:
+    ) -> Response | None:
         assert self._client  # noqa: S101 - every caller has a token or a certificate
         options: dict[str, Any] = {"method": method, "body": body, "headers": {**(headers or _JSON), **self._headers}}
         for host, port in self._host.servers():
             with contextlib.suppress(OSError, TimeoutError):
-                return await self._client.ask(host, port, path, server_name=self._host.server_name(), **options)
+                return await self._client.request(host, port, path, server_name=self._host.server_name(), **options)
         return None
 
 

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.etcd_client import EtcdError, Gateway
+from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
 from talos_stacks.simulator.machine.pki import issued_by
 
 _PREFIX = "/registry/minions/"
@@ -60,7 +60,7 @@ class Nodes:
         renewed = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
         return {"metadata": {"name": name}, "spec": {"holderIdentity": name, "renewTime": renewed}}
 
-    def _etcd(self) -> Gateway:
+    def _etcd(self) -> EtcdClient:
         if self._session.etcd is None:
             raise EtcdError("etcd does not run")
         return self._session.etcd.local()

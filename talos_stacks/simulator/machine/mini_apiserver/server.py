@@ -6,12 +6,12 @@ from dataclasses import replace
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
-from talos_stacks.machinery.pki import CLIENT, SERVER
+from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import EtcdError
-from talos_stacks.simulator.machine.http import Answer, Request, WebServer
+from talos_stacks.simulator.machine.http import HttpServer, Request, Response
 from talos_stacks.simulator.machine.mini_apiserver import selectors, table
 from talos_stacks.simulator.machine.mini_apiserver.discovery import DISCOVERY
 from talos_stacks.simulator.machine.mini_apiserver.nodes import Nodes, static_pods
@@ -47,7 +47,7 @@ class KubeApi:
 
     def __init__(self, session: BootContext) -> None:
         self._session = session
-        self._http = WebServer(self._serve)
+        self._http = HttpServer(self._serve)
         self._vip_servers: dict[str, asyncio.Server] = {}
         self.running = False
         self.containers: dict[str, Container] = {}
@@ -61,7 +61,7 @@ class KubeApi:
     async def listen(self) -> None:
         """Start serving as soon as the address is free and the arguments are valid."""
         session = self._session
-        self._http = WebServer(self._serve)
+        self._http = HttpServer(self._serve)
         while not self.running:
             self.running = _has_valid_arguments(session) and await self._listen(session.address) is not None
             if not self.running:
@@ -124,7 +124,7 @@ class KubeApi:
                 *settings.vips,
             )
         )
-        pair = settings.kubernetes_ca.issue("kube-apiserver", [SERVER], hosts=[host for host in hosts if host])
+        pair = settings.kubernetes_ca.issue("kube-apiserver", [SERVER_AUTH], hosts=[host for host in hosts if host])
         try:
             return await self._http.listen(
                 address, KUBERNETES_API_PORT, server_context(pair, settings.accepted_kubernetes_cas)
@@ -132,14 +132,14 @@ class KubeApi:
         except OSError:
             return None
 
-    async def _serve(self, request: Request) -> Answer:
+    async def _serve(self, request: Request) -> Response:
         """Add the header that the running process has a flag for. Source: ``WithHSTS`` in k8s.io/apiserver."""
         container = self.containers.get(API_SERVER)
         directives = dict(container.pod.flags).get("strict-transport-security-directives") if container else None
         response = await self._route(request)
         return replace(response, headers={"strict-transport-security": directives}) if directives else response
 
-    async def _route(self, request: Request) -> Answer:
+    async def _route(self, request: Request) -> Response:
         path = request.path.partition("?")[0]
         try:
             if request.method == "PUT" and path.startswith(_NODE):
@@ -149,31 +149,31 @@ class KubeApi:
             if path in ("/readyz", "/livez", "/healthz"):
                 return await self._health(path)
             if path == "/metrics":
-                return Answer(200, b"", "text/plain; charset=utf-8")
+                return Response(200, b"", "text/plain; charset=utf-8")
             if path == "/version":
                 version = self._session.settings.kubernetes_version
                 major, minor = version.lstrip("v").split(".")[:2]
-                return Answer.of({"major": major, "minor": minor, "gitVersion": version, "platform": "linux/amd64"})
+                return Response.of({"major": major, "minor": minor, "gitVersion": version, "platform": "linux/amd64"})
             if path in DISCOVERY:
-                return Answer.of(DISCOVERY[path])
+                return Response.of(DISCOVERY[path])
             return await self._read(path, request)
         except EtcdError as error:
             return _status(500, str(error))
         except (ValueError, KeyError, TypeError):
             return _status(400, "invalid request body")
 
-    async def _health(self, path: str) -> Answer:
+    async def _health(self, path: str) -> Response:
         if path == "/livez" or await self.ready():
-            return Answer(200, b"ok", "text/plain; charset=utf-8")
-        return Answer(500, b"[-]etcd failed: reason withheld\nreadyz check failed\n", "text/plain; charset=utf-8")
+            return Response(200, b"ok", "text/plain; charset=utf-8")
+        return Response(500, b"[-]etcd failed: reason withheld\nreadyz check failed\n", "text/plain; charset=utf-8")
 
-    async def _read(self, path: str, request: Request) -> Answer:
+    async def _read(self, path: str, request: Request) -> Response:
         if _ADMIN not in request.organizations:
             return _status(403, f"User {request.name!r} cannot read at the cluster scope")
         if path in _LISTS:
             return await self._list(path, request)
         if path.startswith(_LEASES) and (lease := self.nodes.lease(path.removeprefix(_LEASES))):
-            return Answer.of(lease)
+            return Response.of(lease)
         if path.startswith(SECRETS):
             return await self._secret(request, path.removeprefix(SECRETS))
         if path.startswith(_NODE) and request.method in ("GET", "PATCH", "DELETE"):
@@ -184,27 +184,27 @@ class KubeApi:
             if request.method == "DELETE":
                 await self.nodes.delete(name)
             if node and table.is_requested(request.headers):
-                return Answer.of(table.nodes_table([node]))
-            return Answer.of(node) if node else _status(404, f'nodes "{name}" not found')
+                return Response.of(table.nodes_table([node]))
+            return Response.of(node) if node else _status(404, f'nodes "{name}" not found')
         return _status(404, "the server could not find the requested resource")
 
-    async def _list(self, path: str, request: Request) -> Answer:
+    async def _list(self, path: str, request: Request) -> Response:
         version = "/".join(path.split("/")[2:4]) if path.startswith("/apis/") else "v1"
         query = {key: values[0] for key, values in parse_qs(urlsplit(request.path).query).items()}
         if path == _NODES and (error := selectors.unsupported_query_error(query)):
             return _status(400, error)
         items = await self._items(path, query.get("labelSelector", ""))
         if path == _NODES and table.is_requested(request.headers):
-            return Answer.of(table.nodes_table(items))
-        return Answer.of({"kind": _LISTS[path], "apiVersion": version, "metadata": {}, "items": items})
+            return Response.of(table.nodes_table(items))
+        return Response.of({"kind": _LISTS[path], "apiVersion": version, "metadata": {}, "items": items})
 
-    async def _secret(self, request: Request, name: str) -> Answer:
+    async def _secret(self, request: Request, name: str) -> Response:
         if request.method == "PATCH":  # a server-side apply; these Secrets have no other field manager
             await self.tokens.put(name, json.loads(request.body))
         secret = await self.tokens.get(name)
         if request.method == "DELETE":
             await self.tokens.delete(name)
-        return Answer.of(secret) if secret else _status(404, f'secrets "{name}" not found')
+        return Response.of(secret) if secret else _status(404, f'secrets "{name}" not found')
 
     async def _items(self, path: str, selector: str) -> list[dict[str, Any]]:
         if path == _NODES:
@@ -216,7 +216,7 @@ class KubeApi:
         pods = [pod for app in STATIC_PODS if app in apps for pod in static_pods(self._session, app)]
         return pods if path.endswith("/pods") else []
 
-    async def _register(self, request: Request, name: str) -> Answer:
+    async def _register(self, request: Request, name: str) -> Response:
         await self.tokens.ensure_secret()
         if not await self.tokens.is_valid(request.headers.get("authorization", "").removeprefix("Bearer ")):
             return _status(401, "Unauthorized")
@@ -224,14 +224,14 @@ class KubeApi:
         created = before["metadata"].get("creationTimestamp") if before else None
         node["metadata"]["creationTimestamp"] = created or table.timestamp()
         await self.nodes.put(name, node)
-        issued = self._session.settings.kubernetes_ca.issue(f"system:node:{name}", [CLIENT])
-        return Answer.of({"certificate": issued.crt.decode()})  # replaces the certificate signing request flow
+        issued = self._session.settings.kubernetes_ca.issue(f"system:node:{name}", [CLIENT_AUTH])
+        return Response.of({"certificate": issued.crt.decode()})  # replaces the certificate signing request flow
 
 
-def _status(code: int, message: str) -> Answer:
+def _status(code: int, message: str) -> Response:
     reasons = {400: "BadRequest", 401: "Unauthorized", 403: "Forbidden", 404: "NotFound"}
     body = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "message": message, "code": code}
-    return Answer.of({**body, "reason": reasons.get(code, "InternalError")}, code)
+    return Response.of({**body, "reason": reasons.get(code, "InternalError")}, code)
 
 
 def _has_valid_arguments(session: BootContext) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.etcd_client import EtcdError, Gateway
+from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
 from talos_stacks.simulator.machine.kubernetes.bootstrap import manifests
 
 SECRETS = "/api/v1/namespaces/kube-system/secrets/"
@@ -46,7 +46,7 @@ class Tokens:
         stored = await self.get(f"bootstrap-token-{token_id}")
         return stored is not None and base64.b64decode(stored["data"]["token-secret"]).decode() == secret
 
-    def _etcd(self) -> Gateway:
+    def _etcd(self) -> EtcdClient:
         if self._session.etcd is None:
             raise EtcdError("etcd does not run")
         return self._session.etcd.local()

@@ -33,7 +33,7 @@ def _machine_type(session: ResourceContext) -> Iterator[Item]:
 
 def _machine_status(session: ResourceContext) -> Iterator[Item]:
     stage = specs.MachineStage.Value(f"MACHINE_STAGE_{session.stage.upper()}")
-    missing = status.unmet(session)
+    missing = status.unmet_conditions(session)
     readiness = specs.MachineStatusSpec.Status(ready=not missing)
     for name, reason in missing:
         readiness.unmet_conditions.add(name=name, reason=reason)

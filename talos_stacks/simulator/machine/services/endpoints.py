@@ -4,8 +4,8 @@ import asyncio
 import contextlib
 import ssl
 
-from talos_stacks.machinery.pki import CLIENT
-from talos_stacks.simulator.machine.http import ask
+from talos_stacks.machinery.pki import CLIENT_AUTH
+from talos_stacks.simulator.machine.http import send_request
 from talos_stacks.simulator.machine.pki import client_context
 from talos_stacks.simulator.machine.settings import Settings
 
@@ -14,7 +14,7 @@ _SLICE = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes
 
 def admin_tls(settings: Settings) -> ssl.SSLContext:
     """Return an admin TLS context. The server's certificate must be valid for the host that is connected to."""
-    pair = settings.kubernetes_ca.issue("talos", [CLIENT], organization="system:masters")
+    pair = settings.kubernetes_ca.issue("talos", [CLIENT_AUTH], organization="system:masters")
     return client_context(settings.accepted_kubernetes_cas, pair)
 
 
@@ -25,7 +25,7 @@ async def api_servers(settings: Settings) -> list[str]:
     with contextlib.suppress(OSError, TimeoutError):
         resolved = await asyncio.get_running_loop().getaddrinfo(host, port)
         addresses += [str(info[4][0]) for info in resolved]
-        response = await ask(host, port, admin_tls(settings), _SLICE)
+        response = await send_request(host, port, admin_tls(settings), _SLICE)
         if response.status == 200:
             addresses += [
                 address for endpoint in response.json()["endpoints"] or () for address in endpoint["addresses"]

@@ -6,7 +6,7 @@ import time
 from collections.abc import Sequence
 
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.etcd_client import EtcdError, EtcdUnreachableError, Gateway
+from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError, EtcdUnreachableError
 from talos_stacks.simulator.machine.http import Client
 from talos_stacks.simulator.machine.pki import client_context
 from talos_stacks.simulator.machine.services.endpoints import api_servers
@@ -57,16 +57,16 @@ class Etcd:
         """Whether the process is running."""
         return self.process.alive
 
-    def local(self) -> Gateway:
+    def local(self) -> EtcdClient:
         """Return a client for this member. Raises EtcdError if the service has not started."""
         return self._client_for([self._session.address])
 
-    def cluster(self) -> Gateway:
+    def cluster(self) -> EtcdClient:
         """Return a client for the running members on all control plane nodes, this one first."""
         others = [host for host in self._peer_hosts() if host != self._session.address]
         return self._client_for([self._session.address, *others] if self.process.alive else others)
 
-    def at(self, hosts: Sequence[str]) -> Gateway:
+    def at(self, hosts: Sequence[str]) -> EtcdClient:
         """Return a client that tries these hosts in order."""
         return self._client_for(hosts)
 
@@ -164,10 +164,10 @@ class Etcd:
             hosts += [host for host in await api_servers(self._session.settings) if host != self._session.address]
         return list(dict.fromkeys(hosts))
 
-    def _client_for(self, hosts: Sequence[str]) -> Gateway:
+    def _client_for(self, hosts: Sequence[str]) -> EtcdClient:
         if not self._http or not hosts:
             raise EtcdUnreachableError("etcd does not run")
-        return Gateway(hosts, self._http)
+        return EtcdClient(hosts, self._http)
 
     async def _join_or_bootstrap(self) -> dict[str, str]:
         """Join a cluster, or create one once a bootstrap is requested. Return etcd's initial cluster arguments."""

@@ -2,12 +2,12 @@
 
 from collections.abc import Callable
 
-from talos_stacks.simulator.machine.etcd_client import EtcdError, Gateway
+from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
 
 _URL_EXISTS = "Peer URLs already exists"
 
 
-async def join(client: Gateway, name: str, url: str, on_removed: Callable[[int], None]) -> int:
+async def join(client: EtcdClient, name: str, url: str, on_removed: Callable[[int], None]) -> int:
     """Add a learner at ``url`` and return its ID. Raises EtcdError, for example if there already is a learner.
 
     A member with the same name is removed first, even a healthy one, and its ID is passed to ``on_removed``.
@@ -27,7 +27,7 @@ async def join(client: Gateway, name: str, url: str, on_removed: Callable[[int],
         raise
 
 
-async def initial_cluster(client: Gateway, name: str, learner: int) -> dict[str, str]:
+async def initial_cluster(client: EtcdClient, name: str, learner: int) -> dict[str, str]:
     """Return the initial cluster arguments with which etcd starts as that learner."""
     members = await client.members()
     names = {member.id: member.name for member in members} | {learner: name}

@@ -2,8 +2,8 @@
 
 from typing import Protocol
 
-from talos_stacks.simulator.machine.etcd_client import EtcdError, Gateway
-from talos_stacks.simulator.machine.pki import Authority
+from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
+from talos_stacks.simulator.machine.pki import CertificateAuthority
 
 
 class Host(Protocol):
@@ -24,7 +24,7 @@ class Host(Protocol):
 class MembershipRecorder:
     """Records each change of a member's state once. ``members`` maps member IDs to machine names for the whole lab."""
 
-    def __init__(self, host: Host, members: dict[int, str], authority: Authority) -> None:
+    def __init__(self, host: Host, members: dict[int, str], authority: CertificateAuthority) -> None:
         """The member starts as down. ``authority`` is the etcd CA, which identifies the cluster."""
         self._host, self._members = host, members
         self.cluster = f"etcd-{authority.fingerprint[:16]}"
@@ -53,7 +53,7 @@ class MembershipRecorder:
             name = self._members.pop(member)
             self._host.record("etcd-left", cluster=self.cluster, member=name, id=f"{member:016x}")
 
-    async def check_health(self, client: Gateway) -> bool:
+    async def check_health(self, client: EtcdClient) -> bool:
         """Return whether the member has quorum, and record the cluster ID and revision when it becomes healthy."""
         try:
             header = await client.header()

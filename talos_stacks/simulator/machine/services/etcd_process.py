@@ -5,21 +5,21 @@ import shutil
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from talos_stacks.clients.talos.address_map import written
-from talos_stacks.machinery.pki import CLIENT, SERVER
+from talos_stacks.clients.talos.address_map import format_host_port
+from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.simulator.machine.child import ChildProcess
 from talos_stacks.simulator.machine.etcd_client import CLIENT_PORT, PEER_PORT
-from talos_stacks.simulator.machine.pki import Authority, Pair
+from talos_stacks.simulator.machine.pki import CertificateAuthority, CertKeyPair
 
 
 def peer_url(address: str) -> str:
     """Return the peer URL of the member at an address."""
-    return f"https://{written(address, PEER_PORT)}"
+    return f"https://{format_host_port(address, PEER_PORT)}"
 
 
 def client_url(address: str) -> str:
     """Return the client URL of the member at an address."""
-    return f"https://{written(address, CLIENT_PORT)}"
+    return f"https://{format_host_port(address, CLIENT_PORT)}"
 
 
 class EtcdProcess:
@@ -44,7 +44,7 @@ class EtcdProcess:
         """Delete the data directory."""
         shutil.rmtree(self.data, ignore_errors=True)
 
-    def write_certificates(self, authority: Authority, name: str, address: str) -> Pair:
+    def write_certificates(self, authority: CertificateAuthority, name: str, address: str) -> CertKeyPair:
         """Write the certificates that Talos issues for etcd, and return the client certificate.
 
         The peer client certificate has no IP SAN, because on loopback a connection can come from any of the addresses.
@@ -52,8 +52,8 @@ class EtcdProcess:
         shutil.rmtree(self.pki, ignore_errors=True)
         self.pki.mkdir(parents=True, mode=0o700)
         hosts = [name, "localhost", address, "127.0.0.1"]
-        server = authority.issue(name, [SERVER, CLIENT], hosts=hosts)
-        client = authority.issue("talos", [CLIENT])
+        server = authority.issue(name, [SERVER_AUTH, CLIENT_AUTH], hosts=hosts)
+        client = authority.issue("talos", [CLIENT_AUTH])
         for file, data in (
             ("ca.crt", authority.crt),
             *(("server.crt", server.crt), ("server.key", server.key)),

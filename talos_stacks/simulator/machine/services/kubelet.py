@@ -4,12 +4,12 @@ import contextlib
 import ipaddress
 from typing import Any
 
-from talos_stacks.clients.talos.address_map import written
+from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
-from talos_stacks.simulator.machine.http import Answer, ask
+from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import client_context, issued_by
 from talos_stacks.simulator.machine.settings import Settings
 
@@ -45,7 +45,7 @@ class Kubelet:
         if self.joined and _labels(before.machine) != _labels(self._session.settings.machine):
             await self._put_node()
 
-    async def _put_node(self) -> tuple[str, Answer]:
+    async def _put_node(self) -> tuple[str, Response]:
         """Write the Node until an API server accepts it. Return that server and its answer."""
         session = self._session
         context = client_context(session.settings.accepted_kubernetes_cas)
@@ -54,9 +54,11 @@ class Kubelet:
             for host, port in servers(session):
                 with contextlib.suppress(OSError, TimeoutError):
                     path = f"/api/v1/nodes/{session.hostname}"
-                    response = await ask(host, port, context, path, method="PUT", body=node(session), headers=headers)
+                    response = await send_request(
+                        host, port, context, path, method="PUT", body=node(session), headers=headers
+                    )
                     if response.status == 200:
-                        return written(host, port), response
+                        return format_host_port(host, port), response
             await session.clock.sleep(
                 durations.RETRY, at_least=max(0.2, len(session.simulation.machines) / _RETRIES_PER_SECOND)
             )

@@ -7,7 +7,7 @@ from talos_stacks.simulator.machine.services.registry import ServiceContext, ser
 BOOTING, RUNNING = "booting", "running"
 
 
-def unmet(session: ServiceContext) -> tuple[tuple[str, str], ...]:
+def unmet_conditions(session: ServiceContext) -> tuple[tuple[str, str], ...]:
     """Return the unmet conditions as (name, reason). Talos checks them only in the booting and running stages."""
     return tuple(_unmet(session)) if session.stage in (BOOTING, RUNNING) else ()
 

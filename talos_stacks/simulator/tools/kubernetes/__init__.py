@@ -10,8 +10,8 @@ from collections.abc import Callable, Sequence
 from functools import lru_cache
 from pathlib import Path
 
-from talos_stacks.pulumi_cli.tools import cache, output_of, release_folders
-from talos_stacks.pulumi_cli.tools.build import Plan, ToolError, build
+from talos_stacks.pulumi_cli.tools import cache_folder, release_folders, version_output
+from talos_stacks.pulumi_cli.tools.build import BuildPlan, ToolError, build
 from talos_stacks.versions import Contract, Version, read_version
 
 PROGRAMS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -24,7 +24,7 @@ MINORS = tuple(sorted((Contract(*map(int, path.name[1:].split("."))) for path in
 """The available minor versions, newest first."""
 
 
-def version(minor: Contract) -> str:
+def pinned_version(minor: Contract) -> str:
     """Return the pinned release of a minor version, such as v1.35.4."""
     match = re.search(r"k8s\.io/kubernetes (v\S+)", (_folder(minor) / "go.mod").read_text())
     assert match  # noqa: S101 - our own file
@@ -39,23 +39,23 @@ def version_in(folder: Path) -> str:
     raise ToolError(f"{server} does not print its version; remove it, and `make kubernetes` builds another")
 
 
-def nearest(requested: Contract) -> Contract:
+def nearest_minor(requested: Contract) -> Contract:
     """Return the newest available minor version that is not newer than ``requested``, or else the oldest."""
     return next((minor for minor in MINORS if minor <= requested), MINORS[-1])
 
 
-def programs(minor: Contract, report: Callable[[str], None], *extra: str) -> Path:
+def ensure_programs(minor: Contract, report: Callable[[str], None], *extra: str) -> Path:
     """Return the folder with the control plane binaries and ``extra``, building missing ones. Raises ToolError."""
     if existing := find_release(minor, (*PROGRAMS, *extra)):
         return existing
-    release, folder = version(minor), home(minor)
+    release, folder = pinned_version(minor), build_folder(minor)
     flags = {"gitVersion": release, "gitMajor": str(minor.major), "gitMinor": str(minor.minor)}
     linker = " ".join(["-s -w", *(f"-X {_VERSION}.{name}={value}" for name, value in flags.items())])
     for name in (*PROGRAMS, *extra):
         if not (folder / name).exists():
             package = f"k8s.io/kubernetes/cmd/{name}"
             reason = f"no folder on PATH has {', '.join((*PROGRAMS, *extra))} of Kubernetes {minor}"
-            build(Plan(_folder(minor), package, folder / name, linker, "three minutes", reason), report)
+            build(BuildPlan(_folder(minor), package, folder / name, linker, "three minutes", reason), report)
     return folder
 
 
@@ -69,23 +69,23 @@ def find_release(minor: Contract, names: Sequence[str]) -> Path | None:
     return None
 
 
-def home(minor: Contract) -> Path:
+def build_folder(minor: Contract) -> Path:
     """Return the build folder of a minor version."""
-    return cache() / f"{_NAME}{version(minor)[1:]}"
+    return cache_folder() / f"{_NAME}{pinned_version(minor)[1:]}"
 
 
-def built(requested: str) -> Path | None:
+def find_programs(requested: str) -> Path | None:
     """Return the folder with the binaries for a version such as v1.35.4 without building them, or None."""
     parsed = read_version(requested)
-    minor = nearest(parsed.contract) if parsed else MINORS[0]
-    is_built = all((home(minor) / name).exists() for name in PROGRAMS)
-    return find_release(minor, PROGRAMS) or (home(minor) if is_built else None)
+    minor = nearest_minor(parsed.contract) if parsed else MINORS[0]
+    is_built = all((build_folder(minor) / name).exists() for name in PROGRAMS)
+    return find_release(minor, PROGRAMS) or (build_folder(minor) if is_built else None)
 
 
 @lru_cache
 def _reported_version(program: Path) -> Version | None:
     arguments = ("version", "--output", "short") if program.name == KUBEADM else ("--version",)
-    match = re.search(r"v\d+\.\d+\.\d+", output_of(program, arguments) or "")
+    match = re.search(r"v\d+\.\d+\.\d+", version_output(program, arguments) or "")
     return read_version(match[0]) if match else None
 
 

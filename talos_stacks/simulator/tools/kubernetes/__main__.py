@@ -4,7 +4,7 @@ import sys
 from functools import partial
 
 from talos_stacks.pulumi_cli.tools import ToolError
-from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, programs
+from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, ensure_programs
 
 
 def main(names: list[str]) -> int:
@@ -15,7 +15,7 @@ def main(names: list[str]) -> int:
             sys.stderr.write(f"the lab has no Kubernetes {name}; choose from {', '.join(minors)}\n")
             return 2
         try:
-            sys.stdout.write(f"{programs(minors[name], partial(print, file=sys.stderr), KUBEADM)}\n")
+            sys.stdout.write(f"{ensure_programs(minors[name], partial(print, file=sys.stderr), KUBEADM)}\n")
         except ToolError as error:
             sys.stderr.write(f"{error}\n")
             return 1

@@ -2,10 +2,10 @@
 
 from pydantic import Field, ValidationInfo, field_validator
 
-from talos_stacks.findings import near
+from talos_stacks.findings import did_you_mean
 from talos_stacks.topology.disk import Disk, DiskValue
 from talos_stacks.topology.link import Link
-from talos_stacks.topology.model import refuse, skip
+from talos_stacks.topology.model import reject, skip
 from talos_stacks.topology.node import Node
 from talos_stacks.topology.types import Name
 
@@ -44,6 +44,6 @@ class BareMetalNode(Node):
             skip()
         disks = info.data["disks"]
         if raw not in disks:
-            cure = f"add it to disks{near(raw, disks)}, or use a disk selector"
-            refuse("is not in this node's disks", cure, also=("disks", raw))
+            hint = f"add it to disks{did_you_mean(raw, disks)}, or use a disk selector"
+            reject("is not in this node's disks", hint, also=("disks", raw))
         return disks[raw]

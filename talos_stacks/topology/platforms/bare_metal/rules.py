@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import NOTHING, Finding, Path, near
-from talos_stacks.topology.disk import Disk, same_disk
+from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean
+from talos_stacks.topology.disk import Disk, is_same_disk
 from talos_stacks.topology.platforms.bare_metal.node import BareMetalNode
 from talos_stacks.topology.platforms.bare_metal.settings import BareMetalSettings
 from talos_stacks.topology.topology import Topology
@@ -27,14 +27,14 @@ def check_interface_with_link(topology: Topology) -> Iterator[Finding]:
     """Reject an interface name where a link already defines the node's connection."""
     linked = [topology.platform.link_of(node) for node in topology.nodes]
     if topology.network.interface is not None and any(linked):
-        cure = "remove it, and set link on each node that differs"
+        hint = "remove it, and set link on each node that differs"
         message = "conflicts with platform.link or a node's link"
-        yield Finding.at(("network", "interface"), topology.network.interface, message, cure)
+        yield Finding.at(("network", "interface"), topology.network.interface, message, hint)
     for index, (node, link) in enumerate(zip(topology.nodes, linked, strict=True)):
         if node.interface is not None and link is not None:
             message = f"conflicts with the link {link.name}, which holds the address of {node.name}"
-            cure = f"remove it, or set link: {{ name: {node.interface} }}"
-            yield Finding.at(("nodes", index, "interface"), node.interface, message, cure)
+            hint = f"remove it, or set link: {{ name: {node.interface} }}"
+            yield Finding.at(("nodes", index, "interface"), node.interface, message, hint)
 
 
 def check_duplicate_disks(topology: Topology) -> Iterator[Finding]:
@@ -44,7 +44,7 @@ def check_duplicate_disks(topology: Topology) -> Iterator[Finding]:
             disks = list(node.disks.items())
             for position, (name, disk) in enumerate(disks):
                 for other, earlier in disks[:position]:
-                    if same_disk(disk, earlier):
+                    if is_same_disk(disk, earlier):
                         yield Finding.at(
                             ("nodes", index, "disks", name),
                             disk.identity,
@@ -63,8 +63,8 @@ def check_shared_wwids(topology: Topology) -> Iterator[Finding]:
             for place, disk in disks.items():
                 if disk.wwid and owners.setdefault(disk.wwid, node.name) != node.name:
                     message = f"is also the WWID of a disk on {owners[disk.wwid]}"
-                    cure = f"use the WWID that talosctl get disks shows for {node.name}"
-                    yield Finding.at(("nodes", index, *place), disk.wwid, message, cure)
+                    hint = f"use the WWID that talosctl get disks shows for {node.name}"
+                    yield Finding.at(("nodes", index, *place), disk.wwid, message, hint)
 
 
 def check_volume_disks(topology: Topology) -> Iterator[Finding]:
@@ -77,10 +77,10 @@ def check_volume_disks(topology: Topology) -> Iterator[Finding]:
         for name, volume in topology.platform.volumes.items():
             disk = node.disks.get(volume.disk)
             if disk is None:
-                cure = f"add it to the node's disks{near(volume.disk, node.disks)}"
+                hint = f"add it to the node's disks{did_you_mean(volume.disk, node.disks)}"
                 message = f"{node.name} has no disk {volume.disk}, which volume {name} needs"
                 also = (("nodes", index, "disks", volume.disk),)
-                yield Finding.at(("nodes", index, "disks"), NOTHING, message, cure, also)
-            elif same_disk(disk, node.install_disk):
+                yield Finding.at(("nodes", index, "disks"), NOTHING, message, hint, also)
+            elif is_same_disk(disk, node.install_disk):
                 message = f"is both the install disk of {node.name} and the disk of volume {name}"
                 yield Finding.at(("nodes", index, "disks", volume.disk), disk.identity, message, "use another disk")

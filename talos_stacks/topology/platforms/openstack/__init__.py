@@ -33,5 +33,5 @@ PLATFORM = PlatformKind(
         Rule(rules.check_volume_sizes),
     ),
     secrets=("openstackSecret",),
-    claims=rules.taken,
+    claims=rules.exclusive_resources,
 )

@@ -6,14 +6,14 @@ from pydantic import Field
 
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.node import Node
-from talos_stacks.topology.types import OpenStackId, Text, Whole
+from talos_stacks.topology.types import Integer, OpenStackId, Text
 from talos_stacks.topology.volume import VolumeName
 
 
 class BootVolume(Model):
     """A boot volume, for flavors that have no disk or whose disk is lost with the host."""
 
-    size: Annotated[Whole, Field(ge=10)] = Field(examples=[40])
+    size: Annotated[Integer, Field(ge=10)] = Field(examples=[40])
     """The volume size in GiB. Talos needs at least 10."""
     type: Text | None = None
     """The volume type. Defaults to the cloud's default type."""
@@ -22,7 +22,7 @@ class BootVolume(Model):
 class DataVolume(Model):
     """A data volume with a filesystem, mounted at /var/mnt/<name>. Talos identifies it by its size."""
 
-    size: Annotated[Whole, Field(ge=1)] = Field(examples=[100])
+    size: Annotated[Integer, Field(ge=1)] = Field(examples=[100])
     """The volume size in GiB, which must differ from the node's other volumes. It can be increased later."""
     type: Text | None = None
     """The volume type. Defaults to the cloud's default type."""

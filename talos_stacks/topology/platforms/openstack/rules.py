@@ -22,13 +22,13 @@ def _nodes(topology: Topology) -> Iterator[tuple[int, OpenStackNode]]:
     return ((index, node) for index, node in enumerate(topology.nodes) if isinstance(node, OpenStackNode))
 
 
-def balanced(topology: Topology) -> list[AnyAddress]:
+def load_balancer_addresses(topology: Topology) -> list[AnyAddress]:
     """Return the load balancer addresses that are in the servers' subnet."""
     nodes = topology.network.nodes
     return [address for address in topology.api_server.load_balancers if any(address in network for network in nodes)]
 
 
-def taken(topology: Topology) -> Mapping[str, Sequence[str]]:
+def exclusive_resources(topology: Topology) -> Mapping[str, Sequence[str]]:
     """Return the ports and floating IP that the stack uses exclusively."""
     floating = _settings(topology).floating_address
     return {
@@ -42,8 +42,8 @@ def check_credentials(topology: Topology) -> Iterator[Finding]:
     """Require exactly one of an application credential and a user."""
     settings = _settings(topology)
     if settings.application_credential is None and settings.user is None:
-        cure = "set an application credential ID, or set platform.user"
-        yield Finding.at(("platform", "applicationCredential"), NOTHING, "is missing, and so is platform.user", cure)
+        hint = "set an application credential ID, or set platform.user"
+        yield Finding.at(("platform", "applicationCredential"), NOTHING, "is missing, and so is platform.user", hint)
     elif settings.application_credential is not None and settings.user is not None:
         message = "conflicts with platform.applicationCredential"
         yield Finding.at(("platform", "user"), NOTHING, message, "remove one of them")
@@ -53,28 +53,28 @@ def check_adopted_servers(topology: Topology) -> Iterator[Finding]:
     """Require an imported server to name its existing port and volumes, because new ones would be attached."""
     for index, node in _nodes(topology):
         if node.adopt and node.port is None:
-            cure = "set it to the port that `openstack port list --server ID` shows"
-            yield Finding.at(("nodes", index, "port"), NOTHING, f"is required to adopt {node.name}", cure)
+            hint = "set it to the port that `openstack port list --server ID` shows"
+            yield Finding.at(("nodes", index, "port"), NOTHING, f"is required to adopt {node.name}", hint)
         for name, volume in node.volumes.items():
             if node.adopt and volume.adopt is None:
                 message = f"is required to adopt {node.name} unchanged, or a new volume would be attached"
-                cure = "set the existing volume's ID (`openstack server volume list ID`), or add the volume later"
-                yield Finding.at(("nodes", index, "volumes", name, "adopt"), NOTHING, message, cure)
+                hint = "set the existing volume's ID (`openstack server volume list ID`), or add the volume later"
+                yield Finding.at(("nodes", index, "volumes", name, "adopt"), NOTHING, message, hint)
 
 
 def check_single_subnet(topology: Topology) -> Iterator[Finding]:
     """Require all servers to be in one subnet per IP family."""
-    cure = "put all servers in one subnet, which can span availability zones"
+    hint = "put all servers in one subnet, which can span availability zones"
     for family in (4, 6):
         count = sum(network.version == family for network in topology.network.nodes)
         if count > 1:
             message = f"has {count} IPv{family} networks, but all servers are created in one subnet"
-            yield Finding.at(("network", "nodes"), NOTHING, message, cure)
+            yield Finding.at(("network", "nodes"), NOTHING, message, hint)
     for name, zone in topology.zones.items():
         for network in zone.networks:
             if network not in topology.network.nodes:
                 message = f"is a separate subnet for {name}, but all servers are created in one subnet"
-                yield Finding.at(("zones", name, "network"), network, message, cure)
+                yield Finding.at(("zones", name, "network"), network, message, hint)
 
 
 def check_ipv4_first(topology: Topology) -> Iterator[Finding]:
@@ -110,8 +110,8 @@ def check_new_subnet_size(topology: Topology) -> Iterator[Finding]:
 def check_subnet_gateway(topology: Topology) -> Iterator[Finding]:
     """Require a gateway, because the machine config defines the whole interface, including the default route."""
     if any(topology.site_of(node).gateway is None for node in topology.nodes):
-        cure = "set the subnet's gateway, such as 10.0.0.1"
-        yield Finding.at(("network", "gateway"), NOTHING, "is required for the servers' default route", cure)
+        hint = "set the subnet's gateway, such as 10.0.0.1"
+        yield Finding.at(("network", "gateway"), NOTHING, "is required for the servers' default route", hint)
 
 
 def check_ipv6_gateway(topology: Topology) -> Iterator[Finding]:
@@ -137,7 +137,7 @@ def check_external_network(topology: Topology) -> Iterator[Finding]:
 
 def check_load_balancer_address(topology: Topology) -> Iterator[Finding]:
     """Require one address for a new load balancer, because the API server certificate needs it in advance."""
-    count = len(balanced(topology))
+    count = len(load_balancer_addresses(topology))
     if _settings(topology).load_balancer and count != 1:
         message = f"has {count or 'no'} addresses in network.nodes, but platform.loadBalancer needs exactly one"
         yield Finding.at(("apiServer", "loadBalancers"), NOTHING, message, "list one free address")
@@ -167,8 +167,8 @@ def check_kubeadm_network(topology: Topology) -> Iterator[Finding]:
     for index, machine in enumerate(old):
         if any(machine.address in network for network in topology.network.nodes):
             message = f"is required because {machine.name} ({machine.address}) is in an existing network"
-            cure = "set the IDs of that network and its subnet"
-            yield Finding.at(("platform", "network"), NOTHING, message, cure, also=(machine_address_path(index),))
+            hint = "set the IDs of that network and its subnet"
+            yield Finding.at(("platform", "network"), NOTHING, message, hint, also=(machine_address_path(index),))
             return
 
 

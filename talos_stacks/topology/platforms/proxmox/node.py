@@ -5,10 +5,10 @@ from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field
 
-from talos_stacks.findings import near
-from talos_stacks.topology.model import Model, refuse
+from talos_stacks.findings import did_you_mean
+from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.node import Node
-from talos_stacks.topology.types import Flag, Interface, Mac, Text, Whole, matching, text, typed
+from talos_stacks.topology.types import Flag, Integer, Interface, Mac, Text, matching, text, typed
 from talos_stacks.topology.volume import VolumeName
 
 # CPU types below x86-64-v2. Talos checks for that level at boot and halts without it.
@@ -43,10 +43,10 @@ def parse_cpu(raw: object) -> str:
     """Parse a Proxmox VE CPU type that Talos can boot on."""
     cpu = text(raw, "a CPU type")
     if cpu in _OLD_CPUS:
-        refuse("cannot boot Talos, which requires x86-64-v2", "use x86-64-v2-AES or host")
+        reject("cannot boot Talos, which requires x86-64-v2", "use x86-64-v2-AES or host")
     if cpu not in _CPUS and not re.fullmatch(_CUSTOM_CPU, cpu):
-        cure = f"use x86-64-v2-AES, host, or custom-NAME for your own model{near(cpu, _CPUS)}"
-        refuse("is not a Proxmox VE CPU type", cure)
+        hint = f"use x86-64-v2-AES, host, or custom-NAME for your own model{did_you_mean(cpu, _CPUS)}"
+        reject("is not a Proxmox VE CPU type", hint)
     return cpu
 
 
@@ -54,7 +54,7 @@ def parse_mapping(raw: object) -> str:
     """Parse a PCI resource mapping name. Reject a raw PCI address, which an API token may not use."""
     name = text(raw, "a resource mapping name")
     if re.fullmatch(r"([0-9a-fA-F]{4}:)?[0-9a-fA-F]{2}:[0-9a-fA-F]{2}(\.[0-9a-fA-F])?", name):
-        refuse(
+        reject(
             "is a raw PCI address, which Proxmox accepts only with the root password, not with an API token",
             "create a resource mapping in Proxmox (Datacenter > Resource Mappings), list it in platform.pciMappings "
             "and use its name here",
@@ -63,7 +63,7 @@ def parse_mapping(raw: object) -> str:
 
 
 Cpu = Annotated[str, *typed(parse_cpu, "x86-64-v2-AES", anyOf=[{"enum": list(_CPUS)}, {"pattern": f"^{_CUSTOM_CPU}$"}])]
-Vlan = Annotated[Whole, Field(ge=1, le=4094)]
+Vlan = Annotated[Integer, Field(ge=1, le=4094)]
 Mapping = Annotated[str, *typed(parse_mapping, "", _MAPPING)]
 Slot = Annotated[
     str,
@@ -100,9 +100,9 @@ def _with_slots(devices: tuple[PciDevice, ...]) -> tuple[PciDevice, ...]:
 class DataDisk(Model):
     """A data disk, mounted at /var/mnt/<name>. Talos identifies it by a serial number derived from its name."""
 
-    slot: Annotated[Whole, Field(ge=1, le=30)] = Field(examples=[1])
+    slot: Annotated[Integer, Field(ge=1, le=30)] = Field(examples=[1])
     """The disk's SCSI slot, which stays the same when other disks are removed. The system disk uses slot 0."""
-    size: Annotated[Whole, Field(ge=1)] = Field(examples=[100])
+    size: Annotated[Integer, Field(ge=1)] = Field(examples=[100])
     """The disk size in GiB. It can be increased later."""
     datastore: Text | None = None
     """The datastore for the disk. Defaults to `platform.datastore`."""
@@ -129,13 +129,13 @@ def serial_of(name: str) -> str:
 class ProxmoxNode(Node):
     """A Proxmox VE virtual machine."""
 
-    cores: Annotated[Whole, Field(ge=1, le=2304)] = Field(examples=[4])
+    cores: Annotated[Integer, Field(ge=1, le=2304)] = Field(examples=[4])
     """The number of CPU cores. Talos needs at least 2 on a control plane node."""
-    memory: Annotated[Whole, Field(ge=1024)] = Field(examples=[8192])
+    memory: Annotated[Integer, Field(ge=1024)] = Field(examples=[8192])
     """The fixed memory size in MiB. Talos needs at least 2048 on a control plane node, and 1024 on a worker."""
-    disk_size: Annotated[Whole, Field(ge=10)] = 32
+    disk_size: Annotated[Integer, Field(ge=10)] = 32
     """The system disk size in GiB. Talos needs at least 10, and the disk can only grow."""
-    vm_id: Annotated[Whole, Field(ge=100, le=999_999_999)] = Field(default_factory=_last_octet)
+    vm_id: Annotated[Integer, Field(ge=100, le=999_999_999)] = Field(default_factory=_last_octet)
     """The VM ID, at least 100. Defaults to the last octet of the node's address."""
     host: Text | None = None
     """The Proxmox host to create the VM on. Defaults to `platform.host`; changing it does not move an existing VM."""

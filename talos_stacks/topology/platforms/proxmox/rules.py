@@ -4,7 +4,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
-from talos_stacks.findings import NOTHING, Finding, Path, join_names, near
+from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
 from talos_stacks.topology.platforms.proxmox.node import ProxmoxNode, serial_of
 from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings
 from talos_stacks.topology.quorum import Loss
@@ -35,8 +35,8 @@ def check_static_gateway(topology: Topology) -> Iterator[Finding]:
     """
     is_static_ipv4 = topology.family == 4 and not topology.platform.leases
     if is_static_ipv4 and any(topology.site_of(node).gateway is None for node in topology.nodes):
-        cure = "set the node network's gateway, such as 192.168.1.1"
-        yield Finding.at(("network", "gateway"), NOTHING, "is required for the VMs' static addresses", cure)
+        hint = "set the node network's gateway, such as 192.168.1.1"
+        yield Finding.at(("network", "gateway"), NOTHING, "is required for the VMs' static addresses", hint)
 
 
 def check_dhcp_macs(topology: Topology) -> Iterator[Finding]:
@@ -44,8 +44,8 @@ def check_dhcp_macs(topology: Topology) -> Iterator[Finding]:
     missing = [node.name for _, node in _nodes(topology) if node.mac is None]
     if topology.platform.leases and missing:
         message = f"requires a mac on every node, and it is missing on {join_names(missing)}"
-        cure = "set each node's mac to the one in its DHCP reservation"
-        yield Finding.at(("platform", "dhcp"), True, message, cure)
+        hint = "set each node's mac to the one in its DHCP reservation"
+        yield Finding.at(("platform", "dhcp"), True, message, hint)
 
 
 def check_gateway_with_dhcp(topology: Topology) -> Iterator[Finding]:
@@ -90,9 +90,9 @@ def check_shared_datastores(topology: Topology) -> Iterator[Finding]:
         used = dict.fromkeys((settings.image_datastore, settings.datastore))
         for index, name in enumerate(settings.shared_datastores):
             if name not in used:
-                cure = f"use {' or '.join(used)}, or remove it{near(name, used)}"
+                hint = f"use {' or '.join(used)}, or remove it{did_you_mean(name, used)}"
                 message = "is neither imageDatastore nor datastore"
-                yield Finding.at(("platform", "sharedDatastores", index), name, message, cure)
+                yield Finding.at(("platform", "sharedDatastores", index), name, message, hint)
 
 
 def check_vm_ids(topology: Topology) -> Iterator[Finding]:
@@ -103,12 +103,12 @@ def check_vm_ids(topology: Topology) -> Iterator[Finding]:
         if node.vm_id < 100:
             message = f"is the last octet of {node.address}, but Proxmox VM IDs start at 100"
             alternative = ", or use an address that ends in 100 or more" if node.address.version == 4 else ""
-            cure = f"set vmId on the node{alternative}"
-            yield Finding.at(loc, node.vm_id, message, cure, also=(("nodes", index, "address"),))
+            hint = f"set vmId on the node{alternative}"
+            yield Finding.at(loc, node.vm_id, message, hint, also=(("nodes", index, "address"),))
         elif node.vm_id in owners:
-            cure = "give each node its own vmId (the default is the last octet of its address)"
+            hint = "give each node its own vmId (the default is the last octet of its address)"
             depends_on = () if "vm_id" in node.model_fields_set else (("nodes", index, "address"),)
-            yield Finding.at(loc, node.vm_id, f"is also the VM ID of {owners[node.vm_id]}", cure, also=depends_on)
+            yield Finding.at(loc, node.vm_id, f"is also the VM ID of {owners[node.vm_id]}", hint, also=depends_on)
         owners.setdefault(node.vm_id, node.name)
 
 
@@ -116,13 +116,13 @@ def check_control_plane_resources(topology: Topology) -> Iterator[Finding]:
     """Require enough memory and cores on control plane nodes for etcd and the API server."""
     for index, node in _nodes(topology):
         if node.is_controlplane and node.memory < _CONTROLPLANE_MEMORY:
-            cure = f"give {node.name} at least {_CONTROLPLANE_MEMORY}"
+            hint = f"give {node.name} at least {_CONTROLPLANE_MEMORY}"
             message = "MiB is not enough for a control plane node"
-            yield Finding.at(("nodes", index, "memory"), node.memory, message, cure)
+            yield Finding.at(("nodes", index, "memory"), node.memory, message, hint)
         if node.is_controlplane and node.cores < _CONTROLPLANE_CORES:
-            cure = f"give {node.name} at least {_CONTROLPLANE_CORES}"
+            hint = f"give {node.name} at least {_CONTROLPLANE_CORES}"
             message = "core is not enough for a control plane node"
-            yield Finding.at(("nodes", index, "cores"), node.cores, message, cure)
+            yield Finding.at(("nodes", index, "cores"), node.cores, message, hint)
 
 
 def check_host_quorum(topology: Topology) -> Iterator[Finding]:
@@ -139,8 +139,8 @@ def check_host_quorum(topology: Topology) -> Iterator[Finding]:
             )
             path: Path = ("nodes", index, "host") if node.host else ("platform", "host")
             limit = total - loss.majority
-            cure = f"put at most {limit} on each host, which requires {-(-total // limit)} hosts"
-            yield Finding.at(path, host, loss.words("control plane nodes"), cure)
+            hint = f"put at most {limit} on each host, which requires {-(-total // limit)} hosts"
+            yield Finding.at(path, host, loss.words("control plane nodes"), hint)
 
 
 def check_mappings_declared(topology: Topology) -> Iterator[Finding]:
@@ -149,9 +149,9 @@ def check_mappings_declared(topology: Topology) -> Iterator[Finding]:
     for index, node in _nodes(topology):
         for position, device in enumerate(node.pci):
             if device.mapping not in declared:
-                cure = f"add it to platform.pciMappings{near(device.mapping, declared)}"
+                hint = f"add it to platform.pciMappings{did_you_mean(device.mapping, declared)}"
                 yield Finding.at(
-                    ("nodes", index, "pci", position, "mapping"), device.mapping, "is not a declared mapping", cure
+                    ("nodes", index, "pci", position, "mapping"), device.mapping, "is not a declared mapping", hint
                 )
 
 
@@ -162,8 +162,8 @@ def check_unused_mappings(topology: Topology) -> Iterator[Finding]:
     for index, mapping in enumerate(declared):
         if mapping not in used:
             message = "has no effect, because no node uses this mapping"
-            cure = "use it in a node's pci list, or remove it"
-            yield Finding.at(("platform", "pciMappings", index), mapping, message, cure)
+            hint = "use it in a node's pci list, or remove it"
+            yield Finding.at(("platform", "pciMappings", index), mapping, message, hint)
 
 
 def check_unique_pci_slots(topology: Topology) -> Iterator[Finding]:
@@ -172,9 +172,9 @@ def check_unique_pci_slots(topology: Topology) -> Iterator[Finding]:
         slots = [device.device for device in node.pci]
         for position, slot in enumerate(slots):
             if slot in slots[:position]:
-                cure = "give each device its own slot, or remove the device key from all of them"
+                hint = "give each device its own slot, or remove the device key from all of them"
                 message = f"is also the slot of nodes[{index}].pci[{slots.index(slot)}]"
-                yield Finding.at(("nodes", index, "pci", position, "device"), slot, message, cure)
+                yield Finding.at(("nodes", index, "pci", position, "device"), slot, message, hint)
 
 
 def check_unique_macs(topology: Topology) -> Iterator[Finding]:
@@ -188,8 +188,8 @@ def check_unique_macs(topology: Topology) -> Iterator[Finding]:
         )
         for path, mac in (*own, *others):
             if mac and (other := owners.get(mac.upper())):
-                cure = "give each interface its own MAC address, or let Proxmox VE generate one"
-                yield Finding.at(path, mac, f"is also a MAC address of {other}", cure)
+                hint = "give each interface its own MAC address, or let Proxmox VE generate one"
+                yield Finding.at(path, mac, f"is also a MAC address of {other}", hint)
             elif mac:
                 owners[mac.upper()] = node.name
 
@@ -210,8 +210,8 @@ def check_secure_boot_keys(topology: Topology) -> Iterator[Finding]:
         talos = topology.talos_in(image)
         if image.secure_boot and name in used and talos.minor < _KEY_ENROLLMENT_SINCE:
             message = f"has no effect on VMs created with Talos {talos}, whose disk images do not enroll keys"
-            cure = f"create them with Talos v1.{_KEY_ENROLLMENT_SINCE}.0 or later, or enroll the keys in each VM"
-            yield Finding.at(("images", name, "secureBoot"), True, message, cure)
+            hint = f"create them with Talos v1.{_KEY_ENROLLMENT_SINCE}.0 or later, or enroll the keys in each VM"
+            yield Finding.at(("images", name, "secureBoot"), True, message, hint)
 
 
 def check_volume_slots_and_serials(topology: Topology) -> Iterator[Finding]:

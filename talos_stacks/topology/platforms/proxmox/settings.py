@@ -6,7 +6,7 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import AfterValidator, Field
 
 from talos_stacks.topology.disk import Disk
-from talos_stacks.topology.model import refuse
+from talos_stacks.topology.model import reject
 from talos_stacks.topology.node import Node, Platform
 from talos_stacks.topology.platforms.proxmox.node import Cpu, Mapping, ProxmoxNode, Vlan, serial_of
 from talos_stacks.topology.types import Flag, Https, Interface, Text, distinct, text, typed
@@ -17,9 +17,9 @@ def parse_image_format(raw: object) -> str:
     """Parse a disk image format that Proxmox can import directly."""
     image_format = text(raw, "an image format")
     if image_format.endswith(".xz"):
-        refuse("is compressed, and Proxmox cannot unpack it", "use qcow2 or raw; the Image Factory has both")
+        reject("is compressed, and Proxmox cannot unpack it", "use qcow2 or raw; the Image Factory has both")
     if image_format not in ("qcow2", "raw"):
-        refuse("is not an image format that Proxmox can import", "use qcow2 or raw")
+        reject("is not an image format that Proxmox can import", "use qcow2 or raw")
     return image_format
 
 

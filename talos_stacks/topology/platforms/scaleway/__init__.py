@@ -33,5 +33,5 @@ PLATFORM = PlatformKind(
     ),
     secrets=("scalewayAccessKey", "scalewaySecretKey"),
     cluster_secrets=("scalewayClusterAccessKey", "scalewayClusterSecretKey"),
-    claims=rules.taken,
+    claims=rules.exclusive_resources,
 )

@@ -6,7 +6,7 @@ from pydantic import Field
 
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.node import Node
-from talos_stacks.topology.types import Text, Whole, matching, typed
+from talos_stacks.topology.types import Integer, Text, matching, typed
 from talos_stacks.topology.volume import VolumeName
 
 _ID = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
@@ -18,7 +18,7 @@ Id = Annotated[str, *typed(matching(_ID, "a Scaleway ID", _ID_HINT), "6f2c1d7e-5
 class RootVolume(Model):
     """The volume that an Instance boots from."""
 
-    size: Annotated[Whole, Field(ge=10)] = Field(examples=[20])
+    size: Annotated[Integer, Field(ge=10)] = Field(examples=[20])
     """The volume size in GB. Talos needs at least 10."""
     type: Literal["sbs_volume", "l_ssd"] = "sbs_volume"
     """The storage type: sbs_volume (block storage) or l_ssd (a local disk, on Instance types that have one)."""
@@ -27,7 +27,7 @@ class RootVolume(Model):
 class BlockVolume(Model):
     """A block storage volume. Talos identifies it by its size."""
 
-    size: Annotated[Whole, Field(ge=5)] = Field(examples=[100])
+    size: Annotated[Integer, Field(ge=5)] = Field(examples=[100])
     """The volume size in GB, which must differ from the node's other block volumes. It can only grow."""
     iops: Literal[5000, 15000] = 5000
     """The volume's I/O operations per second."""

@@ -6,7 +6,7 @@ from ipaddress import IPv4Address, IPv4Network
 from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.topology.platforms.scaleway.node import ScalewayNode
 from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings
-from talos_stacks.topology.port_forwards import ways
+from talos_stacks.topology.port_forwards import forwarded_addresses
 from talos_stacks.topology.topology import Topology
 
 _RESERVED_PER_END = 2
@@ -22,17 +22,17 @@ def _nodes(topology: Topology) -> Iterator[tuple[int, ScalewayNode]]:
     return ((index, node) for index, node in enumerate(topology.nodes) if isinstance(node, ScalewayNode))
 
 
-def balanced(topology: Topology) -> list[IPv4Address]:
+def load_balancer_addresses(topology: Topology) -> list[IPv4Address]:
     """Return the load balancer addresses that are in the private network."""
     addresses = (address for address in topology.api_server.load_balancers if isinstance(address, IPv4Address))
     return [address for address in addresses if topology.network.network_of(address)]
 
 
-def taken(topology: Topology) -> Mapping[str, Sequence[str]]:
+def exclusive_resources(topology: Topology) -> Mapping[str, Sequence[str]]:
     """Return the public address, gateway ports and bucket that the stack uses exclusively."""
     settings = _settings(topology)
     return {
-        "platform.talosApi.open": list(ways(topology).values()),
+        "platform.talosApi.open": list(forwarded_addresses(topology).values()),
         "platform.gateway.ip": [settings.gateway.ip] if settings.gateway.ip else [],
         "platform.imageBucket": [settings.bucket_of(topology.name)],
     }
@@ -42,8 +42,8 @@ def check_no_vip(topology: Topology) -> Iterator[Finding]:
     """Reject a VIP. A private network delivers only to addresses from its own DHCP, and limits gratuitous ARP."""
     if topology.network.vip:
         message = "cannot fail over on Scaleway, where a private network binds each address to one Instance"
-        cure = "move the address to apiServer.loadBalancers and endpoint, and set platform.loadBalancer: LB-S"
-        yield Finding.at(("network", "vip"), topology.network.vip, message, cure)
+        hint = "move the address to apiServer.loadBalancers and endpoint, and set platform.loadBalancer: LB-S"
+        yield Finding.at(("network", "vip"), topology.network.vip, message, hint)
 
 
 def check_adopted_instances(topology: Topology) -> Iterator[Finding]:
@@ -52,27 +52,27 @@ def check_adopted_instances(topology: Topology) -> Iterator[Finding]:
     for index, node in _nodes(topology):
         if node.adopt and settings.makes_a_network:
             message = f"is required to adopt {node.name}, which is in an existing network"
-            cure = "set it to that network, or set platform.foundation to the network's foundation"
-            yield Finding.at(("platform", "privateNetwork"), NOTHING, message, cure)
+            hint = "set it to that network, or set platform.foundation to the network's foundation"
+            yield Finding.at(("platform", "privateNetwork"), NOTHING, message, hint)
         volumes = [(("volumes", name), volume) for name, volume in node.volumes.items()]
         for place, volume in [(("ephemeral",), node.ephemeral), *volumes]:
             if node.adopt and volume and volume.adopt is None:
                 message = f"is required to adopt {node.name} unchanged, or a new volume would be attached"
-                cure = "set the existing volume's ID (`scw block volume list`), or add the volume later"
-                yield Finding.at(("nodes", index, *place, "adopt"), NOTHING, message, cure)
+                hint = "set the existing volume's ID (`scw block volume list`), or add the volume later"
+                yield Finding.at(("nodes", index, *place, "adopt"), NOTHING, message, hint)
 
 
 def check_single_network(topology: Topology) -> Iterator[Finding]:
     """Require all Instances to be in one private network."""
-    cure = "put all Instances in one network"
+    hint = "put all Instances in one network"
     count = sum(network.version == 4 for network in topology.network.nodes)
     if count > 1:
         message = f"has {count} networks, but all Instances are in one private network"
-        yield Finding.at(("network", "nodes"), NOTHING, message, cure)
+        yield Finding.at(("network", "nodes"), NOTHING, message, hint)
     for name, zone in topology.zones.items():
         if zone.network is not None and zone.network not in topology.network.nodes:
             message = f"is a separate network for {name}, but all Instances are in one private network"
-            yield Finding.at(("zones", name, "network"), zone.network, message, cure)
+            yield Finding.at(("zones", name, "network"), zone.network, message, hint)
 
 
 def check_gateway_ip(topology: Topology) -> Iterator[Finding]:
@@ -82,8 +82,8 @@ def check_gateway_ip(topology: Topology) -> Iterator[Finding]:
     if settings.makes_a_network:
         if ip is None:
             message = "is required to create the gateway, without which the new network cannot reach the Image Factory"
-            cure = "set the address's ID (`scw vpc-gw ip list`), or set platform.foundation or platform.privateNetwork"
-            yield Finding.at(path, NOTHING, message, cure)
+            hint = "set the address's ID (`scw vpc-gw ip list`), or set platform.foundation or platform.privateNetwork"
+            yield Finding.at(path, NOTHING, message, hint)
         return
     source = "foundation" if settings.foundation else "privateNetwork"
     message = f"applies only to a new network, but platform.{source} names an existing one"
@@ -106,8 +106,8 @@ def check_gateway_id(topology: Topology) -> Iterator[Finding]:
     settings = _settings(topology)
     if settings.door is True and settings.private_network and settings.gateway.id is None:
         message = "is required to keep ports open on an existing gateway"
-        cure = "set it (`scw vpc-gw gateway list`), or set platform.talosApi.open: during-up"
-        yield Finding.at(("platform", "gateway", "id"), NOTHING, message, cure)
+        hint = "set it (`scw vpc-gw gateway list`), or set platform.talosApi.open: during-up"
+        yield Finding.at(("platform", "gateway", "id"), NOTHING, message, hint)
 
 
 def check_gateway_private_address(topology: Topology) -> Iterator[Finding]:
@@ -119,7 +119,7 @@ def check_gateway_private_address(topology: Topology) -> Iterator[Finding]:
 
 def check_private_load_balancer_address(topology: Topology) -> Iterator[Finding]:
     """Require one address for a new load balancer, because the API server certificate needs it in advance."""
-    count = len(balanced(topology))
+    count = len(load_balancer_addresses(topology))
     if _settings(topology).load_balancer and count != 1:
         message = f"has {count or 'no'} addresses in network.nodes, but platform.loadBalancer needs exactly one"
         yield Finding.at(("apiServer", "loadBalancers"), NOTHING, message, "list one free address")
@@ -128,13 +128,13 @@ def check_private_load_balancer_address(topology: Topology) -> Iterator[Finding]
 def check_reserved_addresses(topology: Topology) -> Iterator[Finding]:
     """Reject the first two and last two addresses of a private network, which Scaleway reserves."""
     gateway = topology.network.gateway
-    for path, address in ((("network", "gateway"), gateway), *reserved(topology)):
+    for path, address in ((("network", "gateway"), gateway), *addresses_to_reserve(topology)):
         network = topology.network.network_of(address) if address else None
         if address and isinstance(network, IPv4Network):
-            yield from kept(path, address, network)
+            yield from check_not_reserved(path, address, network)
 
 
-def kept(path: Path, address: IPv4Address, network: IPv4Network) -> Iterator[Finding]:
+def check_not_reserved(path: Path, address: IPv4Address, network: IPv4Network) -> Iterator[Finding]:
     """Report an address that Scaleway reserves in a private network."""
     offset = int(address) - int(network.network_address)
     if offset < _RESERVED_PER_END or offset >= network.num_addresses - _RESERVED_PER_END:
@@ -143,7 +143,7 @@ def kept(path: Path, address: IPv4Address, network: IPv4Network) -> Iterator[Fin
         yield Finding.at(path, address, message, f"use an address from {first} to {last}")
 
 
-def reserved(topology: Topology) -> Iterator[tuple[Path, IPv4Address]]:
+def addresses_to_reserve(topology: Topology) -> Iterator[tuple[Path, IPv4Address]]:
     """Yield the addresses to reserve for load balancers and nodes, with their paths."""
     for index, address in enumerate(topology.api_server.load_balancers):
         if isinstance(address, IPv4Address):

@@ -7,7 +7,7 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import Field
 
 from talos_stacks.topology.model import Model
-from talos_stacks.topology.node import Door, Node, Platform
+from talos_stacks.topology.node import Node, Platform, PortForwardMode
 from talos_stacks.topology.platforms.scaleway.node import BlockVolume, FilesystemVolume, Id, RootVolume, ScalewayNode
 from talos_stacks.topology.role import MachineType
 from talos_stacks.topology.types import Address, Text, matching, typed
@@ -47,7 +47,7 @@ class Gateway(Model):
 class TalosApi(Model):
     """Gateway port forwards for reaching the nodes from outside. Open ports are exposed to the whole Internet."""
 
-    open: Door = False
+    open: PortForwardMode = False
     """When the port forwards are open: always (true), only while `make up` runs (during-up), or never (false). With
     false, nodes are reached at their private addresses."""
 
@@ -127,7 +127,7 @@ class ScalewaySettings(Platform):
         return (self.gateway.address,)
 
     @property
-    def door(self) -> Door:
+    def door(self) -> PortForwardMode:
         """The value of ``talosApi.open``."""
         return self.talos_api.open
 

@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from talos_stacks.findings import Finding
 from talos_stacks.topology.platforms.scaleway.foundation.outputs import Outputs
 from talos_stacks.topology.platforms.scaleway.foundation.settings import Foundation
-from talos_stacks.topology.platforms.scaleway.rules import reserved
+from talos_stacks.topology.platforms.scaleway.rules import addresses_to_reserve
 from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings
 from talos_stacks.topology.topology import Topology
 
 
-def misplaced(topology: Topology, foundation: Foundation | Outputs) -> Iterator[Finding]:
+def foundation_mismatches(topology: Topology, foundation: Foundation | Outputs) -> Iterator[Finding]:
     """Yield the cluster settings that contradict its foundation's stack file or outputs."""
     settings = topology.platform
     assert isinstance(settings, ScalewaySettings)  # noqa: S101 - only Scaleway has foundations
@@ -26,12 +26,12 @@ def misplaced(topology: Topology, foundation: Foundation | Outputs) -> Iterator[
     (nodes,) = topology.network.nodes
     path = ("platform", "foundation")
     if not foundation.network:
-        message, cure = "has no private network for the nodes", "add foundation.network to its stack file"
-        yield Finding.at(path, settings.foundation, message, cure)
+        message, hint = "has no private network for the nodes", "add foundation.network to its stack file"
+        yield Finding.at(path, settings.foundation, message, hint)
     elif not foundation.gateway:
         message = "has no gateway, so the nodes cannot reach any registry"
-        cure = "add foundation.gateway to its stack file, with an id if the gateway already exists"
-        yield Finding.at(path, settings.foundation, message, cure)
+        hint = "add foundation.gateway to its stack file, with an id if the gateway already exists"
+        yield Finding.at(path, settings.foundation, message, hint)
     if foundation.network and nodes != foundation.network.subnet:
         message = f"differs from the foundation's private network {foundation.network.subnet}"
         yield Finding.at(("network", "nodes"), nodes, message, "use that network")
@@ -42,6 +42,6 @@ def _address_conflicts(topology: Topology, foundation: Foundation | Outputs) -> 
     """Report addresses that the foundation already uses. Scaleway would do so only after creating everything else."""
     in_use = {foundation.gateway.inside: "gateway"} if foundation.gateway else {}
     in_use |= {foundation.database.address: "database"} if foundation.database else {}
-    for path, address in reserved(topology):
+    for path, address in addresses_to_reserve(topology):
         if address in in_use:
             yield Finding.at(path, address, f"is used by the foundation's {in_use[address]}", "use a free address")

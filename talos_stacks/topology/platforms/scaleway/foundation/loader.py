@@ -3,7 +3,7 @@
 from talos_stacks.topology.error_recovery import Draft
 from talos_stacks.topology.loader import TopologyError
 from talos_stacks.topology.model import Model
-from talos_stacks.topology.parsing import apply, parse
+from talos_stacks.topology.parsing import parse, run_rules
 from talos_stacks.topology.platforms.scaleway.foundation.rules import RULES
 from talos_stacks.topology.platforms.scaleway.foundation.settings import Foundation
 
@@ -19,7 +19,7 @@ def load_foundation(raw: object) -> Foundation:
     draft = Draft({"foundation": raw})
     errors, root = parse(draft, _Root)
     if root is not None:
-        errors += apply(RULES, root.foundation, draft)[0]
+        errors += run_rules(RULES, root.foundation, draft)[0]
     if errors or root is None:
         raise TopologyError(dict.fromkeys(errors))
     return root.foundation

@@ -60,8 +60,8 @@ def read_outputs(raw: object, stack: str) -> Outputs:
     except ValidationError as error:
         keys = ", ".join(dict.fromkeys(str(detail["loc"][0]) for detail in error.errors() if detail["loc"]))
         message = f"has foundation outputs from another release ({keys})" if raw else "has no foundation outputs"
-    cure = f"deploy it first: `make up STACK={stack}`"
-    raise TopologyError([Finding.at(("platform", "foundation"), stack, message, cure)])
+    hint = f"deploy it first: `make up STACK={stack}`"
+    raise TopologyError([Finding.at(("platform", "foundation"), stack, message, hint)])
 
 
 def check_outputs(foundation: Foundation, raw: object) -> None:
@@ -70,9 +70,9 @@ def check_outputs(foundation: Foundation, raw: object) -> None:
         outputs = Outputs.model_validate(raw)
     except ValidationError as error:
         places = dict.fromkeys(tuple(detail["loc"]) for detail in error.errors())
-        cure = "use another resource, or remove its id"
+        hint = "use another resource, or remove its id"
         message = "cannot be determined from the existing resource"
-        raise TopologyError(Finding.at((OUTPUT, *place), NOTHING, message, cure) for place in places) from None
+        raise TopologyError(Finding.at((OUTPUT, *place), NOTHING, message, hint) for place in places) from None
     if foundation.network and outputs.network and outputs.network.subnet != foundation.network.subnet:
         message = f"differs from {outputs.network.subnet}, the subnet of foundation.network.id"
         path = (OUTPUT, "network", "subnet")

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from ipaddress import IPv4Address
 
-from talos_stacks.findings import NOTHING, Finding, Path, written
+from talos_stacks.findings import NOTHING, Finding, Path, format_path
 from talos_stacks.topology.platforms.scaleway.foundation.settings import Foundation, Part
-from talos_stacks.topology.platforms.scaleway.rules import kept
+from talos_stacks.topology.platforms.scaleway.rules import check_not_reserved
 from talos_stacks.topology.rules.rule import Rule
 
 _GATEWAY = ("foundation", "gateway")
@@ -16,8 +16,8 @@ def check_network_present(foundation: Foundation) -> Iterator[Finding]:
     """Require a network for the gateway, which would route nothing, and for the database, which would be public."""
     for name in ("gateway", "database"):
         if getattr(foundation, name) and not foundation.network:
-            message, cure = "requires a private network", "add foundation.network"
-            yield Finding.at(("foundation", name), NOTHING, message, cure)
+            message, hint = "requires a private network", "add foundation.network"
+            yield Finding.at(("foundation", name), NOTHING, message, hint)
 
 
 def check_existing_resources(foundation: Foundation) -> Iterator[Finding]:
@@ -26,7 +26,7 @@ def check_existing_resources(foundation: Foundation) -> Iterator[Finding]:
         for name in part.creation_fields if part.id else ():
             if name in part.model_fields_set:
                 key = str(type(part).model_fields[name].alias)
-                message = f"applies only to a new resource, but {written(path)}.id names an existing one"
+                message = f"applies only to a new resource, but {format_path(path)}.id names an existing one"
                 yield Finding.at((*path, key), NOTHING, message, "remove one of them")
 
 
@@ -36,8 +36,8 @@ def check_new_gateway(foundation: Foundation) -> Iterator[Finding]:
     if not gateway or not network or gateway.id:
         return
     if not gateway.ip:
-        cure = "set the ID of its public address (`scw vpc-gw ip list`), or set foundation.gateway.id"
-        yield Finding.at((*_GATEWAY, "ip"), NOTHING, "is required to create the gateway", cure)
+        hint = "set the ID of its public address (`scw vpc-gw ip list`), or set foundation.gateway.id"
+        yield Finding.at((*_GATEWAY, "ip"), NOTHING, "is required to create the gateway", hint)
     if not gateway.inside:
         message = "is required to attach the gateway to the private network"
         yield Finding.at((*_GATEWAY, "inside"), NOTHING, message, f"use a free address, such as {network.subnet[2]}")
@@ -50,7 +50,7 @@ def check_private_addresses(foundation: Foundation) -> Iterator[Finding]:
     subnet, addresses = foundation.network.subnet, dict(_addresses(foundation))
     for path, address in addresses.items():
         if address in subnet:
-            yield from kept(path, address, subnet)
+            yield from check_not_reserved(path, address, subnet)
         else:
             yield Finding.at(path, address, f"is outside the private network {subnet}", "use an address inside it")
     if len(set(addresses.values())) < len(addresses):

@@ -6,12 +6,12 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import AfterValidator, Field
 
-from talos_stacks.topology.model import Model, refuse
+from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.platforms.scaleway import PLATFORM
 from talos_stacks.topology.platforms.scaleway.node import Id
 from talos_stacks.topology.platforms.scaleway.settings import Bucket as BucketName
 from talos_stacks.topology.platforms.scaleway.settings import Zone, region_of
-from talos_stacks.topology.types import Address, Flag, Name, Network, Text, Whole, matching, typed
+from talos_stacks.topology.types import Address, Flag, Integer, Name, Network, Text, matching, typed
 
 SECRETS = PLATFORM.secrets
 """The stack secrets that a foundation needs."""
@@ -27,7 +27,7 @@ Identifier = Annotated[
 
 def _validate_size_step(size: int) -> int:
     if size % _SIZE_STEP:
-        refuse(f"is not a multiple of {_SIZE_STEP}", f"use {size + _SIZE_STEP - size % _SIZE_STEP}")
+        reject(f"is not a multiple of {_SIZE_STEP}", f"use {size + _SIZE_STEP - size % _SIZE_STEP}")
     return size
 
 
@@ -71,7 +71,7 @@ class PublicGateway(Part):
 class DatabaseVolume(Model):
     """Block storage for the database."""
 
-    size: Annotated[Whole, Field(ge=_SIZE_STEP), AfterValidator(_validate_size_step)] = Field(examples=[20])
+    size: Annotated[Integer, Field(ge=_SIZE_STEP), AfterValidator(_validate_size_step)] = Field(examples=[20])
     """The volume size in GB, a multiple of 5. It can be increased later."""
     iops: Literal[5000, 15000] = 5000
     """The volume's I/O operations per second."""
@@ -80,16 +80,16 @@ class DatabaseVolume(Model):
 class DatabaseBackups(Model):
     """The schedule of Scaleway's automatic database backups."""
 
-    every: Annotated[Whole, Field(ge=1)] = 24
+    every: Annotated[Integer, Field(ge=1)] = 24
     """The interval between backups, in hours."""
-    keep: Annotated[Whole, Field(ge=1)] = 7
+    keep: Annotated[Integer, Field(ge=1)] = 7
     """How long each backup is kept, in days."""
 
 
 class DatabasePassword(Model):
     """The database user's password, which is generated and stored in Scaleway Secret Manager."""
 
-    version: Annotated[Whole, Field(ge=1)] = 1
+    version: Annotated[Integer, Field(ge=1)] = 1
     """Change this number to rotate the password. The database user is updated first, and then the secret."""
     secret: Id | None = None
     """The ID of an existing secret to store the password in. By default, a new one is created."""
@@ -104,7 +104,7 @@ class Database(Part):
     """The database's address in the private network. By default, a free one is assigned."""
     type: Text = "DB-DEV-S"
     """The Scaleway node type of the database."""
-    postgresql: Annotated[Whole, Field(ge=13)] = 16
+    postgresql: Annotated[Integer, Field(ge=13)] = 16
     """The PostgreSQL major version."""
     high_availability: Flag = False
     """Add a standby node."""

@@ -7,7 +7,7 @@ from typing import Any
 from talos_stacks.clients.kubernetes import Client, unless_not_found
 from talos_stacks.machineconfig.immutable_fields import ENCRYPTION_KEYS
 from talos_stacks.machinery import parse_configuration
-from talos_stacks.machinery.encryption import IDENTITY, providers
+from talos_stacks.machinery.encryption import IDENTITY, provider_names
 
 NAMESPACE = "/api/v1/namespaces/kube-system"
 _KEY_ANNOTATION = "talos-stacks.dev/secrets-encrypted-with"
@@ -24,17 +24,17 @@ def fingerprint(configurations: Iterable[str]) -> str | None:
 
 def _encryption_key(configuration: str) -> str:
     parsed = parse_configuration(configuration)
-    if providers(parsed)[0] == IDENTITY:
+    if provider_names(parsed)[0] == IDENTITY:
         return ""
     return "\0".join(filter(None, (parsed.find("cluster", key) for key in ENCRYPTION_KEYS)))
 
 
-def written_with(namespace: Mapping[str, Any]) -> str:
+def recorded_fingerprint(namespace: Mapping[str, Any]) -> str:
     """Return the fingerprint of the key that all Secrets were written with, or "" if they were never rewritten."""
     return str((namespace["metadata"].get("annotations") or {}).get(_KEY_ANNOTATION, ""))
 
 
-async def write_anew(api: Client, key: str) -> int:
+async def rewrite_secrets(api: Client, key: str) -> int:
     """Rewrite every Secret with the current key, record the key's fingerprint, and return the number of Secrets.
 
     This is safe to repeat, because the API server rewrites an unchanged object only if its stored form is outdated.

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from talos_stacks.machinery.pem import read_key, write_key
 from talos_stacks.migration.kubeadm.pki import CAS
-from tests.machinery.test_importing import authority
+from tests.machinery.test_importing import make_ca
 
 TOKEN = "abcdef.0123456789abcdef"
 
@@ -24,7 +24,7 @@ def pki() -> dict[str, str]:
     """Return new CAs and keys, by file name."""
     files: dict[str, str] = {}
     for name in CAS.values():
-        pair = authority(rsa.generate_private_key(65537, 2048))
+        pair = make_ca(rsa.generate_private_key(65537, 2048))
         files |= {f"{name}.crt": pair.crt, f"{name}.key": pair.key}
     signer = write_key(rsa.generate_private_key(65537, 2048))
     return {**files, "sa.key": signer, "sa.pub": public(signer)}

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from talos_stacks.cli.backend import engine
+from talos_stacks.cli.backend import pulumi_executable
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.pulumi_cli.shims import with_language_host
@@ -36,7 +36,7 @@ class Step:
 
 
 @dataclass(frozen=True)
-class Digest:
+class PulumiPreview:
     """The steps of a preview that change something, and its diagnostics without their severity prefix."""
 
     steps: tuple[Step, ...]
@@ -44,9 +44,9 @@ class Digest:
     errors: tuple[str, ...]
 
 
-def ask(stack: StackFile, *options: str) -> Digest:
+def run_preview(stack: StackFile, *options: str) -> PulumiPreview:
     """Run a preview with additional Pulumi options. Raises CliError if Pulumi prints no JSON."""
-    pulumi = PulumiStack(engine(), stack.name, stack.folder)
+    pulumi = PulumiStack(pulumi_executable(), stack.name, stack.folder)
     result = pulumi.run("preview", "--json", *options, environment=with_language_host(os.environ))
     try:
         preview = parse_json(result.stdout)
@@ -56,7 +56,7 @@ def ask(stack: StackFile, *options: str) -> Digest:
     # A resource that drifted has two steps: the refresh, then the fix. Keep the last.
     steps = {step["urn"]: step for step in preview.get("steps") or ()}.values()
     warnings, errors = (_messages(preview.get("diagnostics") or (), severity) for severity in ("warning", "error"))
-    return Digest(
+    return PulumiPreview(
         tuple(_parse_step(step) for step in steps if step["op"] not in _NO_CHANGE_OPS),
         warnings,
         tuple(message for message in errors if not _EXIT_CODE_ERROR.search(message)) or errors,

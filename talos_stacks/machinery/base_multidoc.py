@@ -3,9 +3,9 @@
 from typing import Any
 
 from talos_stacks.machinery.documents import Document, document
-from talos_stacks.machinery.encryption import ENCRYPTION, config_of, providers_of
+from talos_stacks.machinery.encryption import ENCRYPTION_KIND, encryption_config, providers_of
 from talos_stacks.machinery.secrets import Bundle, KeyPair
-from talos_stacks.machinery.urls import go_url
+from talos_stacks.machinery.urls import parse_go_url
 
 POD_SECURITY = {
     "apiVersion": "pod-security.admission.config.k8s.io/v1alpha1",
@@ -23,12 +23,12 @@ POD_SECURITY = {
 AUDIT_POLICY = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": [{"level": "Metadata"}]}
 
 _CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
-ANONYMOUS = {"enabled": True, "conditions": [{"path": path} for path in ("/livez", "/readyz", "/healthz")]}
+ANONYMOUS_AUTH = {"enabled": True, "conditions": [{"path": path} for path in ("/livez", "/readyz", "/healthz")]}
 """Anonymous authentication as Talos configures it: allowed only for the API server's health endpoints."""
 _COMPONENTS = ("apiserver", "controller-manager", "scheduler", "proxy")
 
 
-def of_machine(installer: str, disk: str, bundle: Bundle) -> list[Document]:
+def machine_documents(installer: str, disk: str, bundle: Bundle) -> list[Document]:
     """Return the documents that are unrelated to Kubernetes."""
     selector = {"match": f'disk.dev_path == "{disk}"'}
     return [
@@ -47,7 +47,9 @@ def of_machine(installer: str, disk: str, bundle: Bundle) -> list[Document]:
     ]
 
 
-def of_node(machine_type: str, cluster_name: str, endpoint: str, kubernetes: str, bundle: Bundle) -> list[Document]:
+def node_documents(
+    machine_type: str, cluster_name: str, endpoint: str, kubernetes: str, bundle: Bundle
+) -> list[Document]:
     """Return the Kubernetes documents that every node has. The arguments are those of ``base_documents``."""
     node: dict[str, Any] = {}
     authority: dict[str, Any] = {"acceptedCAs": [bundle.k8s.crt]}
@@ -56,9 +58,9 @@ def of_node(machine_type: str, cluster_name: str, endpoint: str, kubernetes: str
         node = {"labels": labels, "taints": {_CONTROL_PLANE_ROLE: "NoSchedule"}}
         authority = {"issuingCA": _pem_pair(bundle.k8s)}
     subnets = {"podSubnets": ["10.244.0.0/16"], "serviceSubnets": ["10.96.0.0/12"]}
-    kubelet = image("ghcr.io/siderolabs/kubelet", kubernetes)
+    kubelet = image_field("ghcr.io/siderolabs/kubelet", kubernetes)
     return [
-        document("KubeClusterConfig", clusterName=cluster_name, endpoint=go_url(endpoint).text),
+        document("KubeClusterConfig", clusterName=cluster_name, endpoint=parse_go_url(endpoint).text),
         document("KubeNodeConfig", **node),
         document("KubeletConfig", **kubelet, defaultRuntimeSeccompProfileEnabled=True),
         document("KubeNetworkConfig", dnsDomain="cluster.local", **subnets),
@@ -67,18 +69,18 @@ def of_node(machine_type: str, cluster_name: str, endpoint: str, kubernetes: str
     ]
 
 
-def of_control_plane(endpoint: str, kubernetes: str, bundle: Bundle) -> list[Document]:
+def control_plane_documents(endpoint: str, kubernetes: str, bundle: Bundle) -> list[Document]:
     """Return the documents for the control plane components."""
-    issuer = {"privateKey": bundle.k8s_service_account.key, "issuerURL": go_url(endpoint).text}
-    images = {name: image(f"registry.k8s.io/kube-{name}", kubernetes) for name in _COMPONENTS}
+    issuer = {"privateKey": bundle.k8s_service_account.key, "issuerURL": parse_go_url(endpoint).text}
+    images = {name: image_field(f"registry.k8s.io/kube-{name}", kubernetes) for name in _COMPONENTS}
     return [
         document("KubeAggregatorCAConfig", issuingCA=_pem_pair(bundle.k8s_aggregator)),
         document("KubeAdmissionControlConfig", name="PodSecurity", configuration=POD_SECURITY),
         document("KubeAuditPolicyConfig", configuration=AUDIT_POLICY),
-        document("KubeAuthenticationConfig", configuration={"anonymous": ANONYMOUS, "jwt": []}),
+        document("KubeAuthenticationConfig", configuration={"anonymous": ANONYMOUS_AUTH, "jwt": []}),
         document("KubeAuthorizerConfig", name="node", type="Node"),
         document("KubeAuthorizerConfig", name="rbac", type="RBAC"),
-        document(ENCRYPTION, config=config_of(providers_of(bundle))),
+        document(ENCRYPTION_KIND, config=encryption_config(providers_of(bundle))),
         document("KubeServiceAccountConfig", issuer=issuer),
         document("KubeAPIServerConfig", **images["apiserver"]),
         document("KubeControllerManagerConfig", **images["controller-manager"]),
@@ -89,7 +91,7 @@ def of_control_plane(endpoint: str, kubernetes: str, bundle: Bundle) -> list[Doc
     ]
 
 
-def image(name: str, kubernetes: str) -> dict[str, str]:
+def image_field(name: str, kubernetes: str) -> dict[str, str]:
     """Return the image field of a Kubernetes component, or an empty dict if there is no version."""
     return {"image": f"{name}:v{kubernetes}"} if kubernetes else {}
 

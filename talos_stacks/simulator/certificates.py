@@ -3,18 +3,18 @@
 import ssl
 from pathlib import Path
 
-from talos_stacks.machinery.pki import SERVER
+from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.simulator.machine.pki import new_authority
 
 
-def issue(folder: Path, *hosts: str) -> tuple[Path, Path]:
+def issue_server_certificate(folder: Path, *hosts: str) -> tuple[Path, Path]:
     """Create a CA and a server certificate for ``hosts``. Return the paths of the CA bundle and the certificate.
 
     The bundle has the lab's CA, followed by the system's CAs. The certificate file includes its key. The CA's key is
     never written.
     """
     ca = new_authority("talos-stacks lab")
-    pair = ca.issue("image factory", [SERVER], hosts=hosts)
+    pair = ca.issue("image factory", [SERVER_AUTH], hosts=hosts)
     server = folder / "factory.pem"
     server.touch(mode=0o600)
     server.write_bytes(pair.key + pair.crt)

@@ -26,7 +26,7 @@ _CONTROL_PLANE_ONLY = (
 _LABEL = "node-role.kubernetes.io/control-plane"
 
 
-def check_whole(configuration: Configuration, mode: str, problems: Problems) -> None:
+def check_cross_document(configuration: Configuration, mode: str, problems: Problems) -> None:
     """Run the checks that involve more than one document."""
     _check_dns(configuration, mode, problems)
     _check_discovery(configuration, problems)
@@ -37,22 +37,24 @@ def check_whole(configuration: Configuration, mode: str, problems: Problems) -> 
         return
     for document in configuration.documents:
         if document.kind in _CONTROL_PLANE_ONLY:
-            problems.of(document.title).error("", "this document is allowed only on control plane nodes")
+            problems.for_document(document.title).error("", "this document is allowed only on control plane nodes")
 
 
 def _check_dns(configuration: Configuration, mode: str, problems: Problems) -> None:
     resolver = next((document.values for document in configuration.of_kind("ResolverConfig")), {})
     dns = configuration.find("machine", "features", "hostDNS") or {}
     if mode == "container" and not (dns.get("enabled") and dns.get("forwardKubeDNSToHost")):
-        problems.of("ResolverConfig").error("hostDNS", "requires enabled and forwardKubeDNSToHost in container mode")
+        problems.for_document("ResolverConfig").error(
+            "hostDNS", "requires enabled and forwardKubeDNSToHost in container mode"
+        )
     if any("protocol" in server for server in resolver.get("nameservers", ())) and not dns.get("enabled"):
-        problems.of("ResolverConfig").error("hostDNS.enabled", "is required for nameservers with a protocol")
+        problems.for_document("ResolverConfig").error("hostDNS.enabled", "is required for nameservers with a protocol")
 
 
 def _check_discovery(configuration: Configuration, problems: Problems) -> None:
     services = configuration.of_kind("DiscoveryServiceConfig")
     if services and not (configuration.find("cluster", "id") and configuration.find("cluster", "secret")):
-        problems.of(services[0].title).error("", "a DiscoveryIdentityConfig is required")
+        problems.for_document(services[0].title).error("", "a DiscoveryIdentityConfig is required")
     documents = [(document.values, document.title, ()) for document in configuration.of_kind("KubeSpanConfig")]
     field = ("machine", "network", "kubespan")
     kubespan, title, path = (*documents, (configuration.find(*field) or {}, "", field))[0]
@@ -69,13 +71,15 @@ def _check_containers(configuration: Configuration, problems: Problems) -> None:
     for container in containers:
         for name in dependencies[container.name]:
             if name not in dependencies:
-                problems.of(container.title).error("dependsOn.containers:", "is not a defined container", value=name)
+                problems.for_document(container.title).error(
+                    "dependsOn.containers:", "is not a defined container", value=name
+                )
     try:
         TopologicalSorter(dependencies).prepare()
     except CycleError as error:
         cycle = " -> ".join(reversed(error.args[1]))
         message = f"the containers have a dependency cycle: {cycle}"
-        problems.of(f"ContainerConfig/{error.args[1][0]}").error("", message, "dependsOn", "containers")
+        problems.for_document(f"ContainerConfig/{error.args[1][0]}").error("", message, "dependsOn", "containers")
 
 
 def _has_kubernetes(configuration: Configuration) -> bool:
@@ -95,4 +99,4 @@ def _check_control_plane(configuration: Configuration, problems: Problems) -> No
         problems.error("cluster.secretboxEncryptionSecret", "is required from Talos 1.14, to encrypt Secrets at rest")
     for node in configuration.of_kind("KubeNodeConfig"):
         if _LABEL not in node.values.get("labels", {}) and not node.values.get("skipNodeRegistration"):
-            problems.of(node.title).warn("labels", f"should have {_LABEL} on a control plane")
+            problems.for_document(node.title).warn("labels", f"should have {_LABEL} on a control plane")

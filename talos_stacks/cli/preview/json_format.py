@@ -5,7 +5,7 @@ from typing import Any
 from talos_stacks.cli.preview.changes import ConfigChange, Preview, VersionChange
 
 
-def preview(summary: Preview) -> dict[str, Any]:
+def to_json(summary: Preview) -> dict[str, Any]:
     """Return the changes in rollout order, with complete node lists."""
     return {
         "stack": summary.stack,
