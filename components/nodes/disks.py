@@ -22,6 +22,7 @@ def check_disk_sizes(
                     disk.location,
                     disk.desired_size,
                     f"is less than the current size on {node.name} ({disk.current_size:.0f}), and a disk can only grow",
-                    f"set it back to {disk.current_size:.0f}, or run `pulumi refresh` if the disk never reached that size; for a"
+                    f"set it back to {disk.current_size:.0f}, or run `pulumi refresh` if the"
+                    " disk never reached that size; for a"
                     " smaller disk, retire the node and add it again (docs/operations.md, Retiring a node)",
                 )

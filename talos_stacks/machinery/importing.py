@@ -79,7 +79,7 @@ def import_secrets_yaml(text: str, now: datetime | None = None) -> ImportedSecre
 def validate_secrets(
     secrets: Bundle, locations: Mapping[str, str], errors: Sequence[Finding] = (), now: datetime | None = None
 ) -> ImportedSecrets:
-    """Validate secrets and convert them to the format that Talos reads. Raises ``SecretsImportError`` with every problem.
+    """Validate secrets and convert them to Talos's format. Raises ``SecretsImportError`` with every problem.
 
     Each CA must be a self-signed CA certificate that is currently valid and matches its key. The Talos CA must not be
     used for anything else. Keys must be strong enough and unencrypted, and tokens must be well formed. Empty values

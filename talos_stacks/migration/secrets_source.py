@@ -80,7 +80,10 @@ def _missing_input(source: str, path: Path, secrets: Mapping[str, str | None]) -
     elif not path.exists():
         yield "is missing, but a new cluster needs it", "provide it before the first `pulumi up`"
     elif path.is_dir() and BOOTSTRAP_TOKEN_KEY not in secrets:
-        message = f"is a kubeadm PKI directory, so a new cluster also needs a bootstrap token in the secret {BOOTSTRAP_TOKEN_KEY}"
+        message = (
+            "is a kubeadm PKI directory, so a new cluster also needs a bootstrap token in"
+            f" the secret {BOOTSTRAP_TOKEN_KEY}"
+        )
         yield message, f"set it with `pulumi config set --secret {BOOTSTRAP_TOKEN_KEY}`"
 
 

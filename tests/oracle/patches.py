@@ -228,7 +228,9 @@ def _lists(struct: Struct, release: Release) -> Iterator[str]:
         elif isinstance(field.type, ListOf) and isinstance(field.type.item, Struct):
             for item_field in fields_of(field.type.item, release):
                 if isinstance(item_field.type, Scalar):
-                    yield f"{field.name}: [{{{item_field.name}: {next(iter(sample_values(item_field.type.name)), 'x')}}}]"
+                    yield (
+                        f"{field.name}: [{{{item_field.name}: {next(iter(sample_values(item_field.type.name)), 'x')}}}]"
+                    )
 
 
 def scalar_templates(release: Release = PATCH_RELEASE, limit: int = 8) -> dict[str, list[str]]:

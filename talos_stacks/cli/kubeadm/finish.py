@@ -169,7 +169,8 @@ def _print_steps(options: argparse.Namespace, stack: str, steps: Sequence[Remain
         print_result(f"{number}. {step.problem}{colorize(' (optional)', 'dim') if step.may_stay else ''}; {step.hint}")
     if all(step.may_stay for step in steps):
         print_result(
-            f"{colorize('nothing else is left of kubeadm', 'green')}; `make preview STACK={stack}` should show no changes"
+            f"{colorize('nothing else is left of kubeadm', 'green')}; `make preview"
+            f" STACK={stack}` should show no changes"
         )
 
 

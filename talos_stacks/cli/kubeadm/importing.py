@@ -111,7 +111,8 @@ def _store(stack: StackFile, bundle: Bundle) -> None:
         print_progress(f"stored {MACHINE_SECRETS_KEY} as a secret of stack {stack.name}; commit {stack.path.name}")
     elif not _is_same_cluster(stored, bundle):
         raise CliError(
-            f"stack {stack.name} already has different {MACHINE_SECRETS_KEY}; nothing was changed. If no node uses them, run"
+            f"stack {stack.name} already has different {MACHINE_SECRETS_KEY}; nothing was"
+            " changed. If no node uses them, run"
             f" `pulumi config rm {MACHINE_SECRETS_KEY} --stack {stack.name}` and import again"
         )
 

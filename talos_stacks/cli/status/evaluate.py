@@ -22,8 +22,8 @@ _EXPIRY_WARNING = timedelta(days=30)
 class Status:
     """A stack's status, as `--output json` prints it.
 
-    ``findings`` describe what is unhealthy or unknown, and ``pending_changes`` what `up` would do. ``notes`` name what the
-    credentials' role cannot check, which is not a problem of the cluster.
+    ``findings`` describe what is unhealthy or unknown, and ``pending_changes`` what `up` would do. ``notes`` name what
+    the credentials' role cannot check, which is not a problem of the cluster.
     """
 
     stack: str

@@ -17,8 +17,8 @@ _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 class Node:
     """The fields of a Kubernetes Node that this project uses.
 
-    ``unschedulable`` is set by any cordon, not only ours. ``is_reporting`` means that the kubelet is posting its status,
-    so the Ready condition is not Unknown. ``kubelet`` is the kubelet's version.
+    ``unschedulable`` is set by any cordon, not only ours. ``is_reporting`` means that the kubelet is posting its
+    status, so the Ready condition is not Unknown. ``kubelet`` is the kubelet's version.
     """
 
     name: str

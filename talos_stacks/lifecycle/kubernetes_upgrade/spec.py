@@ -23,7 +23,8 @@ class NodeImages:
 class KubernetesTarget:
     """The target Kubernetes version of a cluster. ``timeout`` is in seconds, for each step.
 
-    ``cluster_exists`` means that the cluster already exists. A new cluster gets its version with the first machine configs.
+    ``cluster_exists`` means that the cluster already exists. A new cluster gets its version with the first machine
+    configs.
     """
 
     version: str

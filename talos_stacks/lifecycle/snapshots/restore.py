@@ -57,7 +57,7 @@ async def bootstrap_from_snapshot(
 async def prove_quorum_loss(
     control_planes: Sequence[Machine], lost: Collection[str], credentials: Credentials, *, wait_options: WaitOptions
 ) -> list[EtcdDataObservation]:
-    """Wait until no member has had a leader for ``LEADERLESS_SECONDS`` seconds, and return the state of each control plane.
+    """Wait until no member has had a leader for ``LEADERLESS_SECONDS`` seconds. Return each control plane's state.
 
     ``lost`` has the nodes that the operator declares permanently lost. Raises SnapshotError if a member has a leader,
     or if the state of a node stays unknown.

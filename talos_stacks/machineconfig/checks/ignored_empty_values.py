@@ -75,7 +75,10 @@ def _hint(source: str, path: Path, *, generated: bool) -> str:
         return "delete it with {$patch: delete}"
     if not generated:
         return f"change it in {source}"
-    return f"remove it, or delete {format_config_path(MAIN, path[:index])} with {{$patch: delete}} and set it in a later patch"
+    return (
+        f"remove it, or delete {format_config_path(MAIN, path[:index])} with"
+        f" {{$patch: delete}} and set it in a later patch"
+    )
 
 
 def _describe(entry: Entry) -> str:

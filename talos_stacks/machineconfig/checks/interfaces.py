@@ -179,7 +179,8 @@ def _conflicting_settings(
         shared = sorted(set(_settings(entry)) & set(_settings(first)))
         if shared:
             message = (
-                f"two entries with the same deviceSelector both set {shared[0][0]} (first at {other.location_of(first)}),"
+                f"two entries with the same deviceSelector both set {shared[0][0]} (first"
+                f" at {other.location_of(first)}),"
                 " and Talos does not merge them"
             )
             yield node_patches.finding(part, entry, message, "configure the interface in one place")

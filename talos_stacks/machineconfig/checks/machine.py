@@ -39,7 +39,10 @@ def check_hostname(node_patches: NodePatches) -> Iterator[Finding]:
     uses_document = contract >= HOSTNAME_DOCUMENT_CONTRACT
     for part, entry in node_patches.fields(*_HOSTNAME):
         if uses_document and not entry.is_empty:
-            message = f"{format_path(_HOSTNAME)} is not allowed from contract {HOSTNAME_DOCUMENT_CONTRACT} on (using {contract})"
+            message = (
+                f"{format_path(_HOSTNAME)} is not allowed from contract"
+                f" {HOSTNAME_DOCUMENT_CONTRACT} on (using {contract})"
+            )
             yield node_patches.finding(
                 part, entry, message, "remove it: the built-in patch 10-hostname sets HostnameConfig"
             )

@@ -155,7 +155,10 @@ def _address_findings(
         is_in_node_network = address != node_patches.node.address and node_patches.topology.network.network_of(address)
         if is_in_node_network or str(ip_interface(item.text)) == _node_cidr(node_patches):
             continue
-        message = f"adds {part.format_value(item)} to the primary link ({primary.place}), which has {_node_cidr(node_patches)}"
+        message = (
+            f"adds {part.format_value(item)} to the primary link ({primary.place}),"
+            f" which has {_node_cidr(node_patches)}"
+        )
         yield node_patches.finding(part, item, message, "remove it, or put it on another interface or VLAN")
 
 
@@ -176,7 +179,8 @@ def _default_route_findings(
         for other_family, gateway in _default_gateways(holder):
             if other_family == family and gateway.text != first.text:
                 message = (
-                    f"adds a second default route via {part.format_value(gateway)} to the primary link ({primary.place}),"
+                    f"adds a second default route via {part.format_value(gateway)} to the"
+                    f" primary link ({primary.place}),"
                     f" whose gateway is {first.text}"
                 )
                 hint = "set the gateway in the stack file instead, or give the route a metric above 1024"

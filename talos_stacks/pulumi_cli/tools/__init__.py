@@ -126,7 +126,10 @@ def version_problem(tool: Tool, program: Path) -> str:
         return f"{program} does not report its version"
     if version >= tool.oldest and version[: tool.fixed_components] == tool.oldest[: tool.fixed_components]:
         return ""
-    required = f"{format_version(tool.oldest)} or a newer {format_version(tool.oldest[: tool.fixed_components])}.x release is required"
+    required = (
+        f"{format_version(tool.oldest)} or a newer"
+        f" {format_version(tool.oldest[: tool.fixed_components])}.x release is required"
+    )
     return f"{program} is {tool.name} {format_version(version)}, but {required}"
 
 

@@ -31,11 +31,13 @@ def read_cluster_configuration() -> dict[str, Any]:
     ]
     if len(configurations) != 1:
         raise LabError(
-            f"{KUBEADM_VARIABLE}={name}: expected exactly one ClusterConfiguration document, found {len(configurations)}"
+            f"{KUBEADM_VARIABLE}={name}: expected exactly one ClusterConfiguration"
+            f" document, found {len(configurations)}"
         )
     if (configurations[0].get("etcd") or {}).get("external"):
         raise LabError(
-            f"{KUBEADM_VARIABLE}={name}: etcd.external: not supported; Talos can only join etcd on the control plane nodes"
+            f"{KUBEADM_VARIABLE}={name}: etcd.external: not supported; Talos can only"
+            " join etcd on the control plane nodes"
         )
     return configurations[0]
 

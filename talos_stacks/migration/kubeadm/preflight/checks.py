@@ -88,7 +88,8 @@ def preflight(
 ) -> Report:
     """Run all checks. ``waivers`` maps ``check``, or ``check@object`` for a single object, to the reason.
 
-    ``waivers_location`` locates the waivers if they come from a file. Raises FindingsError without a valid ClusterConfiguration.
+    ``waivers_location`` locates the waivers if they come from a file. Raises FindingsError without a valid
+    ClusterConfiguration.
     """
     return apply_waivers(_run_checks(Cluster(objects, plan), CHECKS), waivers, CHECKS, waivers_location)
 

@@ -68,7 +68,8 @@ def apply_waivers(
 ) -> Report:
     """Apply waivers, named ``check`` or ``check@object``. A waiver that matches nothing blocks the migration.
 
-    If the waivers come from a file (``waivers_location``), an unused one is only a warning, because its problem may be fixed.
+    If the waivers come from a file (``waivers_location``), an unused one is only a warning, because its problem may be
+    fixed.
     """
     remaining, waived, unused = [], [], dict(waivers)
     for problem in problems:
