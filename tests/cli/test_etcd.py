@@ -88,7 +88,7 @@ async def test_snapshot_requires_valid_recipients(commands: Commands) -> None:
     wrong = wrong[:-1] + ("q" if wrong[-1] != "q" else "p")
     commands.cluster["backup"] = {**backup, "recipients": [wrong]}
     code, _, err = await commands.run("etcd", "snapshot")
-    assert code == 1 and "Pulumi.demo.yaml" in err and "is misspelt" in err
+    assert code == 1 and "Pulumi.demo.yaml" in err and "has an invalid checksum" in err
     assert not (commands.folder / "backups").exists()
 
 
@@ -186,12 +186,12 @@ async def test_restore_rejects_healthy_quorum_wrong_file_and_wrong_key(
     wrong.write_bytes(b"hello\n" * 1000)
     since = len(commands.lab.journal.events("reset"))
     for arguments, message in (
-        ((str(wrong),), "it is no snapshot of etcd"),
-        ((str(cut),), "it is cut off or damaged"),
+        ((str(wrong),), "the data is not an etcd snapshot"),
+        ((str(cut),), "it is truncated or corrupt"),
         ((str(commands.folder / "none"),), "cannot read"),
-        ((str(good), "--identity", str(key)), "encrypted to other keys"),
-        ((str(good),), "etcd lives: nothing was touched"),
-        ((str(good), "--lost", "cp2", "--lost", "cp3"), "etcd lives: nothing was touched"),
+        ((str(good), "--identity", str(key)), "is not encrypted to this stack's key"),
+        ((str(good),), "etcd still has a leader; nothing was changed"),
+        ((str(good), "--lost", "cp2", "--lost", "cp3"), "etcd still has a leader; nothing was changed"),
         ((str(good), "--lost", "cp1", "--lost", "cp2", "--lost", "cp3"), "no control plane is left"),
     ):
         code, _, err = await commands.run("etcd", "restore", *arguments, "--yes")
@@ -199,11 +199,12 @@ async def test_restore_rejects_healthy_quorum_wrong_file_and_wrong_key(
     await commands.lab.named("cp2").power_off()
     commands.cluster["rollout"]["timeout"] = 20
     code, _, err = await commands.run("etcd", "restore", str(good), "--yes")
-    assert code == 1 and "etcd lives" in err
+    assert code == 1 and "etcd still has a leader" in err
     await commands.lab.named("cp3").power_off()
     await until(lambda: is_leaderless(commands.lab, "cp1"), "cp1 has no leader")
     code, _, err = await commands.run("etcd", "restore", str(good), "--yes")
-    assert code == 1 and "not proven" in err and "cp2: no connection" in err and "cp3: no connection" in err
+    assert code == 1 and "cannot prove that etcd has lost quorum" in err
+    assert "cp2: no connection" in err and "cp3: no connection" in err
     assert len(commands.lab.journal.events("reset")) == since
     await assert_status_reports_lost_quorum(commands)
     cp1 = commands.lab.named("cp1")
@@ -274,7 +275,7 @@ async def test_interrupted_restore_resumes_and_recovers_every_key(
     assert len(commands.lab.journal.events("etcd-restored")) == 1
     assert not list((commands.folder / "state/talos-stacks").glob("restore-*"))
     code, _, err = await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")
-    assert code == 1 and "etcd lives" in err
+    assert code == 1 and "etcd still has a leader" in err
 
 
 def interrupt(*_: object, **__: object) -> None:

@@ -59,7 +59,7 @@ def rendered_objects(checkout: Path, name: str) -> list[Any]:
 def test_rendered_chart_is_used_until_its_settings_change(run: Run, checkout: Path, charts: Charts) -> None:
     hello = charts.add("hello", one=CONFIG_MAP, values="greeting: hi")
     cluster = set_charts(checkout, hello=hello)
-    missing = "manifests.charts.hello: is not rendered: there is no patches/manifests/lab/hello.yaml"
+    missing = "manifests.charts.hello: is not rendered: patches/manifests/lab/hello.yaml does not exist"
     assert missing in run("check", "--stack", "lab")[1]
     assert run("manifests", "update", "--stack", "lab")[:2] == (0, f"rendered {RENDERED}/hello.yaml\n")
     data = {"greeting": "hi", "kubernetes": "v1.36.0"}
@@ -78,7 +78,7 @@ def test_rendered_chart_is_used_until_its_settings_change(run: Run, checkout: Pa
     set_charts(checkout, hello={**hello, "values": {"greeting": "hunter2"}})
     code, output, _ = run("check", "--stack", "lab")
     hint = "run `talos-stacks manifests update`"
-    assert code == 2 and f"{RENDERED}/hello.yaml was rendered with other settings: values; {hint}" in output
+    assert code == 2 and f"{RENDERED}/hello.yaml was rendered with different settings: values; {hint}" in output
     assert "hunter2" not in output
 
 

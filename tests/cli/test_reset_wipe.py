@@ -34,7 +34,7 @@ async def test_nothing_is_done_without_confirmation(commands: Commands) -> None:
     [
         (("reset", "w9"), "there is no node w9 in demo; available nodes: cp1, cp2, cp3, w1"),
         (("reset", "w1", "--system-labels-to-wipe", "EPHEMERAL"), "without STATE, the node keeps its machine config"),
-        (("wipe", "w1", "/dev/nothing"), "/dev/nothing is no disk beside that of Talos"),
+        (("wipe", "w1", "/dev/nothing"), "not a writable data disk: /dev/nothing;"),
     ],
 )
 async def test_invalid_node_label_or_disk_is_rejected(
@@ -57,7 +57,7 @@ async def test_system_disk_is_not_wiped(commands: Commands) -> None:
     disks = await commands.lab.call(commands.lab.named("w1"), "Disks")
     system = next(disk.device_name for disk in disks.messages[0].disks if disk.system_disk)
     code, _, err = await commands.run("wipe", "w1", system, "--yes")
-    assert code == 1 and f"{system} is no disk beside that of Talos" in err
+    assert code == 1 and f"not a writable data disk: {system};" in err
     assert not commands.lab.events("reset")
 
 

@@ -62,6 +62,6 @@ def test_corrupt_stack_file_never_causes_an_internal_error(checkout: Path, comma
     with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
         code = main([command[0], "--project", str(checkout), *command[1:]])
     assert code in (0, 1, 2)
-    assert "an internal error" not in err.getvalue()
+    assert "internal error" not in err.getvalue()
     assert "Traceback" not in out.getvalue() + err.getvalue()
     assert code != 1 or err.getvalue().startswith("error: ")

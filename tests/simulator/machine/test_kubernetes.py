@@ -206,12 +206,12 @@ async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab
 
     await until(budget_counts_pod, "the budget to count its pod")
     message = (
-        r"w2.*: waited \d+ s for disruption budgets that let its pods go; last seen: default/held-w2: 1 of .* get pdb"
+        r"w2.*: waited \d+ s for disruption budgets to allow a drain; last seen: default/held-w2: 1 healthy, .* get pdb"
     )
     with pytest.raises(NotReady, match=message):
         await wait_for_disruption_budgets([machine], planes, credentials, WaitOptions(timeout=6))
     with pytest.raises(
-        OperationError, match=r"w2: pods are still on it after .*held-w2: Cannot evict .*loosen their budget"
+        OperationError, match=r"w2: drain timed out after .*held-w2: Cannot evict .*relax the PodDisruptionBudget"
     ):
         await upgrade.run()
     assert not upgrade.count("installed")
@@ -289,7 +289,7 @@ async def test_apply_keeps_scaled_replicas_and_rejects_selector_change(client: C
     spec = (await client.get(f"{APPS}/scaled"))["spec"]
     assert (spec["replicas"], spec["template"]["spec"]["containers"][0]["image"]) == (2, "a:2")
     (refused,) = (await apply(client, web("other", "a:2"))).rejected.values()
-    assert refused == "spec.selector never changes in an object that is there"
+    assert refused == "spec.selector is immutable"
     await client.delete(f"{APPS}/scaled")
 
 
