@@ -40,8 +40,10 @@ def test_proxmox_vms_are_imported_unchanged(rehearsal: Rehearsal) -> None:
         worker["memory"], control_plane["bios"] = 8192, "seabios"
         rehearsal.save()
         output = rehearsal.pulumi("preview", "--non-interactive", fails=True)
-        assert "nodes[1].memory: 8192 is not what small-worker has: 4096; write what it has" in output
-        assert "nodes[0].bios: seabios is not what small-controlplane has: ovmf; write what it has" in output
+        assert "nodes[1].memory: 8192 does not match small-worker, which has 4096; use the existing value" in output
+        assert (
+            "nodes[0].bios: seabios does not match small-controlplane, which has ovmf; use the existing value" in output
+        )
         worker["memory"] = 4096
         del control_plane["bios"]
         rehearsal.save()
@@ -70,7 +72,8 @@ def test_openstack_server_is_imported_with_its_volume(rehearsal: Rehearsal) -> N
         worker["volumes"] = {"data": {"size": 101, "adopt": ids["Volume small-worker-data"]}}
         rehearsal.save()
         output = rehearsal.pulumi("preview", "--non-interactive", fails=True)
-        assert "nodes[1].volumes.data.size: 101 is not what small-worker-data has: 100; write what it has" in output
+        error = "nodes[1].volumes.data.size: 101 does not match small-worker-data, which has 100"
+        assert f"{error}; use the existing value" in output
         worker["volumes"]["data"]["size"] = 100
         rehearsal.save()
         output = rehearsal.up()

@@ -46,15 +46,15 @@ def set_up_to(migration: Rehearsal, node: str, *, timeout: int = 300) -> None:
     migration.save()
 
 
-def expect_timeout(migration: Rehearsal, node: str, message: str) -> str:
-    """Migrate up to a node with a short timeout, and return the output once it has ``message``.
+def expect_timeout(migration: Rehearsal, node: str, pattern: str) -> str:
+    """Migrate up to a node with a short timeout, and return the output once it matches ``pattern``.
 
     On a busy host an earlier wait can time out first, so the timeout grows with each attempt.
     """
     for timeout in (10, 30, 90):
         set_up_to(migration, node, timeout=timeout)
         output = migration.up(fails=True)
-        if message in output.partition("Diagnostics:")[2]:
+        if re.search(pattern, output.partition("Diagnostics:")[2]):
             set_up_to(migration, node)
             return output
     pytest.fail(output)
@@ -66,7 +66,7 @@ def test_each_fault_stops_the_migration_until_it_is_fixed(migration: Rehearsal) 
     before = etcd_inventory(migration, "10.5.0.13")
     migration.power("master-1", "off")
     migration.fault("master-3", "token-expired")
-    output = expect_timeout(migration, "cp-1", "master-1 is not up: no connection to its etcd")
+    output = expect_timeout(migration, "cp-1", "master-1 is not up: no connection to etcd")
     (member,) = {*re.findall(r"`etcdctl member remove (\w+)`", output)}
     migration.call(remove_member, kubeadm_identity(migration.run.folder), "10.5.0.13", member)
 
@@ -81,7 +81,7 @@ def test_each_fault_stops_the_migration_until_it_is_fixed(migration: Rehearsal) 
     migration.call(wait_for_missed_heartbeats, admin_kubeconfig(migration), "master-1")
 
     migration.fault("cp-1", "etcd-behind")
-    expect_timeout(migration, "cp-1", "a learner that does not vote yet")
+    expect_timeout(migration, "cp-1", "is still a learner|still lists cp-1 as a learner")
     migration.clear("cp-1", "etcd-behind")
 
     set_up_to(migration, "master-2")
@@ -98,7 +98,7 @@ def test_token_that_expires_midway_blocks_the_next_node(migration: Rehearsal) ->
         set_up_to(migration, "cp-1")
         migrate(migration)
         migration.fault("master-2", "token-expired")
-        expect_timeout(migration, "cp-2", "kubeadm's bootstrap token, which may have ended")
+        expect_timeout(migration, "cp-2", "kubeadm's bootstrap token, which may have expired")
         migration.clear("master-2", "token-expired")
         set_up_to(migration, "cp-3")
         migrate(migration)

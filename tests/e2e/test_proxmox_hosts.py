@@ -60,7 +60,7 @@ def test_vms_spread_over_hosts_and_stay_where_they_were_migrated(
         rehearsal.save()
         since = len(rehearsal.journal())
         output = rehearsal.up("--refresh")
-        assert f"the VM of {WORKER} is on pve3, and not on pve2 as the stack file says: it stays there" in output
+        assert f"the VM of {WORKER} is on pve3, but the stack file says pve2; it is not moved" in output
         assert set(rehearsal.machines_with("boot", since)) == {WORKER}
         assert store.read()["vms"]["121"]["node"] == "pve3"
         assert rehearsal.steps() == {} and rehearsal.journal("violation") == []

@@ -24,7 +24,7 @@ def test_blocked_node_times_out_and_is_changed_by_a_later_update(rehearsal: Rehe
     rehearsal.start()
     rehearsal.fault(WORKER, "refuse")
     output = rehearsal.up(fails=True)
-    assert re.search(rf"{WORKER} \(127[0-9.]+\): waited \d+ s for its machine API to answer", output), output
+    assert re.search(rf"{WORKER} \(127[0-9.]+\): waited \d+ s for the Talos API to respond", output), output
     rehearsal.clear(WORKER, "refuse")
     set_timeout(rehearsal, LONG)
     rehearsal.up()
@@ -42,6 +42,8 @@ def test_blocked_node_times_out_and_is_changed_by_a_later_update(rehearsal: Rehe
     rehearsal.fault(CONTROL_PLANE, "clock-skew")
     rehearsal.patch("all/90-change.yaml", REBOOT_PATCH.format(number=2))
     output = rehearsal.up(fails=True)
-    message = rf"{CONTROL_PLANE} .*it is valid from 20.* UTC on, and it is 20.* UTC here; fix its time: "
+    message = (
+        rf"{CONTROL_PLANE} .*the certificate is valid from 20.* UTC, local time is 20.* UTC; fix the node's time: "
+    )
     assert re.search(message, output), output
     assert rehearsal.journal("violation") == []

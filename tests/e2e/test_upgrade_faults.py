@@ -45,8 +45,8 @@ def test_failed_installer_stops_the_upgrade_and_a_retry_succeeds(cluster: Rehear
     since = set_talos_version(cluster, new)
     output = cluster.up(fails=True)
     cluster.clear("lab-controlplane-02", "installer-fails")
-    assert "lab-controlplane-02 (127.0.10.12): the installer ended with exit code" in output
-    assert f"it runs {old} as before" in output
+    assert "lab-controlplane-02 (127.0.10.12): the installer failed with exit code" in output
+    assert f"the node still runs {old};" in output
     cluster.up()
     assert installations(cluster, since) == once_per_node(new)
     assert_converged(cluster)
@@ -58,7 +58,7 @@ def test_rollback_is_reported_and_only_that_node_is_reinstalled(cluster: Rehears
     since = set_talos_version(cluster, new)
     output = cluster.up(fails=True)
     cluster.clear("lab-worker-01", "rolls-back")
-    assert f"lab-worker-01 (127.0.10.21): came back from its reboot with {old} again, not with {new}" in output
+    assert f"lab-worker-01 (127.0.10.21): rebooted into {old} instead of {new}" in output
     cluster.up()
     assert installations(cluster, since) == once_per_node(new) + Counter({("lab-worker-01", new): 1})
     assert_converged(cluster)
@@ -77,7 +77,7 @@ def test_refresh_detects_manual_upgrade_and_reset_and_up_reverts_them(cluster: R
     replaced = {steps[f"{kind} lab-worker-02"] for kind in ("Release", "ConfigurationApply")}
     assert replaced <= {"replace", "create-replacement"}
     output = cluster.cli("diff", fails=True)
-    hint = re.search(r"worker-02: it is in maintenance mode, without a configuration: `pulumi (up [^`]*)`", output)
+    hint = re.search(r"worker-02: in maintenance mode, without a machine config; run `pulumi (up [^`]*)`", output)
     assert hint, output
     cluster.pulumi(*shlex.split(hint[1]), "--yes", "--skip-preview", "--non-interactive")
     entries = (
