@@ -53,7 +53,7 @@ def test_diff_is_empty_after_an_update(lab: Rehearsal) -> None:
 def test_check_uses_the_secrets_that_the_lab_set(lab: Rehearsal) -> None:
     assert "talos-stacks:own" not in (lab.project / "Pulumi.lab.yaml").read_text()
     result = run_cli(lab, "check")
-    assert (result.returncode, result.stdout) == (0, "lab: nothing is wrong\n")
+    assert (result.returncode, result.stdout) == (0, "lab: no findings\n")
 
 
 def test_diff_shows_patch_change_with_its_source_file(lab: Rehearsal) -> None:
@@ -146,7 +146,7 @@ def test_rejected_preview_lists_errors_in_markdown(lab: Rehearsal) -> None:
         lab.topology["network"]["vip"] = "127.0.10.5"
         lab.write()
     assert result.returncode == 1
-    assert "### lab: refused" in result.stdout and "network.vip: 10.0.0.1" in result.stdout
+    assert "### lab: failed with " in result.stdout and "network.vip: 10.0.0.1" in result.stdout
 
 
 def test_exported_configs_match_nodes_and_work_without_the_stack(lab: Rehearsal, tmp_path: Path) -> None:
@@ -206,7 +206,7 @@ def test_access_fails_with_wrong_passphrase(lab: Rehearsal) -> None:
     command = [sys.executable, "-m", "talos_stacks.cli", "access", "--project", str(lab.project), "--stack", "lab"]
     result = lab.execute(*wrong_passphrase, *command)
     assert (result.returncode, result.stdout) == (1, "")
-    assert "error: the stack lab cannot be read: the passphrase is wrong" in result.stderr
+    assert "error: stack lab cannot be read: the passphrase is wrong" in result.stderr
     assert not (lab.run.folder / "user-state/talos-stacks/audit.jsonl").exists()
 
 
@@ -222,5 +222,5 @@ def test_status_reports_pending_change_and_unreachable_node(lab: Rehearsal) -> N
     report = json.loads(result.stdout)
     (lab.project / "patches/controlplane/70-own.yaml").unlink()
     assert result.returncode == 2
-    assert report["todo"] == [f"lab-controlplane-0{number}: change its configuration" for number in (1, 2, 3)]
+    assert report["todo"] == [f"lab-controlplane-0{number}: update its machine config" for number in (1, 2, 3)]
     assert any(line.startswith("lab-worker-02 is unknown: no connection") for line in report["findings"])

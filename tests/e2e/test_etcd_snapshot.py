@@ -54,7 +54,7 @@ def new(tmp_path_factory: pytest.TempPathFactory, snapshot: Path) -> Iterator[Re
 
 def rejected_preview(rehearsal: Rehearsal) -> str:
     output = rehearsal.pulumi("preview", "--non-interactive", fails=True)
-    assert "1 fault; nothing was changed" in output and rehearsal.journal("configuration") == []
+    assert "1 error; nothing was changed" in output and rehearsal.journal("configuration") == []
     return output
 
 
@@ -63,15 +63,15 @@ def set_identity(rehearsal: Rehearsal, identity: str) -> None:
 
 
 def test_preview_rejects_wrong_key_and_wrong_file(new: Rehearsal, snapshot: Path) -> None:
-    assert "it is encrypted, and there is no age identity to read it" in rejected_preview(new)
+    assert "the snapshot is encrypted, but there is no age identity" in rejected_preview(new)
     set_identity(new, keys.new_identity())
-    assert "it is encrypted to other keys than that of this stack" in rejected_preview(new)
+    assert "the snapshot is not encrypted to this stack's key" in rejected_preview(new)
     new.topology["bootstrap"]["recoverFrom"] = str(CHECKOUT / "Pulumi.yaml")
     new.save()
     output = rejected_preview(new)
     new.topology["bootstrap"]["recoverFrom"] = str(snapshot)
     new.save()
-    assert "it is no snapshot of etcd" in output
+    assert "the data is not an etcd snapshot" in output
 
 
 def test_new_cluster_has_every_key_and_is_restored_only_once(new: Rehearsal, snapshot: Path, identity: str) -> None:

@@ -43,7 +43,7 @@ def test_unreachable_control_plane_blocks_only_the_bootstrap(rehearsal: Rehearsa
     assert {entry["machine"] for entry in rehearsal.journal("configuration")} == others
     assert rehearsal.journal("etcd-bootstrap") == []
     message = (
-        rf"{UNREACHABLE} \(127[0-9.]+\): waited \d+ s for it to say whether it has etcd, because a second bootstrap"
+        rf"{UNREACHABLE} \(127[0-9.]+\): waited \d+ s for the node to report its etcd state, since a second bootstrap"
     )
     assert re.search(message, output), output
     rehearsal.clear(UNREACHABLE, "refuse")

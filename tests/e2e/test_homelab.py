@@ -95,7 +95,8 @@ def test_preview_warns_that_the_only_control_plane_reboots(homelab: Rehearsal) -
     output = homelab.pulumi("preview", "--non-interactive")
     homelab.node("talos-controlplane-01")["cores"] -= 2
     homelab.save()
-    assert "cores: needs a reboot (talos-controlplane-01); the Kubernetes API is away meanwhile" in output
+    warning = "cores: needs a reboot (talos-controlplane-01); the Kubernetes API is unavailable during the reboot"
+    assert warning in output
 
 
 def test_new_talos_version_replaces_no_vm(homelab: Rehearsal) -> None:
@@ -115,7 +116,7 @@ def test_vm_of_the_only_control_plane_is_not_replaced(homelab: Rehearsal) -> Non
     output = homelab.up(fails=True)
     del homelab.node("talos-controlplane-01")["vmId"]
     homelab.save()
-    assert "it is the last voter, and has the only copy of the data; add a control plane first" in output
+    assert "the node is the last voter and has the only copy of the data; add a control plane first" in output
     assert len(homelab.journal("power-off")) == before
 
 
@@ -190,7 +191,7 @@ def test_retired_nodes_are_announced_and_their_vms_deleted(homelab: Rehearsal) -
         homelab.node(name)["retire"] = True
     homelab.save()
     output = homelab.up()
-    assert "talos-worker-02 (192.168.1.132) leaves, after everything else is done: its pods are moved away" in output
+    assert "talos-worker-02 (192.168.1.132) is removed at the end of the update: it is drained" in output
     assert "its Node is deleted, and its VM is deleted" in output
     assert retiring.isdisjoint(inputs(homelab, "VmLegacy"))
     assert homelab.steps() == {} and homelab.journal("violation") == []

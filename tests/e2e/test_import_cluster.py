@@ -38,7 +38,7 @@ def test_first_update_after_import_changes_no_node(rehearsal: Rehearsal, tmp_pat
             str(out),
         ),
     )
-    assert "the stack makes the configurations that the machines have" in output
+    assert "the stack renders the machine configs that the nodes have" in output
     shutil.copytree(out / "patches", rehearsal.project / "patches", dirs_exist_ok=True)
     since = len(rehearsal.journal())
     rehearsal.up("--stack", "adopted")

@@ -34,7 +34,7 @@ def test_topology_errors_are_reported_together(lab: Rehearsal) -> None:
     output = rejected_update(lab)
     lab.topology = valid
     lab.save()
-    assert "2 faults; nothing was changed" in output
+    assert "2 errors; nothing was changed" in output
     assert "colour" in output and "v1.99.0" in output
 
 
@@ -44,7 +44,7 @@ def test_stack_file_without_a_cluster_is_rejected(lab: Rehearsal) -> None:
     file.write_text("config: {}\n")
     output = rejected_update(lab)
     file.write_text(text)
-    assert "1 fault; nothing was changed" in output
+    assert "1 error; nothing was changed" in output
 
 
 def test_template_errors_name_file_line_nodes_and_unset_secret(lab: Rehearsal) -> None:

@@ -102,7 +102,7 @@ def test_recover_needs_force_while_the_lock_holder_may_be_alive(rehearsal: Rehea
     progress = kill_when(rehearsal, try_recovery)
     assert progress is not None
     state, secrets = state_file(rehearsal).read_bytes(), certificates(rehearsal)
-    assert "a run of lab is still running" in rejections[0] and "nothing was changed" in rejections[0]
+    assert "an update of lab is still running" in rejections[0] and "nothing was changed" in rejections[0]
 
     (lock,) = locks(rehearsal)
     lock.write_text(json.dumps(json.loads(lock.read_text()) | {"hostname": "elsewhere"}))

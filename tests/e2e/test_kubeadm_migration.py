@@ -38,7 +38,7 @@ def assert_cleanup_succeeds(rehearsal: Rehearsal) -> None:
     rehearsal.up()
     output = kubeadm_finish(rehearsal, has_leftovers=True)
     assert "only kubeadm needs ConfigMap kube-public/cluster-info" in output and "kubeadm:node-proxier" not in output
-    assert "new machines join with a bootstrap token of kubeadm's" in output
+    assert "new nodes still join with kubeadm's bootstrap token" in output
     assert "`pulumi config rm bootstrapToken --stack lab`" in output
     rehearsal.pulumi("config", "rm", "bootstrapToken")
     assert "nothing else is left of kubeadm" in kubeadm_finish(rehearsal, "--yes")
@@ -94,7 +94,7 @@ def test_server_whose_address_is_reused_stops_only_after_clean_preflight(migrati
     migration.save()
     migration.fault("kubeadm-master-1", "token-expired")
     output = migration.up(fails=True)
-    assert "2 faults; nothing was changed" in output and "[clock]" in output and "[bootstrap-token]" in output
+    assert "2 errors; nothing was changed" in output and "[clock]" in output and "[bootstrap-token]" in output
     assert migration.journal("power-off") == migration.journal("etcd-left") == []
     migration.clear("kubeadm-master-1", "token-expired")
     kubeadm["waivers"] = waivers
@@ -174,7 +174,8 @@ def test_rollback_works_while_a_kubeadm_control_plane_remains(migration: Rehears
     del migration.topology["kubeadm"]["upTo"]
     migration.save()
     since = len(migration.journal())
-    assert "master-1 (10.5.0.11) is kubeadm's again, and has moved by the state" in migration.up(fails=True)
+    output = migration.up(fails=True)
+    assert "master-1 (10.5.0.11) is a kubeadm node again, but the state records it as migrated" in output
     assert migration.machines_with("etcd-member-added", since) == []
     with operator(migration) as powered_off:
         migrate(migration, "--refresh")

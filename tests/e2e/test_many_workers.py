@@ -28,7 +28,7 @@ def test_failure_stops_queued_workers_and_configs_follow_their_upgrades(
     for name in workers:
         rehearsal.fault(name, "installer-fails")
     output = rehearsal.up(*options, fails=True)
-    assert "the installer ended with exit code" in output and "Traceback" not in output, output
+    assert "the installer failed with exit code" in output and "Traceback" not in output, output
 
     for name in workers:
         rehearsal.clear(name, "installer-fails")

@@ -115,8 +115,8 @@ def test_retirement_keeps_safe_order_across_a_kill(cluster: Rehearsal) -> None:
     cluster.node("lab-controlplane-01")["retire"] = cluster.node("lab-worker-03")["retire"] = True
     cluster.save()
     output = preview_diagnostics(cluster)
-    assert "lab-controlplane-01 (127.0.10.11) leaves, after everything else is done: its pods are moved away" in output
-    assert "it leaves etcd, where 4 stay and a majority is 3, the machine is reset, its Node is deleted" in output
+    assert "lab-controlplane-01 (127.0.10.11) is removed at the end of the update: it is drained" in output
+    assert "it leaves etcd (remaining members: 4, quorum: 3), the machine is reset, its Node is deleted" in output
     kill_and_recover(cluster, "etcd-left")
     cluster.up()
     events = removal_events(cluster, since)
@@ -126,7 +126,7 @@ def test_retirement_keeps_safe_order_across_a_kill(cluster: Rehearsal) -> None:
         ("reset", "lab-worker-03"),
     ]
     assert events.index(("reset", "lab-controlplane-01")) < events.index(("etcd-left", "lab-controlplane-01"))
-    assert "lab-controlplane-01 has retired: its entry can go" in preview_diagnostics(cluster)
+    assert "lab-controlplane-01 is retired: you can delete its entry" in preview_diagnostics(cluster)
     delete_entry(cluster, "lab-controlplane-01")
     delete_entry(cluster, "lab-worker-03")
     assert_converged(cluster)
@@ -141,7 +141,7 @@ def test_dead_control_plane_is_removed_before_changes_that_it_blocks(cluster: Re
     cluster.patch("node/lab-controlplane-02/70-env.yaml", "machine: {env: {WHO: two}}\n")
     cluster.save()
     output = cluster.up()
-    assert f"{dead} (127.0.10.15): retires and does not answer, so it leaves etcd before anything changes" in output
+    assert f"{dead} (127.0.10.15): is retiring and does not respond, so its etcd member is removed first" in output
     assert removal_events(cluster, since) == [("etcd-left", dead)]
     assert "lab-controlplane-06" in cluster.machines_with("etcd-voting", since)
     assert "lab-controlplane-02" in cluster.machines_with("reboot", since)
@@ -200,7 +200,7 @@ def test_renamed_worker_is_not_reset(cluster: Rehearsal) -> None:
     since = len(cluster.journal())
     cluster.node("lab-worker-01")["name"] = "lab-worker-renamed"
     cluster.save()
-    assert "lab-worker-renamed is another name for the machine of lab-worker-01" in preview_diagnostics(cluster)
+    assert "lab-worker-renamed renames lab-worker-01 (127.0.10.21), which keeps running" in preview_diagnostics(cluster)
     cluster.up()
     assert removal_events(cluster, since) == []
     assert_converged(cluster)

@@ -94,7 +94,7 @@ def test_merge_request_gets_one_comment_and_merge_applies_the_plan(lab: Rehearsa
     assert not (lab.project / "patches/all/71-link.yaml").exists() and not (lab.project / "cli").exists()
     assert (lab.project / PATCH_FILE).read_text() == SYSCTL_PATCH
     ((comment,),) = texts.values()
-    assert comment["body"].startswith("<!-- talos-stacks preview lab -->\n### lab: 2 machines change\n")
+    assert comment["body"].startswith("<!-- talos-stacks preview lab -->\n### lab: changes to 2 nodes\n")
     assert f"`{PATCH_FILE}:3`" in comment["body"]
     assert 'machine.sysctls["vm.own"] (secret): changed' in comment["body"]
 
@@ -129,7 +129,7 @@ def test_drift_job_opens_an_issue(lab: Rehearsal, secrets: dict[bytes, str], tmp
     result, texts = run_job(lab, tmp_path, "drift", "lab")
     assert result.returncode == 0, result.stdout + result.stderr
     ((issue,),) = texts.values()
-    assert issue["title"] == "Drift of lab" and "### lab: 1 machine changes" in issue["body"]
+    assert issue["title"] == "Drift of lab" and "### lab: changes to 1 node\n" in issue["body"]
     kubelet = "ghcr.io/siderolabs/kubelet"
     assert f"`{kubelet}:v1.36.0 -> {kubelet}:v1.36.2: lab-worker-01`" in issue["body"]
     assert "`~ machine.kubelet.disableManifestsDirectory: false -> true`" in issue["body"]

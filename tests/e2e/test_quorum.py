@@ -48,9 +48,10 @@ def test_reboot_of_one_of_two_voters_is_always_rejected(cluster: Rehearsal) -> N
     for _ in range(2):
         output, applied = roll_out_sysctl(cluster, 262144, fails=True)
         assert {entry["machine"] for entry in applied} <= {NAMES[2]}, "only the non-voting node may change"
-    quorum = re.search(r"etcd has 2 voters \((\S+), (\S+)\), 2 up, a majority of 2 is 2, and without (\S+) 1", output)
+    votes = r"etcd has 2 voters \((\S+), (\S+)\), 2 up, quorum is 2 of 2, and 1 would remain without ([\w-]+)"
+    quorum = re.search(votes, output)
     assert quorum and {quorum[1], quorum[2]} == set(NAMES[:2]) and quorum[3] in NAMES[:2], output
-    assert f"do not vote: {NAMES[2]}" in output and f"get {NAMES[2]} to vote first" in output
+    assert f"are not voters: {NAMES[2]}" in output and f"make {NAMES[2]} a voter first" in output
     assert "remove-member" not in output and cluster.journal("violation") == []
 
 
@@ -71,12 +72,13 @@ def test_two_control_planes_reboot_only_with_accept_quorum_loss(cluster: Rehears
     output, applied = roll_out_sysctl(cluster, 262145, fails=True)
     assert applied == [] and cluster.journal("violation") == []
     assert "add a third control plane first" in output and "rollout.acceptQuorumLoss: true" in output
-    assert re.search(r"etcd has 2 voters .*, 2 up, a majority of 2 is 2, and without \S+ 1 would be left", output)
+    assert re.search(r"etcd has 2 voters .*, 2 up, quorum is 2 of 2, and 1 would remain without \S+", output)
     waited = re.search(r"waited (\d+) s", output)
     assert waited and int(waited[1]) < LONG_TIMEOUT, "the update must fail at once, because waiting cannot help"
     cluster.topology["rollout"]["acceptQuorumLoss"] = True
     cluster.save()
-    assert "etcd and Kubernetes's API stop while one of them is down" in cluster.pulumi("preview")
+    warning = "allows etcd and the Kubernetes API to stop while one of the 2 control plane nodes is down"
+    assert warning in cluster.pulumi("preview")
     _, applied = roll_out_sysctl(cluster, 262145)
     assert {entry["machine"] for entry in applied} >= set(NAMES[:2])
     assert {entry["invariant"] for entry in cluster.journal("violation")} == {QUORUM}, "only the accepted violation"

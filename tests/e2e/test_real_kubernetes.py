@@ -118,8 +118,8 @@ def test_talos_upgrade_stops_at_disruption_budget_and_resumes(cluster: Rehearsal
         cluster.save()
         output = cluster.up(fails=True)
         assert [file.suffixes for file in (cluster.run.folder / "snapshots").iterdir()] == [[".db", ".age"]]
-        assert "lab-worker-01: pods are still on it after 1" in output and "default/pinned-" in output
-        assert "violate the pod's disruption budget" in output and "make room for them elsewhere" in output
+        assert "lab-worker-01: drain timed out after 1" in output and "default/pinned-" in output
+        assert "violate the pod's disruption budget" in output and "free up capacity on other nodes" in output
         cluster.call(unpin_pods, kubeconfig)
         del cluster.topology["rollout"]
         cluster.save()
@@ -163,7 +163,7 @@ def test_retired_worker_is_reset_only_after_its_drain(cluster: Rehearsal, kubeco
     cluster.node(name)["retire"] = True
     cluster.save()
     output = cluster.cli("reset", name, "--yes", fails=True)
-    assert f"{name}: pods are still on it" in output and cluster.machines_with("reset", since) == []
+    assert f"{name}: drain timed out after" in output and cluster.machines_with("reset", since) == []
     cluster.clear(name, "budget-at-zero")
     del cluster.topology["rollout"]
     cluster.save()
@@ -186,13 +186,13 @@ def test_manifest_sync_leaves_objects_of_other_field_managers(cluster: Rehearsal
 
     cluster.patch(MANIFESTS_PATCH, inline_manifests(first={"a": "2"}, new={"a": "1"}, theirs={"a": "2"}))
     output = cluster.pulumi("preview", "--diff", "--non-interactive")
-    for line in ("manifest first: changed", "manifest new: added", "took it over: ConfigMap old"):
+    for line in ("manifest first: changed", "manifest new: added", "taken it over: ConfigMap old"):
         assert line in output
     assert kill_when(cluster, lambda progress: "Manifests manifests" in progress.pending)
     recover(cluster)
     output = cluster.up()
     assert synced() == {"first": {"a": "2"}, "new": {"a": "1"}, "theirs": {"a": "argo"}}
-    assert "ConfigMap default/theirs of the manifest theirs: argocd-controller took over" in output
+    assert "ConfigMap default/theirs of manifest theirs: skipped, because argocd-controller took over" in output
     assert cluster.steps() == {}
 
     cluster.call(overwrite_config_map, kubeconfig, "new", "talosctl", {"a": "manual"})

@@ -136,10 +136,9 @@ def test_control_plane_that_never_returns_stops_this_and_next_update(cluster: Re
     changed = [entry["machine"] for entry in entries if entry["event"] == "configuration"]
     assert len(changed) == 1, "the other nodes must stay unchanged"
     lost = changed[0]
-    assert re.search(rf"{lost} \(127[0-9.]+\): waited \d+ s for it to be back from its reboot; last seen: ", output), (
-        output
-    )
-    assert "check on its console" in output
+    message = rf"{lost} \(127[0-9.]+\): waited \d+ s for the node to come back from its reboot; last seen: "
+    assert re.search(message, output), output
+    assert "check the node's console" in output
 
     output, entries = roll_out_reboot(cluster, 4, fails=True)
     assert [entry for entry in entries if entry["event"] == "configuration"] == []
@@ -163,5 +162,6 @@ def test_healthy_unknown_member_blocks_changes_and_removal_is_not_suggested(
     cluster.forget(removed["name"])
     output, entries = roll_out_reboot(cluster, 5, fails=True)
     assert [entry for entry in entries if entry["event"] == "configuration"] == []
-    assert f"there is also {removed['name']} at {removed['address']} (" in output and "and answers" in output
+    assert f"unknown member {removed['name']} at {removed['address']} (" in output
+    assert "counts toward quorum and responds" in output
     assert "put it back into the stack file" in output and "remove-member" not in output

@@ -123,10 +123,10 @@ def test_unreadable_state_is_restored_from_a_backup_on_request(damage: str, stor
         del state["checkpoint"]["latest"]["resources"][:5]
         put_state(stored, json.dumps(state).encode())
     output = recover(stored, fails=True)
-    assert "the state of lab cannot be read; nothing was changed. There are copies of 20" in output
+    assert "the state of lab cannot be read; nothing was changed. Available backups: 20" in output
     newest = re.search(r"RESTORE=(\S+)`", output)
-    assert newest and "there is no copy of tomorrow" in recover(stored, "--restore", "tomorrow", fails=True)
-    assert f"the state is the copy of {newest[1]}" in recover(stored, "--restore", "yes")
+    assert newest and "there is no backup from tomorrow" in recover(stored, "--restore", "tomorrow", fails=True)
+    assert f"restored the state from the backup of {newest[1]}" in recover(stored, "--restore", "yes")
     assert {resource["urn"] for resource in stored.state()} == urns
     assert stored.steps() == {} and stored.journal("violation") == []
 
@@ -134,8 +134,8 @@ def test_unreadable_state_is_restored_from_a_backup_on_request(damage: str, stor
 @pytest.mark.exhaustive
 def test_older_backup_can_replace_a_readable_state(stored: Rehearsal) -> None:
     output = recover(stored, "--restore", "no", fails=True)
-    older = re.findall(r"(20\S+Z), with", output)[-1]
-    assert f"the state is the copy of {older}" in recover(stored, "--restore", older)
+    older = re.findall(r"(20\S+Z) with", output)[-1]
+    assert f"restored the state from the backup of {older}" in recover(stored, "--restore", older)
     stored.up()
     assert stored.steps() == {}
 

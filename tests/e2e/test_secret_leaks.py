@@ -147,8 +147,9 @@ def test_secret_of_the_wrong_type_is_reported_by_name(watched: WatchedStack) -> 
     )
     output = watched.pulumi(*UP, "--diff", *VERBOSE, fails=True)
     (watched.rehearsal.project / "patches/all/61-faulty.yaml.j2").unlink()
-    assert re.search(r"patches/all/61-faulty.yaml.j2:3 \(lab-.*-0\d\): fails with the real value of a secret", output)
-    assert "give registryPassword a value of the form" in output and "Traceback" not in output
+    message = r"patches/all/61-faulty.yaml.j2:3 \(lab-.*-0\d\): fails with the real value of one of its secrets"
+    assert re.search(message, output)
+    assert "set registryPassword to a value in the format" in output and "Traceback" not in output
 
 
 def test_templates_that_inspect_or_misquote_a_secret_are_rejected(watched: WatchedStack) -> None:
@@ -162,9 +163,7 @@ def test_templates_that_inspect_or_misquote_a_secret_are_rejected(watched: Watch
     output = watched.pulumi(*UP, "--diff", *VERBOSE, fails=True)
     for path in faulty:
         (watched.rehearsal.project / "patches" / path).unlink()
-    assert re.search(
-        r"patches/worker/61-faulty.yaml.j2:3 \(lab-.*looks into the value of a secret or changes it", output
-    )
+    assert re.search(r"patches/worker/61-faulty.yaml.j2:3 \(lab-.*inspects or modifies the value of a secret", output)
     assert "62-broken" in output and "Traceback" not in output
 
 

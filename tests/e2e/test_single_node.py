@@ -68,7 +68,7 @@ def test_preview_rejects_invalid_secrets(single: Rehearsal, bundle: Bundle) -> N
     output = single.pulumi("preview", "--non-interactive", fails=True)
     single.topology["secrets"] = {"importFrom": "secrets.yaml"}
     single.save()
-    assert "2 faults; nothing was changed" in output
+    assert "2 errors; nothing was changed" in output
     assert "secrets.importFrom: wrong.yaml trustdinfo.token is missing" in output
     assert "certs.etcd.crt (O=etcd) does not match its private key" in output
 

@@ -76,15 +76,15 @@ def test_preview_reports_reboot_and_replacement_and_rejects_volume_loss(
     staging.save()
     output = staging.pulumi("preview", "--non-interactive")
     assert "type: needs a reboot (staging-system-01)" in output
-    assert "staging-controlplane-02 (172.16.20.12) leaves, and joins again as a new machine: its pods are" in output
-    assert "staging-system-01 (172.16.20.21) leaves" not in output
+    assert "staging-controlplane-02 (172.16.20.12) is removed, and rejoins as a new machine: it is drained" in output
+    assert "staging-system-01 (172.16.20.21) is removed" not in output
     del control_plane["rootVolume"]
     del node["ephemeral"]
     staging.save()
     output = staging.pulumi("preview", "--non-interactive", fails=True)
     node.update(before)
     staging.save()
-    assert "staging-system-01 would lose a volume while it runs, and Talos has it mounted" in output
+    assert "cannot remove a volume from staging-system-01 while Talos has it mounted" in output
 
 
 @pytest.mark.exhaustive
@@ -109,8 +109,8 @@ def test_foundation_cannot_be_destroyed_while_a_cluster_uses_it(staging: Rehears
     foundation = str(staging.foundation)
     before = {resource["urn"] for resource in staging.state("--stack", foundation)}
     output = staging.cli("destroy", "--yes", stack=foundation, fails=True)
-    assert "a cluster stands on the private network fr-par/" in output and "(addresses there: 6 of staging)" in output
-    assert "nothing was deleted. End it first: `talos-stacks destroy --stack staging`" in output
+    assert re.search(r"private network fr-par/\S+ is still used by stack staging \(6 addresses\)", output), output
+    assert "nothing was deleted. Destroy that stack first: `talos-stacks destroy --stack staging`" in output
     assert {resource["urn"] for resource in staging.state("--stack", foundation)} == before
 
 
@@ -130,7 +130,7 @@ def test_port_forwards_change_no_node_and_closed_ports_cause_no_drift(staging: R
 @pytest.mark.usefixtures("outside")
 def test_plain_pulumi_is_rejected_because_it_opens_no_ports(staging: Rehearsal) -> None:
     output = staging.command("pulumi", "up", "--yes", "--skip-preview", "--non-interactive", fails=True)
-    assert "1 fault; nothing was changed" in output and "run `make up STACK=staging`" in output
+    assert "1 error; nothing was changed" in output and "run `make up STACK=staging`" in output
 
 
 @pytest.mark.usefixtures("outside")
@@ -160,7 +160,7 @@ def extra_node(staging: Rehearsal, outside: None) -> None:
 
 
 @pytest.mark.exhaustive
-@pytest.mark.usefixtures("larger")
+@pytest.mark.usefixtures("extra_node")
 def test_preview_of_new_node_warns_of_missing_default_route(staging: Rehearsal) -> None:
     for pushed in (False, True):
         with scaleway.inventory_store(staging.run).transaction() as state:
@@ -170,7 +170,7 @@ def test_preview_of_new_node_warns_of_missing_default_route(staging: Rehearsal) 
             gateway_network["routes"] = pushed
         output = staging.pulumi("preview", "--non-interactive")
         assert ("platform.foundation: no gateway in fr-par-1 pushes a default route" in output) is not pushed
-        assert "could not be checked" not in output
+        assert "could not check the default route" not in output
 
 
 def snapshots(staging: Rehearsal) -> list[str]:
@@ -179,7 +179,7 @@ def snapshots(staging: Rehearsal) -> list[str]:
     return [resource["name"] for resource in resources if resource["kind"] == "snapshot"]
 
 
-@pytest.mark.usefixtures("larger")
+@pytest.mark.usefixtures("extra_node")
 @pytest.mark.parametrize("kind", [pytest.param("ImageFile", marks=pytest.mark.exhaustive), "Snapshot"])
 def test_recovery_from_killed_image_import_closes_ports_and_deletes_snapshot(staging: Rehearsal, kind: str) -> None:
     with background_up(staging) as up:
@@ -195,7 +195,7 @@ def test_recovery_from_killed_image_import_closes_ports_and_deletes_snapshot(sta
     assert open_ports(staging) == set() and len(snapshots(staging)) == 1
 
 
-@pytest.mark.usefixtures("larger")
+@pytest.mark.usefixtures("extra_node")
 def test_failed_image_import_succeeds_after_following_the_hint(staging: Rehearsal) -> None:
     up = (*staging.engine, "up", "--yes", "--skip-preview", "--non-interactive")
     output = staging.command("env", f"{LIMITS}=import=0", *up, fails=True)
@@ -216,7 +216,7 @@ def test_every_opened_port_is_closed_afterwards(staging: Rehearsal) -> None:
 
 
 @pytest.mark.exhaustive
-@pytest.mark.usefixtures("larger")
+@pytest.mark.usefixtures("extra_node")
 def test_permanently_open_ports_change_no_node_and_cause_warnings(staging: Rehearsal) -> None:
     staging.up()
     staging.topology["platform"]["talosApi"]["open"] = True
@@ -224,7 +224,7 @@ def test_permanently_open_ports_change_no_node_and_cause_warnings(staging: Rehea
     assert {name.split()[0] for name in staging.steps()} == {"PublicGatewayPatRule"}
     staging.up()
     output = staging.pulumi("preview", "--non-interactive")
-    assert "the APIs of all machines are open to the whole Internet since 2" in output
+    assert "the APIs of all nodes are open to the Internet since 2" in output
     report = first_json(staging.cli("status", "--output", "json", fails=True))  # A finding makes it fail.
     assert {row["stage"] for row in report["nodes"]} == {"running"} and report["cluster"]["endpointAnswers"]
     (finding,) = report["findings"]

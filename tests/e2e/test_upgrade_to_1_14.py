@@ -42,7 +42,7 @@ def test_only_nodes_with_a_boot_time_setting_are_rebooted(cluster: Rehearsal) ->
     cluster.patch("all/90-sysctls.yaml", "machine: {sysctls: {vm.max_map_count: '262144'}}\n")
     output = cluster.pulumi("preview", "--non-interactive")
     assert f"cluster.etcd.extraArgs: needs a reboot ({', '.join(CONTROL_PLANES[:2])} and {CONTROL_PLANES[2]})" in output
-    assert 'machine.sysctls["vm.max_map_count"]: taken into use at once (lab-controlplane-01, ' in output
+    assert 'machine.sysctls["vm.max_map_count"]: takes effect immediately (lab-controlplane-01, ' in output
     since = len(cluster.journal())
     cluster.up()
     assert sorted(reboot_order(cluster, since)) == CONTROL_PLANES
