@@ -75,7 +75,8 @@ def test_minimum_version_is_the_same_everywhere() -> None:
     assert f">={minimum}" == REQUIRED_VERSION
     for project in ("Pulumi.yaml", "talos_stacks/cli/new/project/Pulumi.yaml"):
         assert load((ROOT / project).read_text())[0]["requiredPulumiVersion"] == REQUIRED_VERSION
-    assert re.findall(r"`pulumi` (\S+) or newer", (ROOT / "docs/how-to/troubleshooting.md").read_text()) == [minimum]
+    for page in ("install.md", "troubleshooting.md"):
+        assert re.findall(r"`pulumi` (\S+) or newer", (ROOT / "docs/how-to" / page).read_text()) == [minimum]
 
 
 def test_minimum_version_is_not_older_than_sdk():
