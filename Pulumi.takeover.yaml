@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=docs/stack.schema.json
-# Migrates a kubeadm cluster on OpenStack to Talos in place, one machine at a time (docs/kubeadm.md).
+# Migrates a kubeadm cluster on OpenStack to Talos in place, one machine at a time (docs/how-to/migrate-from-kubeadm.md).
 # `make rehearse STACK=takeover` simulates the whole migration. The lab creates the old cluster with the real kubeadm.
 config:
   talos-stacks:cluster:
@@ -19,7 +19,7 @@ config:
     apiServer:
       certSANs: [127.0.0.1, localhost]
       loadBalancers: [10.30.0.5]
-      encryption: none # the kubeadm API servers could not decrypt Secrets; enable it later (docs/kubeadm.md, Encryption at rest)
+      encryption: none # the kubeadm API servers could not decrypt Secrets; enable it later (docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest)
     platform:
       kind: openstack
       authUrl: https://cloud.example.net:5000/v3

@@ -11,7 +11,7 @@ from .change import StackChange
 
 _LUKS = "luks2"
 """Every config with an encrypted volume contains this word."""
-_MANUAL = "docs/operations.md, Encrypted disks"
+_MANUAL = "docs/how-to/secrets.md#encrypt-disks"
 
 
 def check_disk_keys(change: StackChange) -> Iterator[Finding]:

@@ -8,7 +8,7 @@ from talos_stacks.findings import NOTHING, Finding, join_names
 from .change import StackChange
 from .messages import node_list
 
-_MANUAL = "docs/kubeadm.md, Going back"
+_MANUAL = "docs/how-to/migrate-from-kubeadm.md#go-back"
 
 
 def check_section_removed(change: StackChange) -> Iterator[Finding]:

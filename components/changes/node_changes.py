@@ -10,7 +10,7 @@ from .change import StackChange
 from .messages import name_list
 from .node_removal import describe_removal_steps
 
-_MANUAL = "docs/operations.md, Retiring a node"
+_MANUAL = "docs/how-to/nodes.md#retire-a-node"
 _ROLE_IS_FIXED = "a node keeps its role until it is reset"
 
 

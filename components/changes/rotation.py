@@ -17,7 +17,7 @@ _STEPS = {
 _FOLLOW_UP = {
     "talos": "Old talosconfigs stop working: export the output again, and repeat `talos-stacks access`",
     "kubernetes": "Old kubeconfigs stop working: export the output again, and restart pods that read the old CA at"
-    " startup (docs/operations.md, Rotating a CA)",
+    " startup (docs/how-to/secrets.md#rotate-a-ca)",
     "token": "No node can join with the old token: machine configs that were generated elsewhere need the new one",
 }
 """What the user must do after each kind of rotation."""

@@ -17,7 +17,7 @@ from .messages import node_list
 
 _ENCRYPTION = ("apiServer", "encryption")
 _ACCEPT_UNREADABLE = ("rollout", "acceptUnreadableSecrets")
-_MANUAL = "docs/kubeadm.md, Encryption at rest"
+_MANUAL = "docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest"
 
 
 @dataclass(frozen=True)

@@ -27,7 +27,7 @@ async def back_up_etcd(
     if backup is None:
         pulumi.log.warn(
             f"no etcd snapshot is taken before the {before}, because the stack file has no `backup`"
-            " (docs/operations.md, etcd)"
+            " (docs/how-to/etcd.md#set-up-backups)"
         )
         return
     storage = storage_for(backup, PROJECT)

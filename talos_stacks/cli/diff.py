@@ -185,7 +185,7 @@ def _describe_error(answer: RunningConfig, stack: StackFile, stack_state: State 
     if answer.in_maintenance and stack_state:
         was_configured = name in stack_state.applied
         fix = f"pulumi up --refresh --stack {stack.name}" if was_configured else f"make up STACK={stack.name}"
-        error += f"; run `{fix}` to configure it (docs/operations.md, A machine that was reset)"
+        error += f"; run `{fix}` to configure it (docs/how-to/nodes.md#reconfigure-a-node-that-was-reset)"
     return f"{name}: {error}"
 
 

@@ -292,7 +292,7 @@ class TestRunningNodes:
         )
         _, _, err = run("diff", "--node", "lab-worker-01")
         assert err.startswith(
-            f"error: lab-worker-01: it is in maintenance mode; run `{hint}` to configure it (docs/operations"
+            f"error: lab-worker-01: it is in maintenance mode; run `{hint}` to configure it (docs/how-to/"
         )
 
     def test_no_summary_is_printed_if_all_nodes_are_unreachable(self, run: Run, machines: dict[str, str]) -> None:

@@ -86,7 +86,8 @@ def test_remaining_steps_are_listed_in_order_without_changes(cluster: Cluster, r
     )
     assert "kubelet-bootstrap" not in lines[1]
     assert lines[2].startswith(
-        "3. Secrets are not encrypted at rest (optional); see docs/kubeadm.md, Encryption at rest"
+        "3. Secrets are not encrypted at rest (optional);"
+        " see docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest"
     )
     assert "`kubectl delete clusterrolebinding kubeadm:cluster-admins` revokes only admin.conf" in lines[3]
 
@@ -96,7 +97,7 @@ def test_unused_objects_are_deleted_once(cluster: Cluster, run: Run) -> None:
     assert code == 0 and "Secret kube-system/kubeadm-certs was deleted" in err
     assert out.splitlines()[-1] == "nothing else is left of kubeadm; `make preview STACK=lab` should show no changes"
     remaining = {path.rpartition("/")[2] for path in cluster.store.objects}
-    assert {"another-s", "kubeadm:cluster-admins", "bootstrap-token-ownown", "cp-1"} <= remaining
+    assert {"unrelated", "kubeadm:cluster-admins", "bootstrap-token-ownown", "cp-1"} <= remaining
     assert not {item for item in remaining if "kubeadm" in item} - {"kubeadm:cluster-admins"}
     cluster.store.calls.clear()
     assert run("kubeadm", "finish", "--stack", "lab", "--yes")[:2] == (0, out) and cluster.store.calls == []

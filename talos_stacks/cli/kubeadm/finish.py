@@ -114,7 +114,10 @@ def _replace_token(options: argparse.Namespace, stack: StackFile) -> None:
 def _cluster_steps(context: ClusterContext, progress: MigrationProgress) -> Iterator[RemainingStep]:
     """Yield the remaining steps in the stack file and in the cluster."""
     stack, topology = context.stack, context.topology
-    yield from (RemainingStep(blocker, "continue the migration: docs/kubeadm.md") for blocker in progress.blockers)
+    yield from (
+        RemainingStep(blocker, "continue the migration: docs/how-to/migrate-from-kubeadm.md#5-migrate-in-steps")
+        for blocker in progress.blockers
+    )
     if topology.kubeadm and not progress.blockers:
         problem = f"{stack.path.name} has `kubeadm` and `replaces`"
         yield RemainingStep(problem, f"remove them, then run `make up STACK={stack.name}`, which changes no node")
@@ -132,7 +135,7 @@ def _cluster_steps(context: ClusterContext, progress: MigrationProgress) -> Iter
         problem = "some control planes encrypt Secrets, and others do not"
         yield RemainingStep(problem, f"`make up STACK={stack.name}` resumes the rollout; do not remove the key again")
     elif not progress.key:
-        hint = "see docs/kubeadm.md, Encryption at rest, to enable it"
+        hint = "see docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest to enable it"
         yield RemainingStep("Secrets are not encrypted at rest", hint, may_stay=True)
 
 

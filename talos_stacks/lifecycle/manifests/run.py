@@ -17,7 +17,7 @@ from talos_stacks.lifecycle.manifests.prune import Pruner
 from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, ready_api
 
-_MANUAL = "docs/operations.md, Manifests"
+_MANUAL = "docs/how-to/manifests.md#object-ownership"
 _REJECTED_HINT = (
     "correct the manifest or revert the change; to change an immutable field, `kubectl delete` the object and run `up`"
     " again to recreate it"

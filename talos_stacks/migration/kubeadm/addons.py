@@ -52,7 +52,9 @@ def _convert_dns(existing: SourceCluster, out: ConversionBuilder) -> None:
         location = config.location("dns", "disabled")
     elif corefile and _words(corefile.value["text"]) in _default_corefiles(config.dns_domain):
         out.change(
-            location, "", "CoreDNS stays unchanged until you hand it over to Talos (docs/kubeadm.md, Afterwards)"
+            location,
+            "",
+            "CoreDNS stays unchanged until you hand it over to Talos (docs/how-to/migrate-from-kubeadm.md#afterward)",
         )
         return
     note = "The existing CoreDNS stays. Otherwise Talos would replace the Corefile when it upgrades Kubernetes."

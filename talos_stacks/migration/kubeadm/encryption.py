@@ -20,7 +20,7 @@ def disable(existing: SourceCluster, talos: Version, out: ConversionBuilder) -> 
     """Keep Talos from encrypting Secrets while there are kubeadm API servers, which lack the key."""
     why = (
         "The kubeadm API servers could not read Secrets that Talos encrypts. After the last one is gone, see",
-        "docs/kubeadm.md, Encryption at rest.",
+        "docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest.",
     )
     mode = "reads" if talos.contract >= ENCRYPTION_IN_STEPS else "none"
     out.stack.setdefault("apiServer", {})["encryption"] = Commented(mode, why)

@@ -1,6 +1,6 @@
 """Import a running Talos cluster that another tool manages: derive a stack file, patches and secrets.
 
-See docs/importing.md.
+See docs/how-to/import-talos-cluster.md.
 """
 
 from talos_stacks.migration.talos.derive_patches import DISKS

@@ -61,5 +61,8 @@ def check_encryption_mode(topology: Topology) -> Iterator[Finding]:
     mode, talos = topology.api_server.encryption, topology.versions.talos
     if mode == "reads" and not topology.versions.encryption_in_steps:
         message = f"requires Talos {ENCRYPTION_IN_STEPS}; on {talos}, an API server with a key always encrypts with it"
-        hint = "use none, or switch to writes during a quiet period (docs/kubeadm.md, Encryption at rest)"
+        hint = (
+            "use none, or switch to writes during a quiet period"
+            " (docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest)"
+        )
         yield Finding.at(("apiServer", "encryption"), mode, message, hint)

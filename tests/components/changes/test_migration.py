@@ -45,7 +45,8 @@ def test_notes_give_the_order_and_the_point_of_no_return():
         " findings now, and list those that you accept under kubeadm.waivers",
         "each kubeadm node is drained before it is removed; the update then asks you to power it off, and waits up to"
         " 600 s for that",
-        "you can revert to kubeadm until master-3 is removed, but not afterwards (docs/kubeadm.md, Going back)",
+        "you can revert to kubeadm until master-3 is removed, but not afterwards"
+        " (docs/how-to/migrate-from-kubeadm.md#go-back)",
     ]
 
 

@@ -138,5 +138,5 @@ def test_rename_is_rejected_if_it_would_create_a_second_vm():
     assert errors(replace(change, platform=replace(PLATFORM, address_reuse="two VMs would have it"))) == [
         "nodes[4].address: 127.0.10.22 of lab-worker-2x still belongs to lab-worker-02, which is being removed: two VMs"
         " would have it; restore lab-worker-02, or retire it first and add lab-worker-2x in the next update"
-        " (docs/operations.md, Retiring a node)"
+        " (docs/how-to/nodes.md#retire-a-node)"
     ]

@@ -5,7 +5,7 @@ import pytest
 from components.changes.change import StackChange
 from tests.components.changes.support import Edit, change_of, errors, lab_plan, notes, warnings
 
-MANUAL = "(docs/kubeadm.md, Encryption at rest)"
+MANUAL = "(docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest)"
 OLD, NEW = "v1.13.9", "v1.14.1"
 
 

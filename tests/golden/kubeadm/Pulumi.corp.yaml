@@ -24,7 +24,7 @@ config:
     apiServer:
       certSANs: [127.0.0.1, localhost, api.example.net]
       # The kubeadm API servers could not read Secrets that Talos encrypts. After the last one is gone, see
-      # docs/kubeadm.md, Encryption at rest.
+      # docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest.
       encryption: none
       oidc:
         issuer: https://sso.example.net/

@@ -1,4 +1,4 @@
-# apiServer.encryption: reads requires Talos v1.14; on v1.13.9, an API server with a key always encrypts with it; use none, or switch to writes during a quiet period (docs/kubeadm.md, Encryption at rest)
+# apiServer.encryption: reads requires Talos v1.14; on v1.13.9, an API server with a key always encrypts with it; use none, or switch to writes during a quiet period (docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest)
 config:
   talos-stacks:cluster:
     name: demo
