@@ -14,6 +14,7 @@ from talos_stacks.cli import access, audit, state
 from talos_stacks.cli.main import main
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import Bundle, generate_secrets
+from tests.compatibility.pins import assert_pinned_keys
 
 SECRETS = generate_secrets()
 
@@ -178,6 +179,7 @@ def test_symlinked_audit_log_is_rejected(tmp_path: Path, capsys: pytest.CaptureF
 def test_json_has_the_audit_entry_and_the_talosconfig(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["access", "--stack", "homelab", "--output", "json"]) == 0
     parsed = json.loads(capsys.readouterr().out)
+    assert_pinned_keys("access", parsed)
     assert certificate(parsed.pop("talosconfig")).subject.rfc4514_string() == "O=os:reader"
     assert parsed.pop("audit") == str(audit.log_path()) and parsed == audit_entries()[0]
     out = folder / "reader.yaml"

@@ -20,6 +20,7 @@ from talos_stacks.cli.doctor.proxy import check_proxy
 from talos_stacks.cli.doctor.results import CheckTarget
 from talos_stacks.topology import load
 from tests.cli.conftest import Run
+from tests.compatibility.pins import assert_pinned_keys
 from tests.e2e.support.small import small_cluster
 
 
@@ -43,6 +44,7 @@ def diagnose(run: Run, *arguments: str) -> dict[str, Any]:
 
 def test_failed_checks_include_a_hint(checkout: Path, run: Run) -> None:
     results = diagnose(run)
+    assert_pinned_keys("doctor", list(results.values()))
     assert results["engine"]["state"] == "good"
     assert results["backend"]["state"] == "bad" and "login s3://BUCKET`" in results["backend"]["cure"]
     assert results["program"] == {

@@ -10,6 +10,7 @@ from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.simulator.machine.etcd_client import EtcdClient
 from tests.cli.machines import IDENTITY, Commands
+from tests.compatibility.pins import assert_pinned_keys
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.test_etcd import state as etcd_state
 
@@ -33,6 +34,7 @@ def member(lab: Lab, name: str) -> EtcdClient:
 async def test_snapshot_is_encrypted_and_saved_to_the_backup_location(commands: Commands) -> None:
     await member(commands.lab, "cp1").put("canary", b"sings a song that nobody may read")
     result = await commands.json("etcd", "snapshot")
+    assert_pinned_keys("etcd snapshot", result)
     (saved,) = (commands.folder / "backups").iterdir()
     assert result["where"] == f"backups/{saved.name}" and saved.name.startswith("demo-")
     assert b"nobody may read" not in saved.read_bytes()
@@ -94,6 +96,7 @@ async def test_snapshot_requires_valid_recipients(commands: Commands) -> None:
 
 async def test_status_shows_sizes_and_raft_position_of_all_members(commands: Commands) -> None:
     result = await commands.json("etcd", "status")
+    assert_pinned_keys("etcd status", result)
     rows = {row["member"]: row for row in result["members"]}
     assert sorted(rows) == ["cp1", "cp2", "cp3"] and result["findings"] == []
     assert sorted(row["role"] for row in rows.values()) == ["leader", "voter", "voter"]
@@ -144,7 +147,7 @@ async def test_member_down_blocks_defragment_but_not_snapshot(commands: Commands
     await commands.lab.named("cp3").power_off()
     result = await commands.json("etcd", "status", code=2)
     assert [row["dbSize"] for row in result["members"] if row["member"] == "cp3"] == [None]
-    assert any(line.startswith("cp3 is unknown") for line in result["findings"])
+    assert any(line.startswith("the state of cp3 is unknown") for line in result["findings"])
     assert (await commands.run("etcd", "snapshot"))[0] == 0
     since = len(commands.lab.journal.events("etcd-defragmented"))
     code, _, err = await commands.run("etcd", "defragment")

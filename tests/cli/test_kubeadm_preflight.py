@@ -23,6 +23,7 @@ from talos_stacks.machinery import Bundle, client_certificate
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.preflight import LISTS
 from tests.cli.conftest import Run
+from tests.compatibility.pins import assert_pinned_keys
 from tests.migration.kubeadm import golden
 from tests.migration.kubeadm.clusters import configuration
 
@@ -36,8 +37,11 @@ def test_realistic_cluster_matches_the_golden_report(checkout: Path, run: Run) -
 
 
 def test_json_has_severity_location_and_hint(checkout: Path, run: Run) -> None:
-    code, out, _ = run("kubeadm", "preflight", str(golden.CORP), "--output", "json")
+    code, out, _ = run(
+        "kubeadm", "preflight", str(golden.CORP), "--waive", "local-volume@scratch=a cache", "--output", "json"
+    )
     result = json.loads(out)
+    assert_pinned_keys("kubeadm preflight", result)
     assert code == 2 and not result["clean"]
     (budget,) = [item for item in result["findings"] if item["check"] == "disruption-budget"]
     assert budget == {
@@ -101,6 +105,8 @@ def test_unusable_input_is_an_error(arguments: tuple[str, ...], message: str, ch
 
 
 def test_list_shows_the_checks(checkout: Path, run: Run) -> None:
+    _, out, _ = run("kubeadm", "preflight", "--list", "--output", "json")
+    assert_pinned_keys("kubeadm preflight --list", json.loads(out))
     code, out, _ = run("kubeadm", "preflight", "--list")
     assert (
         code == 0 and "clock                the clocks of the control plane nodes are synchronized" in out.splitlines()

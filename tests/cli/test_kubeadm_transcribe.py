@@ -10,6 +10,7 @@ import pytest
 from talos_stacks.cli.kubeadm import reading
 from talos_stacks.clients.kubernetes import Client
 from tests.cli.conftest import Run
+from tests.compatibility.pins import assert_pinned_keys
 from tests.migration.kubeadm import golden
 from tests.migration.kubeadm.clusters import arguments, configuration
 
@@ -167,6 +168,7 @@ def test_json_has_the_report_and_the_files(checkout: Path, run: Run) -> None:
     }
     code, out, _ = transcribe(run, checkout, texts, "--output", "json", "--waive", "apiServer.oidc-ca-file=old")
     assert code == 0 and json.loads(out)["waived"][0]["reason"] == "old"
+    assert_pinned_keys("kubeadm transcribe", result, json.loads(out))
 
 
 @pytest.mark.parametrize(

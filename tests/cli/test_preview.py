@@ -7,13 +7,14 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli.preview import markdown
+from talos_stacks.cli.preview import json_format, markdown
 from talos_stacks.cli.preview.changes import ConfigChange, Preview, VersionChange, build_preview
-from talos_stacks.cli.preview.pulumi_preview import PulumiPreview, run_preview
+from talos_stacks.cli.preview.pulumi_preview import PulumiPreview, Step, run_preview
 from talos_stacks.cli.preview.text import lines
 from talos_stacks.cli.stackfile import read
 from talos_stacks.machineconfig.impact import Impact
 from tests.cli.fake_nodes import FakeNodes
+from tests.compatibility.pins import assert_pinned_keys
 
 RECORDED = Path(__file__).with_name("drift.json")
 """A shortened `pulumi preview --refresh --json` from the lab, after manual changes: lab-worker-02 got another kubelet
@@ -100,6 +101,14 @@ def test_unreachable_node_does_not_count_as_unchanged(nodes: FakeNodes) -> None:
     del nodes.texts["lab-worker-01"]
     summary = summarize(nodes)
     assert summary.has_changes and "   lab-worker-01: it is off" in list(lines(summary))
+
+
+def test_json_has_the_pinned_keys() -> None:
+    versions = (VersionChange("v1", "v2"),)
+    changes = (ConfigChange("machine.env.A", "+ machine.env.A: a", Impact.NOTHING, ""),)
+    resources = (Step("create", "proxmoxve", "Vm", "w1", (), {}, {}),)
+    summary = Preview("lab", talos=versions, kubernetes=versions, changed=changes, edited=changes, resources=resources)
+    assert_pinned_keys("preview", json_format.to_json(summary))
 
 
 MANY_CHANGES = tuple(

@@ -18,6 +18,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from tests.cli.conftest import ROOT
 from tests.cli.machines import Commands
+from tests.compatibility.pins import assert_pinned_keys
 from tests.lifecycle.kubernetes_upgrade.test_run import MACHINES, api
 from tests.simulator.machine.lab import Lab, bring_up, etcd, running, until
 
@@ -70,6 +71,7 @@ async def test_watch_refreshes_until_interrupted(commands: Commands, monkeypatch
 async def test_healthy_cluster_has_every_column_filled(commands: Commands) -> None:
     result = await commands.json("status", code=2)
     rows = {row["name"]: row for row in result["nodes"]}
+    assert_pinned_keys("status", result)
     assert sorted(rows) == ["cp1", "cp2", "cp3", "w1"]
     for row in rows.values():
         assert None not in row.values(), row

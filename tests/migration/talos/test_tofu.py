@@ -9,6 +9,7 @@ import pytest
 import yaml
 
 from talos_stacks.cli.main import main
+from tests.compatibility.pins import assert_pinned_keys
 from tests.migration.talos.clusters import EXAMPLES, MACHINES, NAME, VIP_ON_DHCP, ExampleCluster, configurations
 
 TEXTS = configurations(EXAMPLES["addresses_and_a_vip"])
@@ -36,6 +37,7 @@ def imported(
     output = capsys.readouterr()
     assert code == 2, output.err
     result: dict[str, Any] = json.loads(output.out)
+    assert_pinned_keys("import", result)
     changes = {change["path"] for node in result["differences"] for change in node["changes"]}
     # The configs select the disk by serial number, and the platform's patch selects it by path.
     assert changes <= {"machine.install.disk", "machine.install.diskSelector.serial"}

@@ -5,6 +5,7 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen.cosi_pb2 import ListRequest
 from talos_stacks.simulator.machine import Machine
+from tests.compatibility.pins import assert_pinned_keys
 from tests.simulator.machine.lab import Lab, Mode, insecure, until
 
 UNKNOWN_KEY = "machine:\n  type: controlplane\n  favouriteColour: blue\n"
@@ -47,6 +48,7 @@ async def test_unknown_key_is_rejected_without_effect(lab: Lab) -> None:
     assert error.value.status is Status.INVALID_ARGUMENT
     assert lab.events("configuration") == []
     assert machine.describe()["stage"] == "maintenance"
+    assert_pinned_keys("lab machine", machine.describe())
 
 
 @pytest.mark.parametrize("text", ["", ": :", "- 1", "\t", "machine: 7\n", "a: &a [*a]\n"])
