@@ -20,6 +20,7 @@ from talos_stacks.migration.kubeadm.leftovers import NODES, TOKENS
 from tests.cli.conftest import Run
 from tests.cli.fake_nodes import FakeNodes
 from tests.clients.kubernetes.store import Store
+from tests.compatibility.pins import assert_pinned_keys
 from tests.migration.kubeadm import test_leftovers
 
 CONTROL_PLANES = ("lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03")
@@ -201,6 +202,7 @@ def test_trusted_key_copies_are_reported_by_path_only(cluster: Cluster, run: Run
     }.items():
         (tmp_path / name).write_text(text)
     code, out, _ = run("kubeadm", "finish", str(tmp_path / "pki"), "--stack", "lab", "--output", "json")
+    assert_pinned_keys("kubeadm finish", json.loads(out))
     descriptions = [item["what"] for item in json.loads(out) if str(tmp_path) in item["what"]]
     assert code == 2 and [item.partition(" until ")[0] for item in descriptions] == [
         f"{tmp_path}/pki/admin.conf is a kubeconfig that gives access to the cluster",
