@@ -270,7 +270,7 @@ class TestRunningNodes:
         assert "lab-worker-02: 1 difference" in out and "1 of 4 nodes differ" in out
 
     @pytest.mark.parametrize(
-        ("applied", "cure"),
+        ("applied", "hint"),
         [({}, "make up STACK=lab"), ({"lab-worker-01": "urn:x$y"}, "pulumi up --refresh --stack lab")],
         ids=["never had one", "was reset"],
     )

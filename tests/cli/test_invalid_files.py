@@ -22,7 +22,7 @@ _REPLACE_HINT = "replace it with a regular file"
 
 
 @pytest.mark.parametrize(
-    ("make", "message", "cure"),
+    ("make", "message", "hint"),
     [
         (dangling_link, "is a broken link to nowhere", _REPLACE_HINT),
         (lambda path: path.symlink_to(path.name), "is a broken link to Pulumi.odd.yaml", _REPLACE_HINT),

@@ -173,7 +173,7 @@ def test_stack_names_come_from_file_names(tmp_path: Path) -> None:
         read("../b", tmp_path)
 
 
-@pytest.mark.parametrize(("key", "cure"), [("talos", "v1.10.0"), ("kubernetes", "v1.10.0"), ("contract", "v1.10")])
+@pytest.mark.parametrize(("key", "hint"), [("talos", "v1.10.0"), ("kubernetes", "v1.10.0"), ("contract", "v1.10")])
 def test_version_parsed_as_a_number_suggests_the_full_form(tmp_path: Path, key: str, hint: str) -> None:
     file = read("a", write_stack(tmp_path, f"{CLUSTER}    versions: {{{key}: 1.10}}\n"))
     assert [str(fault) for fault in file.misread_values] == [

@@ -287,7 +287,7 @@ def test_common_template_features_work(tmp_path: Path, template: str, text: str)
 
 
 @pytest.mark.parametrize(
-    ("template", "message", "cure"),
+    ("template", "message", "hint"),
     [
         ("{{ 1 | zq }}", "unknown filter zq", "available filters: abs, capitalize, "),
         (

@@ -19,7 +19,7 @@ def message_and_hint(folder: Path, expression: str) -> tuple[str, str]:
 
 
 @pytest.mark.parametrize(
-    ("expression", "message", "cure"),
+    ("expression", "message", "hint"),
     [
         ("{{ node.data.rack }}", "node.data has no rack", "set it in the stack file (data: {rack: ...} on the node)"),
         (
