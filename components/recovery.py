@@ -31,9 +31,9 @@ class Recovery:
         """Return the recovery that the topology requests, or None if etcd starts empty."""
         if topology.bootstrap_given is None:
             return None
-        place = storage_for(topology.backup, PROJECT) if topology.backup else SnapshotStorage("", PROJECT)
+        storage = storage_for(topology.backup, PROJECT) if topology.backup else SnapshotStorage("", PROJECT)
         identity = pulumi.Output.secret(config.get_secret(IDENTITY) or "")
-        return cls(topology.bootstrap_given.recover_from, place, identity)
+        return cls(topology.bootstrap_given.recover_from, storage, identity)
 
     async def check(self) -> None:
         """Raise ``pulumi.RunError`` if the snapshot cannot be read, decrypted or verified."""

@@ -158,8 +158,8 @@ class Finding:
     def at(cls, path: Path, value: object, message: str, hint: str, also: tuple[Path, ...] = ()) -> Finding:
         """Create a finding for a value in the stack file's topology. ``message`` is printed after the value."""
         shown = show(value)
-        place = Location(path=path or ("cluster",))
-        return cls(place, f"{shown} {message}" if shown else message, hint, value=shown, also=also)
+        location = Location(path=path or ("cluster",))
+        return cls(location, f"{shown} {message}" if shown else message, hint, value=shown, also=also)
 
     def __str__(self) -> str:
         """Return one line: the location first, as compilers print it, and the check id last."""

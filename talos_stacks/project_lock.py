@@ -1,4 +1,4 @@
-"""Tell the files that a release wrote into a project from the files that the user changed.
+"""Distinguish the files that a release wrote into a project from the files that the user changed.
 
 A project's lock file, ``talos-stacks.json``, has a digest of each file that its release wrote. Earlier releases wrote
 no lock file. Their digests are in ``file_history.json``, which ``python -m tools.release.file_history`` generates.

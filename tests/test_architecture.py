@@ -5,8 +5,10 @@ import re
 import sys
 import tomllib
 from functools import cache
+from graphlib import CycleError, TopologicalSorter
 from pathlib import Path
 
+import grimp
 import pytest
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -21,9 +23,9 @@ POSIX_NAMES = {"O_CLOEXEC", "O_NOFOLLOW", "fchmod", "fork", "getuid", "killpg", 
 
 def files(*modules):
     """Return the source files of packages or modules, without generated code."""
-    places = [ROOT / module.replace(".", "/") for module in modules]
-    found = (path for place in places for path in (*place.rglob("*.py"), place.with_suffix(".py")))
-    return sorted(path for path in found if path.exists() and "gen" not in path.relative_to(ROOT).parts)
+    roots = [ROOT / module.replace(".", "/") for module in modules]
+    candidates = (path for root in roots for path in (*root.rglob("*.py"), root.with_suffix(".py")))
+    return sorted(path for path in candidates if path.exists() and "gen" not in path.relative_to(ROOT).parts)
 
 
 @cache
@@ -71,6 +73,17 @@ def test_contracts_allow_only_imports_that_exist():
         if not any(f"{imported}.".startswith(f"{module}.") for imported in imports(*files(importer)))
     ]
     assert unused == []
+
+
+def test_modules_have_no_import_cycle():
+    """Imports inside functions and under TYPE_CHECKING count too."""
+    graph = grimp.build_graph(*PACKAGES, exclude_type_checking_imports=False, cache_dir=None)
+    imported = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
+    assert any(imported.values())
+    try:
+        TopologicalSorter(imported).prepare()
+    except CycleError as error:
+        pytest.fail(f"import cycle: {' imports '.join(reversed(error.args[1]))}")
 
 
 def test_entry_scripts_import_only_the_program():

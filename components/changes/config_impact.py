@@ -42,7 +42,7 @@ class ConfigImpactReporter:
         node = self._topology.node(args.name)
         minor, upgrades = self._topology.talos_of(node).minor, self._topology.installs(node)
         for effect in effects(*parsed, minor, upgrades=upgrades):
-            if not self._is_rotated(effect.place):
+            if not self._is_rotated(effect.path):
                 self._nodes_by_effect[effect].append(args.name)
         for field in immutable_changes(*parsed):
             if self._is_rotated(field.path):
@@ -61,8 +61,8 @@ class ConfigImpactReporter:
         return any(count and f"{path}.".startswith(f"{secret}.") for secret, count in counts.items())
 
     def _log_summary(self) -> None:
-        for effect, names in sorted(self._nodes_by_effect.items(), key=lambda item: item[0].place):
-            line = f"{effect.place}: {effect.impact.value} ({name_list(sorted(names))})"
+        for effect, names in sorted(self._nodes_by_effect.items(), key=lambda item: item[0].path):
+            line = f"{effect.path}: {effect.impact.value} ({name_list(sorted(names))})"
             outage = api_outage_suffix(self._topology, names) if effect.impact is Impact.REBOOT else ""
             (pulumi.log.warn if outage else pulumi.log.info)(f"{line}{outage}")
 

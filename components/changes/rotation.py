@@ -1,4 +1,4 @@
-"""Rules for a change of the counters in ``secrets.started_rotations``."""
+"""Rules for a change of the counters in ``secrets.rotations``."""
 
 from collections.abc import Iterator
 

@@ -68,9 +68,9 @@ class Database(pulumi.ComponentResource):
 
     def _instance(self) -> databases.Instance:
         """Return the instance. It has no load balancer, so it is reachable only from the private network."""
-        settings, args, place = self._settings, self._args, self._args.locality
+        settings, args, locality = self._settings, self._args, self._args.locality
         if settings.id:
-            return databases.Instance.get("instance", place.regional(settings.id), opts=self._child)
+            return databases.Instance.get("instance", locality.regional(settings.id), opts=self._child)
         volume, backups = settings.volume, settings.backups
         return databases.Instance(
             "instance",
@@ -83,8 +83,8 @@ class Database(pulumi.ComponentResource):
             volume_size_in_gb=volume.size if volume else None,
             backup_schedule_frequency=backups.every,
             backup_schedule_retention=backups.keep,
-            project_id=place.project,
-            region=place.region,
+            project_id=locality.project,
+            region=locality.region,
             opts=self._options(protect=True),
         )
 
@@ -95,11 +95,13 @@ class Database(pulumi.ComponentResource):
 
     def _secret_id(self) -> pulumi.Output[str]:
         """Return the ID of the secret that holds the password."""
-        place, existing_id = self._args.locality, self._settings.password.secret
+        locality, existing_id = self._args.locality, self._settings.password.secret
         if existing_id:
-            return pulumi.Output.from_input(place.regional(existing_id))
+            return pulumi.Output.from_input(locality.regional(existing_id))
         name = f"{self._args.settings.name}-database-password"
-        return secrets.Secret("password", name=name, project_id=place.project, region=place.region, opts=self._child).id
+        return secrets.Secret(
+            "password", name=name, project_id=locality.project, region=locality.region, opts=self._child
+        ).id
 
     def _user(self, instance: databases.Instance, secret: pulumi.Output[str]) -> pulumi.Resource:
         """Set the user's password, then store it in the secret. Return the secret version."""

@@ -56,10 +56,10 @@ class Foundation(pulumi.ComponentResource):
     ) -> None:
         """Create the foundation. ``config`` holds the Scaleway keys; its default is that of ``ClusterArgs``."""
         super().__init__("talos-stacks:scaleway:Foundation", name, None, opts)
-        self._settings, self._place = wanted, Locality(wanted.project, wanted.region, wanted.zone)
+        self._settings, self._locality = wanted, Locality(wanted.project, wanted.region, wanted.zone)
         config = config or default_config()
-        self._keys = ScalewayLifecycleProvider("keys", self._place, config, pulumi.ResourceOptions(parent=self))
-        self._child = pulumi.ResourceOptions(parent=self, provider=provider(name, self._place, config, self))
+        self._keys = ScalewayLifecycleProvider("keys", self._locality, config, pulumi.ResourceOptions(parent=self))
+        self._child = pulumi.ResourceOptions(parent=self, provider=provider(name, self._locality, config, self))
         self._protected = pulumi.ResourceOptions.merge(self._child, pulumi.ResourceOptions(protect=True))
         outputs = (
             {"project": wanted.project, "region": wanted.region}
@@ -89,7 +89,7 @@ class Foundation(pulumi.ComponentResource):
                 "inside": inside and str(inside),
             }
         if settings.database:
-            database = Database("database", DatabaseArgs(settings, self._place, network.id, self._keys), self._child)
+            database = Database("database", DatabaseArgs(settings, self._locality, network.id, self._keys), self._child)
             guarded.append(database.last_resource)
             outputs["database"] = database.outputs
         options = pulumi.ResourceOptions(parent=self, provider=self._keys, depends_on=guarded)
@@ -101,60 +101,67 @@ class Foundation(pulumi.ComponentResource):
     def _network(self, settings: foundation.PrivateNetwork) -> vpc.PrivateNetwork:
         """Return the network. It is protected, because changing the subnet would replace it."""
         if settings.id:
-            return vpc.PrivateNetwork.get("network", self._place.regional(settings.id), opts=self._child)
-        return create_private_network(self._settings.name, settings.subnet, settings.vpc, self._place, self._protected)
+            return vpc.PrivateNetwork.get("network", self._locality.regional(settings.id), opts=self._child)
+        return create_private_network(
+            self._settings.name, settings.subnet, settings.vpc, self._locality, self._protected
+        )
 
     def _gateway(
         self, settings: foundation.PublicGateway, network: vpc.PrivateNetwork
     ) -> tuple[pulumi.Output[str], pulumi.CustomResource]:
         """Return the gateway's ID, and the resource that machines need for outbound traffic."""
-        place = self._place
+        locality = self._locality
         if settings.id:
-            gateway = vpc.PublicGateway.get("gateway", place.zoned(settings.id), opts=self._child)
+            gateway = vpc.PublicGateway.get("gateway", locality.zoned(settings.id), opts=self._child)
         else:
             assert settings.ip  # noqa: S101 - validation requires it for a new gateway
-            gateway = create_public_gateway(self._settings.name, settings.ip, settings.type, place, self._child)
+            gateway = create_public_gateway(self._settings.name, settings.ip, settings.type, locality, self._child)
         if not settings.inside:
             return gateway.id, gateway
-        attachment = attach_gateway(gateway.id, Network(network.id, place), settings.inside, self._child)
+        attachment = attach_gateway(gateway.id, Network(network.id, locality), settings.inside, self._child)
         return attachment.gateway_id, attachment
 
     def _create_public_resources(self) -> dict[str, Any]:
         """Create the resources outside the private network, which need API keys, and return their outputs."""
-        settings, place = self._settings, self._place
+        settings, locality = self._settings, self._locality
         outputs: dict[str, Any] = {
             "buckets": {key: self._bucket(key, bucket).name for key, bucket in settings.buckets.items()},
             "secrets": {key: self._secret(key, secret).id for key, secret in settings.secrets.items()},
         }
         if settings.registry and settings.registry.id:
-            namespace = registry.Namespace.get("registry", place.regional(settings.registry.id), opts=self._child)
+            namespace = registry.Namespace.get("registry", locality.regional(settings.registry.id), opts=self._child)
             outputs["registry"] = namespace.endpoint
         elif settings.registry:
             name = f"{settings.name}-{settings.project[:8]}"
             outputs["registry"] = registry.Namespace(
-                "registry", name=name, is_public=False, project_id=place.project, region=place.region, opts=self._child
+                "registry",
+                name=name,
+                is_public=False,
+                project_id=locality.project,
+                region=locality.region,
+                opts=self._child,
             ).endpoint
         return outputs
 
     def _bucket(self, key: str, settings: foundation.Bucket) -> storage.Bucket:
-        place = self._place
+        locality = self._locality
         if settings.id:
-            return storage.Bucket.get(key, place.regional(settings.id), opts=self._child)
+            return storage.Bucket.get(key, locality.regional(settings.id), opts=self._child)
         return storage.Bucket(
             key,
-            name=f"{self._settings.name}-{key}-{place.project[:8]}",
+            name=f"{self._settings.name}-{key}-{locality.project[:8]}",
             versioning=storage.BucketVersioningArgs(enabled=settings.versioning),
-            project_id=place.project,
-            region=place.region,
+            project_id=locality.project,
+            region=locality.region,
             opts=self._protected,
         )
 
     def _secret(self, key: str, settings: foundation.SecretContainer) -> secrets.Secret:
-        place = self._place
+        locality = self._locality
         if settings.id:
-            return secrets.Secret.get(key, place.regional(settings.id), opts=self._child)
+            return secrets.Secret.get(key, locality.regional(settings.id), opts=self._child)
         name = f"{self._settings.name}-{key}"
-        return secrets.Secret(key, name=name, project_id=place.project, region=place.region, opts=self._child)
+        return secrets.Secret(key, name=name, project_id=locality.project, region=locality.region, opts=self._child)
 
 
 def _check_outputs(settings: foundation.Foundation, outputs: dict[str, Any]) -> dict[str, Any]:

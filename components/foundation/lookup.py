@@ -28,9 +28,9 @@ def load_settings(config: pulumi.Config) -> tuple[Foundation | None, list[str]]:
         settings = load_foundation(read_config_object(config, "foundation"))
     except TopologyError as error:
         return None, list(error.lines)
-    place = Locality(settings.project, settings.region, settings.zone)
+    locality = Locality(settings.project, settings.region, settings.zone)
     secret_errors = missing_secrets(config, dict.fromkeys(SECRETS, "platform scaleway"))
-    return settings, [*secret_errors, *check_environment(environment_for(place), os.environ)]
+    return settings, [*secret_errors, *check_environment(environment_for(locality), os.environ)]
 
 
 async def check_cluster_fits(topology: Topology, own: Foundation | None) -> Outputs | None:

@@ -37,7 +37,7 @@ class LifecycleProvider(pulumi.ProviderResource):
             name: The resource name.
             credentials: The os:admin credentials.
             opts: The resource options.
-            opens_kubeadm: Also pass the etcd and Kubernetes CAs, which give access to kubeadm control planes.
+            with_kubeadm_access: Also pass the etcd and Kubernetes CAs, which give access to kubeadm control planes.
             cloud: The endpoint and credentials of the cloud in which kubeadm nodes may be stopped.
         """
         config = {

@@ -160,9 +160,9 @@ class DeployedState:
     kubeconfig: tuple[str, str] | None = None
     """The URN of the kubeconfig resource, and the API server URL in it."""
     started_rotations: dict[str, int] = field(default_factory=dict)
-    """For each key of ``secrets.started_rotations``, how many new secrets were generated."""
+    """For each key of ``secrets.rotations``, how many new secrets were generated."""
     completed_rotations: dict[str, int] = field(default_factory=dict)
-    """For each key of ``secrets.started_rotations``, how many new secrets have reached all nodes."""
+    """For each key of ``secrets.rotations``, how many new secrets have reached all nodes."""
 
     def read(self, args: pulumi.StateMigrationArgs) -> None:
         """Read the state. This is a state migration that changes nothing."""

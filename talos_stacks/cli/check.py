@@ -176,7 +176,7 @@ def _finish_result(
 
 def _without_misread(file: StackFile, findings: Iterable[Finding]) -> Iterator[Finding]:
     """Drop findings about values that Pulumi misreads, because the misreading is already reported."""
-    misread = {fault.location.path for fault in file.misread_values}
+    misread = {finding.location.path for finding in file.misread_values}
     return (
         finding for finding in findings if not finding.location.is_in_stack_file or finding.location.path not in misread
     )
@@ -207,14 +207,14 @@ def _format_count(count: int) -> str:
 
 def _to_json(stack: str | None, finding: Finding) -> dict[str, Any]:
     """Return a finding as JSON. `nodes` is empty if the finding is not specific to a node."""
-    place = finding.location
+    location = finding.location
     return {
         "stack": stack,
         "check": finding.check or None,
-        "nodes": list(place.nodes),
-        "file": place.file or None,
-        "line": place.line,
-        "path": format_path(place.path) if place.is_in_stack_file else None,
+        "nodes": list(location.nodes),
+        "file": location.file or None,
+        "line": location.line,
+        "path": format_path(location.path) if location.is_in_stack_file else None,
         "value": finding.value or None,
         "message": finding.message,
         "cure": finding.hint,

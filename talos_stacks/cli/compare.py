@@ -43,9 +43,9 @@ def rendered_side(prepared: PreparedStack, node: Node, text: str) -> ComparableC
     )
 
 
-def with_secret_paths(rendered: Documents, places: frozenset[DocumentPath]) -> ComparableConfig:
+def with_secret_paths(rendered: Documents, secret_paths: frozenset[DocumentPath]) -> ComparableConfig:
     """Prepare a rendered machine config, given the locations of its secrets."""
-    return ComparableConfig(rendered, redact_rendered(rendered, places), places)
+    return ComparableConfig(rendered, redact_rendered(rendered, secret_paths), secret_paths)
 
 
 def running_and_rendered(prepared: PreparedStack, node: Node, text: str) -> tuple[ComparableConfig, ComparableConfig]:
@@ -72,5 +72,5 @@ def is_real_change(change: Change, side: ComparableConfig) -> bool:
         title = dict(zip(side.redacted, side.documents, strict=True))[change.document]
         return (title, change.path) not in side.secret_paths
     secret_patterns = {(title if path else kind_of(title), without_indexes(path)) for title, path in side.secret_paths}
-    place = (change.document if change.path else kind_of(change.document), without_indexes(change.path))
-    return not (isinstance(change.old, Redacted) and place in secret_patterns)
+    key = (change.document if change.path else kind_of(change.document), without_indexes(change.path))
+    return not (isinstance(change.old, Redacted) and key in secret_patterns)

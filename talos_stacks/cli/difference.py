@@ -104,10 +104,12 @@ def cause_finder(new: Callable[[], OriginsTable], old: Callable[[], OriginsTable
     return cause
 
 
-def _newest_origin(table: Mapping[str, Sequence[str]], place: str) -> str:
-    if place in table:
-        return table[place][0]
-    return next((steps[0] for path, steps in table.items() if path.startswith((f"{place}[", f"{place}."))), "")
+def _newest_origin(table: Mapping[str, Sequence[str]], display_path: str) -> str:
+    if display_path in table:
+        return table[display_path][0]
+    return next(
+        (steps[0] for path, steps in table.items() if path.startswith((f"{display_path}[", f"{display_path}."))), ""
+    )
 
 
 def one_sided_nodes(stack: str, old: Mapping[str, object], new: Mapping[str, object]) -> Iterator[NodeDifference]:

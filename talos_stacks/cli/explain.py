@@ -83,7 +83,7 @@ class Explanation:
     steps: ValueEvents
 
     @property
-    def place(self) -> str:
+    def display_path(self) -> str:
         """The document and path, in the form that the command takes."""
         return format_config_path(self.title, self.path)
 
@@ -96,16 +96,19 @@ def _explain_path(origins: Origins, text: str) -> list[Explanation]:
         title, path = location
         for below, _ in leaves(value_at(origins.documents[title], path)):
             entries.append(Explanation(title, (*path, *below), origins.steps(title, (*path, *below))))
-    present = {entry.place for entry in entries}
+    present = {entry.display_path for entry in entries}
     deleted = (Explanation(*entry) for entry in origins.removed)
-    return [*entries, *(entry for entry in deleted if entry.place not in present and _is_at(entry.place, text))]
+    return [
+        *entries,
+        *(entry for entry in deleted if entry.display_path not in present and _is_at(entry.display_path, text)),
+    ]
 
 
-def _is_at(place: str, text: str) -> bool:
-    """Return whether `place` is at or below the path `text`, ignoring brackets around keys."""
-    place, text = normalize_path(place), normalize_path(text)
-    rest = place.removeprefix(text)
-    return place.startswith(text) and (not rest or rest[0] in ".:")
+def _is_at(display_path: str, text: str) -> bool:
+    """Return whether `display_path` is at or below the path `text`, ignoring brackets around keys."""
+    display_path, text = normalize_path(display_path), normalize_path(text)
+    rest = display_path.removeprefix(text)
+    return display_path.startswith(text) and (not rest or rest[0] in ".:")
 
 
 def _select_stack(options: argparse.Namespace) -> StackFile:
@@ -131,12 +134,12 @@ def _node_names(cluster: Any) -> Iterator[str]:
 
 
 def _format_entry(entry: Explanation) -> Iterator[str]:
-    steps, place = entry.steps, colorize(entry.place, "bold")
+    steps, display_path = entry.steps, colorize(entry.display_path, "bold")
     last = steps[-1]
     if last.deleted:
-        yield f"{place}: {colorize('deleted', 'red')}"
+        yield f"{display_path}: {colorize('deleted', 'red')}"
     else:
-        yield f"{place} = {_format_value(entry, last)}"
+        yield f"{display_path} = {_format_value(entry, last)}"
     yield f"  {'deleted' if last.deleted else 'set'} by {colorize(str(last.origin), 'green')}"
     for later, step in zip(reversed(steps), reversed(steps[:-1]), strict=False):
         yield f"  {_describe_previous(entry, step, later)}"
@@ -175,7 +178,7 @@ def _with_placeholders(value: Any) -> Any:
 def _to_json(entry: Explanation) -> dict[str, Any]:
     last = entry.steps[-1]
     return {
-        "path": entry.place,
+        "path": entry.display_path,
         "value": None if last.deleted else _safe_value(entry, last),
         "deleted": last.deleted,
         "steps": [

@@ -127,7 +127,7 @@ def _render_files(prepared: PreparedStack, nodes: tuple[Node, ...], options: arg
         if not (options.show_secrets or options.origins):
             continue
         secret_paths = sorted(
-            hide(format_config_path(*place)) for place in rendered_side(prepared, node, final).secret_paths
+            hide(format_config_path(*secret_path)) for secret_path in rendered_side(prepared, node, final).secret_paths
         )
         if options.show_secrets:
             files[f"{node.name}/{SECRETS}"] = _json(secret_paths)

@@ -64,12 +64,12 @@ def _read_rendering(folder: Path) -> tuple[str, RenderedStack]:
 
 def _read_node(folder: Path, shows_secrets: bool, has_origins: bool) -> RenderedNode:
     config = parse_documents((folder / FINAL).read_text(encoding="utf-8"))
-    places = _secret_places(config, folder) if shows_secrets else marked_paths(config)
-    return RenderedNode(with_secret_paths(config, places), _read_json(folder / ORIGINS) if has_origins else None)
+    secret_paths = _read_secret_paths(config, folder) if shows_secrets else marked_paths(config)
+    return RenderedNode(with_secret_paths(config, secret_paths), _read_json(folder / ORIGINS) if has_origins else None)
 
 
-def _secret_places(config: Documents, folder: Path) -> frozenset[DocumentPath]:
-    by_text = {format_config_path(*place): place for place in all_paths(config)}
+def _read_secret_paths(config: Documents, folder: Path) -> frozenset[DocumentPath]:
+    by_text = {format_config_path(*path): path for path in all_paths(config)}
     # Format 1 lists the paths of secrets in origins.json only.
     paths = _read_json(folder / SECRETS) if (folder / SECRETS).exists() else _read_json(folder / ORIGINS)["secret"]
     return frozenset(by_text[path] for path in paths)

@@ -69,8 +69,8 @@ class StackFile(StackRef):
         """Return a finding with the line of its value in this file, or of the nearest parent."""
         if not finding.location.is_in_stack_file or finding.location.file not in ("", self.path.name):
             return finding
-        place = replace(finding.location, file=self.path.name, line=self.line_of(finding.location.path))
-        return replace(finding, location=place)
+        location = replace(finding.location, file=self.path.name, line=self.line_of(finding.location.path))
+        return replace(finding, location=location)
 
     def format_findings(self, findings: Iterable[Finding]) -> str:
         """Format findings, one per line, with their line numbers."""

@@ -80,8 +80,8 @@ def _diff_values(title: str, path: Path, old: Any, new: Any) -> Iterator[Change]
     if old is MISSING or new is MISSING:
         present = new if old is MISSING else old
         for below, value in leaves(present):
-            place = (*path, *below)
-            yield Change(title, place, new=value) if old is MISSING else Change(title, place, old=value)
+            full_path = (*path, *below)
+            yield Change(title, full_path, new=value) if old is MISSING else Change(title, full_path, old=value)
     elif isinstance(old, dict) and isinstance(new, dict):
         for key in [*old, *(key for key in new if key not in old)]:
             yield from _diff_values(title, (*path, key), old.get(key, MISSING), new.get(key, MISSING))

@@ -38,7 +38,7 @@ class Document:
         return self.is_mapping and not self.kind
 
     @property
-    def place(self) -> str:
+    def qualified_name(self) -> str:
         """The document's title in the config, such as ``UserVolumeConfig/data``."""
         return "/".join(filter(None, (self.kind, self.name))) or V1ALPHA1_KIND
 

@@ -63,9 +63,9 @@ class ImmutableChange:
     locks_out: bool = False
     """Whether the node can no longer unlock the volume after its next boot."""
 
-    def contains(self, place: str) -> bool:
-        """Return whether ``place`` is this field or is inside it."""
-        return place == self.path or place.startswith((f"{self.path}.", f"{self.path}["))
+    def contains(self, display_path: str) -> bool:
+        """Return whether ``display_path`` is this field or is inside it."""
+        return display_path == self.path or display_path.startswith((f"{self.path}.", f"{self.path}["))
 
     def __str__(self) -> str:
         """Return a one-line description that contains no config values."""
@@ -122,8 +122,8 @@ def _volumes(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
                     f"{title}:encryption", name, before.get("encryption"), after.get("encryption")
                 )
     for name in _PARTITIONS:
-        (_, before), (place, after) = _partition_encryption(old, name), _partition_encryption(new, name)
-        yield from _encryption_changes(place or _partition_encryption(old, name)[0], name, before, after)
+        (_, before), (display_path, after) = _partition_encryption(old, name), _partition_encryption(new, name)
+        yield from _encryption_changes(display_path or _partition_encryption(old, name)[0], name, before, after)
 
 
 def _partition_encryption(documents: Documents, name: str) -> tuple[str, Any]:
@@ -135,14 +135,14 @@ def _partition_encryption(documents: Documents, name: str) -> tuple[str, Any]:
     return (".".join(old), encryption) if encryption else ("", None)
 
 
-def _encryption_changes(place: str, name: str, before: Any, after: Any) -> Iterator[ImmutableChange]:
+def _encryption_changes(display_path: str, name: str, before: Any, after: Any) -> Iterator[ImmutableChange]:
     """Report a change in a volume's encryption. Only the keys of an existing volume can be changed."""
     before, after = before or {}, after or {}
     if _without_keys(before) != _without_keys(after):
         label = f" --system-labels-to-wipe {name}" if name in _PARTITIONS else ""
-        yield ImmutableChange(place, f"{_ENCRYPTED}{label}", locks_out=True)
+        yield ImmutableChange(display_path, f"{_ENCRYPTED}{label}", locks_out=True)
     elif before.get("keys") != after.get("keys"):
-        yield ImmutableChange(f"{place}.keys", _KEYS, locks_out=not _keeps_a_key(before["keys"], after["keys"]))
+        yield ImmutableChange(f"{display_path}.keys", _KEYS, locks_out=not _keeps_a_key(before["keys"], after["keys"]))
 
 
 def _keeps_a_key(before: Any, after: Any) -> bool:

@@ -39,15 +39,15 @@ class Impact(Enum):
 class Effect:
     """A changed config path, without its values, and the impact of the change."""
 
-    place: str
+    path: str
     impact: Impact
 
 
 _Table = Mapping[str, Impact]
 
 
-def _table(places: Mapping[Impact, str]) -> _Table:
-    return {place: impact for impact, paths in places.items() for place in paths.split()}
+def _table(paths_by_impact: Mapping[Impact, str]) -> _Table:
+    return {path: impact for impact, paths in paths_by_impact.items() for path in paths.split()}
 
 
 _MAIN = _table(
@@ -137,8 +137,8 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
         ):
             return Impact.SERVICE  # the key is new, or has moved to a document
         kind = change.document.partition("/")[0]
-        place = change.path if change.document == MAIN else v1alpha1_field_of(kind, change.path)
-        if upgrades and place == _INSTALLER and _release(change.old) != _release(change.new):
+        field_path = change.path if change.document == MAIN else v1alpha1_field_of(kind, change.path)
+        if upgrades and field_path == _INSTALLER and _release(change.old) != _release(change.new):
             return Impact.UPGRADE
         if _is_registry_credential(change):
             # containerd reads them at its start. Talos restarts it for them from 1.14 on (controllers/cri/service.go).
@@ -150,13 +150,13 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
         if change.path in _SIZE_LIMITS and (kind == "VolumeConfig" or change.document in old.keys() & new.keys()):
             return Impact.REBOOT if _volume_grows(change.document, old, new) else Impact.NOTHING
         default = Impact.SERVICE if kind in _RESTARTING_KINDS else Impact.LIVE
-        return kinds.get(kind, _lookup(table, place) if place else default)
+        return kinds.get(kind, _lookup(table, field_path) if field_path else default)
 
     impacts = dict[str, Impact]()
     for change in compare(old, new):
-        place, level = _display_path(change, old, new), impact(change)
-        impacts[place] = max(impacts.get(place, level), level, key=[*Impact].index)
-    return tuple(Effect(place, level) for place, level in impacts.items())
+        path, level = _display_path(change, old, new), impact(change)
+        impacts[path] = max(impacts.get(path, level), level, key=[*Impact].index)
+    return tuple(Effect(path, level) for path, level in impacts.items())
 
 
 def _display_path(change: Change, old: Documents, new: Documents) -> str:
@@ -183,8 +183,8 @@ def _release(installer: object) -> str:
 
 def _lookup(table: _Table, path: Path) -> Impact:
     """Return the impact of the longest table entry that is a prefix of ``path``."""
-    places = (".".join(map(str, path[:length])) for length in range(len(path), -1, -1))
-    return next(table[place] for place in places if place in table)
+    prefixes = (".".join(map(str, path[:length])) for length in range(len(path), -1, -1))
+    return next(table[prefix] for prefix in prefixes if prefix in table)
 
 
 def _truncate(path: Path) -> Path:

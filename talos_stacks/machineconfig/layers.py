@@ -49,14 +49,14 @@ def check_folder(root: Path, folder: str) -> Iterator[Finding]:
     """Report the entries of a folder that would be silently ignored."""
     pattern = _name_pattern(folder)
     for path in _entries(root / folder):
-        place = _place(root, path)
+        location = _location(root, path)
         if error := _access_error(root, path):
-            yield Finding(place, *error)
+            yield Finding(location, *error)
         elif path.is_dir():
-            yield Finding(place, "nested folders are not read", "move its files to the parent folder")
+            yield Finding(location, "nested folders are not read", "move its files to the parent folder")
         elif not pattern.fullmatch(path.name.removesuffix(DISABLED)):
             kind, hint = ("patch", _PATCH_NAME_HINT) if pattern is _PATCH_NAME else ("manifest", _MANIFEST_NAME_HINT)
-            yield Finding(place, f"{path.name} is not a valid {kind} name", hint)
+            yield Finding(location, f"{path.name} is not a valid {kind} name", hint)
 
 
 def check_root(root: Path) -> Iterator[Finding]:
@@ -64,13 +64,13 @@ def check_root(root: Path) -> Iterator[Finding]:
     subfolders = {"": _TOP_FOLDERS, "role": None, "platform": tuple(PLATFORMS), "zone": None, "node": None}
     for folder, known in subfolders.items():
         for path in _entries(root / folder):
-            place = _place(root, path)
+            location = _location(root, path)
             if error := _access_error(root, path):
-                yield Finding(place, *error)
+                yield Finding(location, *error)
             elif path.is_file() and path.suffix != ".md" and path != root / VERSION_GUARD:
-                yield Finding(place, "this file applies to no node", f"move it to {_LAYERS}")
+                yield Finding(location, "this file applies to no node", f"move it to {_LAYERS}")
             elif path.is_dir() and known is not None and path.name not in known:
-                yield Finding(place, f"unknown folder {path.name}", _rename_hint(path.name, known))
+                yield Finding(location, f"unknown folder {path.name}", _rename_hint(path.name, known))
 
 
 def check_folder_names(root: Path, topologies: Collection[Topology]) -> Iterator[Finding]:
@@ -83,7 +83,7 @@ def check_folder_names(root: Path, topologies: Collection[Topology]) -> Iterator
         for path in _entries(root / folder):
             if not _access_error(root, path) and path.is_dir() and path.name not in known:
                 hint = f"{_rename_hint(path.name, known)}, or remove it" if known else "remove it"
-                yield Finding(_place(root, path), f"no stack has a {folder} called {path.name}", hint)
+                yield Finding(_location(root, path), f"no stack has a {folder} called {path.name}", hint)
 
 
 def check_copied_nodes(root: Path, topology: Topology, others: Iterable[Topology]) -> Iterator[Finding]:
@@ -110,7 +110,7 @@ def _name_pattern(folder: str) -> re.Pattern[str]:
     return _MANIFEST_NAME if folder.startswith(f"{MANIFESTS}/") else _PATCH_NAME
 
 
-def _place(root: Path, path: Path) -> Location:
+def _location(root: Path, path: Path) -> Location:
     return Location(project_path(path.relative_to(root).as_posix()))
 
 

@@ -60,7 +60,7 @@ def find_path(documents: Documents, text: str) -> tuple[str, Path] | None:
     """Return the document title and path that a text refers to, or None if the config has no such path."""
     normalized = normalize_path(text)
     return next(
-        (place for place in all_paths(documents) if normalize_path(format_config_path(*place)) == normalized), None
+        (path for path in all_paths(documents) if normalize_path(format_config_path(*path)) == normalized), None
     )
 
 
@@ -72,15 +72,15 @@ def normalize_path(text: str) -> str:
 def all_paths(documents: Documents) -> Iterator[tuple[str, Path]]:
     """Yield the title and path of every value, including the documents themselves."""
     for title, values in documents.items():
-        yield from ((title, path) for path in _places(values, ()))
+        yield from ((title, path) for path in _paths_in(values, ()))
 
 
 def similar_paths(documents: Documents, text: str, also: Iterable[str] = ()) -> list[str]:
     """Return the paths that are most similar to a text, best first."""
     known = dict.fromkeys(also)
-    known |= dict.fromkeys(format_config_path(*place) for place in all_paths(documents))
+    known |= dict.fromkeys(format_config_path(*path) for path in all_paths(documents))
     tail = text.rpartition(":")[2].rpartition(".")[2]
-    same_end = [place for place in known if tail and place.endswith((f".{tail}", f":{tail}"))]
+    same_end = [path for path in known if tail and path.endswith((f".{tail}", f":{tail}"))]
     close = difflib.get_close_matches(text, list(known), n=5, cutoff=0.6)
     return list(dict.fromkeys([*close[:3], *same_end, *close]))[:5]
 
@@ -116,10 +116,10 @@ def leaves(values: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
         yield path, values
 
 
-def _places(values: Any, path: Path) -> Iterator[Path]:
+def _paths_in(values: Any, path: Path) -> Iterator[Path]:
     yield path
     for part, item in _children(values):
-        yield from _places(item, (*path, part))
+        yield from _paths_in(item, (*path, part))
 
 
 def _children(values: Any) -> Iterable[tuple[str | int, Any]]:

@@ -98,9 +98,9 @@ def machine_secrets(bundle: Bundle) -> Iterator[tuple[str, str]]:
         for part, pem in (("crt", pair.crt), ("key", pair.key)):
             if pem:
                 yield encode_pem(pem), f"<certs.{name}.{part}>"
-    for attribute, place in STRING_PATHS.items():
+    for attribute, path in STRING_PATHS.items():
         if value := str(getattr(bundle, attribute)):
-            yield value, f"<{'.'.join(place)}>"
+            yield value, f"<{'.'.join(path)}>"
 
 
 def with_all_markers(text: str) -> str:
@@ -123,15 +123,17 @@ def _marks() -> tuple[tuple[str, str], ...]:
 
 def finding_with_markers(finding: Finding) -> Finding:
     """Return a finding with its placeholders replaced by markers."""
-    place = finding.location
-    if not any(map(has_placeholder, (finding.message, finding.hint, finding.value, place.document, repr(place.path)))):
+    location = finding.location
+    if not any(
+        map(has_placeholder, (finding.message, finding.hint, finding.value, location.document, repr(location.path)))
+    ):
         return finding
     return replace(
         finding,
         location=replace(
-            place,
-            document=with_markers(place.document),
-            path=tuple(with_markers(part) if isinstance(part, str) else part for part in place.path),
+            location,
+            document=with_markers(location.document),
+            path=tuple(with_markers(part) if isinstance(part, str) else part for part in location.path),
         ),
         message=with_markers(finding.message),
         hint=with_markers(finding.hint),

@@ -119,28 +119,32 @@ def secret_paths(documents: Documents, open_documents: Documents | None) -> froz
     """
     if open_documents is None:
         return frozenset((title, ()) for title in documents)
-    return _places(documents, open_documents, lambda text: with_all_markers(text) != text)
+    return _find_secret_paths(documents, open_documents, lambda text: with_all_markers(text) != text)
 
 
-def _places(documents: Documents, others: Documents, is_secret: Callable[[str], bool]) -> frozenset[DocumentPath]:
-    places: set[DocumentPath] = set()
+def _find_secret_paths(
+    documents: Documents, others: Documents, is_secret: Callable[[str], bool]
+) -> frozenset[DocumentPath]:
+    secret_paths: set[DocumentPath] = set()
     for title, values in documents.items():
         if is_secret(title):
-            places.add((title, ()))
+            secret_paths.add((title, ()))
         else:
-            places.update((title, path) for path in _secret_paths((), values, others.get(title, MISSING), is_secret))
-    return frozenset(places)
+            secret_paths.update(
+                (title, path) for path in _secret_paths((), values, others.get(title, MISSING), is_secret)
+            )
+    return frozenset(secret_paths)
 
 
 def marked_paths(documents: Documents) -> frozenset[DocumentPath]:
     """Return the paths of the secrets in a config that has a marker in place of each one."""
-    return _places(documents, documents, has_marker)
+    return _find_secret_paths(documents, documents, has_marker)
 
 
-def redact_rendered(documents: Documents, places: Collection[DocumentPath]) -> Documents:
-    """Redact a config rendered from files. ``places`` holds the paths of its secrets."""
+def redact_rendered(documents: Documents, secret_paths: Collection[DocumentPath]) -> Documents:
+    """Redact a config rendered from files. ``secret_paths`` holds the paths of its secrets."""
     plaintext = ((title, path) for title, path, value in _all_values(documents) if looks_secret(path, value))
-    return _redacted(documents, dict.fromkeys((*places, *plaintext), True))
+    return _redacted(documents, dict.fromkeys((*secret_paths, *plaintext), True))
 
 
 def redact_live(live: Documents, ours: Documents, known: Iterable[str] = ()) -> Documents:
@@ -150,13 +154,13 @@ def redact_live(live: Documents, ours: Documents, known: Iterable[str] = ()) -> 
     """
     matches_secret = _SecretMatcher(known)
     classifier = _LiveClassifier(ours, matches_secret)
-    places: dict[DocumentPath, bool] = {}
+    secret_paths: dict[DocumentPath, bool] = {}
     for title, path, value in _all_values(live):
         verdict = classifier.classify(title, path, value)
         if verdict is not None:
-            place, certain = verdict
-            places[place] = certain
-    return _redacted(live, places)
+            secret_path, certain = verdict
+            secret_paths[secret_path] = certain
+    return _redacted(live, secret_paths)
 
 
 class _SecretMatcher:
@@ -180,7 +184,7 @@ class _LiveClassifier:
         self._secret = secret
         self._secret_parents = {(title, path[:length]) for title, path in secret for length in range(len(path) + 1)}
         self._desired_strings = {value for _, _, value in everything if isinstance(value, str)}
-        self._places = {
+        self._secret_paths = {
             (title, without_indexes(path[:depth])) for title, path, _ in everything for depth in range(len(path) + 1)
         }
         self._kinds = {kind_of(title) for title, values in ours.items() if isinstance(values, Redacted)}
@@ -188,10 +192,10 @@ class _LiveClassifier:
     def classify(self, title: str, path: Path, value: Any) -> tuple[DocumentPath, bool] | None:
         """Return the path to redact and whether it is known to be secret, or None if the value may be shown."""
         kind, _, name = title.partition("/")
-        if (title, ()) not in self._places and (kind in self._kinds or self._matches_secret(name)):
+        if (title, ()) not in self._secret_paths and (kind in self._kinds or self._matches_secret(name)):
             return (title, ()), True
         for depth, part in enumerate(path):
-            is_new = isinstance(part, str) and (title, without_indexes(path[: depth + 1])) not in self._places
+            is_new = isinstance(part, str) and (title, without_indexes(path[: depth + 1])) not in self._secret_paths
             if is_new and self._matches_secret(part):  # the key itself is a secret, so redact the whole map
                 return (title, path[:depth]), True
         if self._overlaps_a_secret(title, without_indexes(path)) or looks_secret(path, value):
@@ -202,9 +206,9 @@ class _LiveClassifier:
             return (title, path), True
         return None if is_public(title, without_indexes(path)) else ((title, path), False)
 
-    def _overlaps_a_secret(self, title: str, place: Path) -> bool:
-        return (title, place) in self._secret_parents or any(
-            (title, place[:depth]) in self._secret for depth in range(len(place))
+    def _overlaps_a_secret(self, title: str, path: Path) -> bool:
+        return (title, path) in self._secret_parents or any(
+            (title, path[:depth]) in self._secret for depth in range(len(path))
         )
 
 
@@ -246,7 +250,7 @@ def manifest_looks_secret(text: str) -> bool:
 
 def is_machine_secret(path: Path) -> bool:
     """Return whether a path in the main document is at or inside a machine secret."""
-    return any(path[: len(place)] == place for place in MACHINE_SECRET_PATHS)
+    return any(path[: len(prefix)] == prefix for prefix in MACHINE_SECRET_PATHS)
 
 
 def is_named_secret(path: Path) -> bool:
@@ -287,23 +291,23 @@ def _secret_paths(path: Path, value: Any, other: Any, is_secret: Callable[[str],
         yield path
 
 
-def _redacted(documents: Documents, places: Mapping[DocumentPath, bool]) -> Documents:
-    """Return the documents with the values at ``places`` redacted. A fully redacted document also loses its name."""
+def _redacted(documents: Documents, secret_paths: Mapping[DocumentPath, bool]) -> Documents:
+    """Return the documents with ``secret_paths`` redacted. A fully redacted document also loses its name."""
     shown: dict[str, Any] = {}
     for title, values in documents.items():
-        below = {path: certain for (document, path), certain in places.items() if document == title}
+        below = {path: certain for (document, path), certain in secret_paths.items() if document == title}
         name = f"{kind_of(title)}/(secret {len(shown)})" if () in below and title != MAIN else title
         shown[name] = _redacted_below((), values, below) if below else values
     return shown
 
 
-def _redacted_below(path: Path, value: Any, places: Mapping[Path, bool]) -> Any:
-    if path in places:
-        return Redacted(value, places[path])
+def _redacted_below(path: Path, value: Any, secret_paths: Mapping[Path, bool]) -> Any:
+    if path in secret_paths:
+        return Redacted(value, secret_paths[path])
     if isinstance(value, dict):
-        return {key: _redacted_below((*path, key), item, places) for key, item in value.items()}
+        return {key: _redacted_below((*path, key), item, secret_paths) for key, item in value.items()}
     if isinstance(value, list):
-        return [_redacted_below((*path, index), item, places) for index, item in enumerate(value)]
+        return [_redacted_below((*path, index), item, secret_paths) for index, item in enumerate(value)]
     return value
 
 

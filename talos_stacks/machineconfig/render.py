@@ -72,8 +72,8 @@ def render_node(topology: Topology, node: Node, sources: Sources) -> RenderedNod
                 patches.append(file.patch(variables if sources.is_built_in(path) else own_variables))
             except TemplateRenderError as error:
                 sources.remember_error(path, error)
-                place = Location(project_path(source), error.line, nodes=(node.name,))
-                template_errors.append(Finding(place, error.message, error.hint))
+                location = Location(project_path(source), error.line, nodes=(node.name,))
+                template_errors.append(Finding(location, error.message, error.hint))
     non_empty = tuple(patch for patch in patches if _has_content(patch.text))
     warnings = tuple(warning for patch in patches for warning in patch.deprecations)
     return RenderedNode(non_empty, tuple(layout_errors), tuple(template_errors), warnings)
@@ -87,7 +87,7 @@ class TemplateFile:
         self._secrets: set[str] = set()
 
     def patch(self, variables: dict[str, object]) -> Patch:
-        """Return the file as a patch, rendered if it is a template. Raises TemplateFaultError."""
+        """Return the file as a patch, rendered if it is a template. Raises TemplateRenderError."""
         text = self._sources.text(self._path)
         lines: tuple[int, ...] = ()
         deprecations: tuple[Finding, ...] = ()

@@ -35,9 +35,9 @@ class Sources:
     disabled_in: Callable[[str], Mapping[str, str]]
     """Return the sources of the ``.disabled`` files in one folder, by the id of the patch that they disable."""
     text: Callable[[Path], str]
-    """Return the text of a file. Raises TemplateFaultError."""
+    """Return the text of a file. Raises TemplateRenderError."""
     included: Callable[[str], str]
-    """Return a file for ``include()``, without rendering it. Raises RefusedError and TemplateFaultError."""
+    """Return a file for ``include()``, without rendering it. Raises TemplateRejectedError and TemplateRenderError."""
 
     def __init__(self, root: Path, *, lock: ProjectLock | None = None, disabled: Collection[str] = ()) -> None:
         """Use the patches in ``root``, which need not exist.
@@ -150,14 +150,14 @@ class Sources:
         built_in = {patch_id(source): source for source in built_in_patches()}
         own = {patch_id(source): source for source in self.own_files(folder)} if self.inherits else {}
         for name, source in disabled.items():
-            place = Location(project_path(source))
+            location = Location(project_path(source))
             if name not in built_in:
                 suggestion = nearest(name, built_in, cutoff=0.8)
                 hint = f'did you mean "{built_in[suggestion]}.disabled"?' if suggestion else "remove this file"
-                yield Finding(place, "there is no built-in patch with this path", hint)
+                yield Finding(location, "there is no built-in patch with this path", hint)
             elif name in own:
                 message = f"disables the built-in patch that {project_path(own[name])} overrides"
-                yield Finding(place, message, "remove one of the two files")
+                yield Finding(location, message, "remove one of the two files")
 
     def _include(self, name: str) -> str:
         root = self.root.resolve()

@@ -45,11 +45,11 @@ class DecodeState:
 
     Attributes:
         release: The Talos release whose schema applies.
-        aliased: How many aliases enclose the current node. Talos does not report unknown keys inside an alias.
+        alias_depth: How many aliases enclose the current node. Talos does not report unknown keys inside an alias.
         uncopyable: Whether Talos cannot deep-copy some value. It can then read the document but not patch it.
-        twice: Duplicate keys.
-        wrong: Values of the wrong type.
-        unknown: Unknown keys.
+        duplicates: Duplicate keys.
+        type_errors: Values of the wrong type.
+        unknown_keys: Unknown keys.
     """
 
     release: Release

@@ -99,7 +99,7 @@ def _has_only_header(node: MappingNode) -> bool:
 
 
 def delete(deletion: Deletion, document: Document, release: Release) -> bool:
-    """Apply a deletion, and return True if it deletes the whole document. Raises AbsentError if nothing matches."""
+    """Apply a deletion, and return True if it deletes the whole document. Raises NoMatchError if nothing matches."""
     if not deletion.path:
         return True
     kind: Type = document.struct

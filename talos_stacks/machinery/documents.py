@@ -28,9 +28,9 @@ class Document:
         struct: The schema of that kind.
         values: The decoded values.
         uncopyable: Whether Talos cannot deep-copy some value, in which case no further patch can be applied.
-        leftover: Set on the placeholder that Talos keeps for a deletion that matched no document. Unless a later patch
-            deletes it too, Talos writes an empty document or fails.
-        refusal: The error with which writing such a placeholder fails.
+        unmatched_deletion: Set on the placeholder that Talos keeps for a deletion that matched no document. Unless a
+            later patch deletes it too, Talos writes an empty document or fails.
+        write_error: The error with which writing such a placeholder fails.
     """
 
     kind: str

@@ -180,5 +180,5 @@ def _deletion_placeholder(step: Deletion) -> Document:
         raise ConfigError(Problem(message, line=step.line))
     title = f"{step.kind}/{step.name}"
     message = f"$patch: delete finds no document {title} in the configuration"
-    refusal = Problem(message, line=step.line) if step.name else None
-    return Document("", Struct(""), {}, unmatched_deletion=_identity(step), write_error=refusal)
+    write_error = Problem(message, line=step.line) if step.name else None
+    return Document("", Struct(""), {}, unmatched_deletion=_identity(step), write_error=write_error)

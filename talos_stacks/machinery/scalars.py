@@ -37,8 +37,8 @@ class Kind:
     Attributes:
         read: Parses a node. Raises ValueError with a description of the expected value.
         zero: The value of an unset field.
-        written: Converts a value for serialization, if that is needed.
-        always: Whether a patch overwrites the value even if the patch omits it.
+        serialize: Converts a value for serialization, if that is needed.
+        always_overwritten: Whether a patch overwrites the value even if the patch omits it.
         as_text: Whether Go decodes the value from text, in which case Talos 1.13 does not accept an alias for it.
     """
 

@@ -19,7 +19,7 @@ BOOTSTRAP_TOKEN_KEY = "bootstrapToken"  # noqa: S105 - a config key
 
 @dataclass(frozen=True)
 class SecretsSource:
-    """The result of reading `secrets.importFrom`: a secrets.yaml, a kubeadm PKI directory or STORED."""
+    """The result of reading `secrets.importFrom`: a secrets.yaml, a kubeadm PKI directory or a stack secret."""
 
     path: Path
     errors: tuple[Finding, ...] = ()

@@ -4,7 +4,7 @@ import ssl
 from pathlib import Path
 
 from talos_stacks.machinery.pki import SERVER_AUTH
-from talos_stacks.simulator.machine.pki import new_authority
+from talos_stacks.simulator.machine.pki import new_ca
 
 
 def issue_server_certificate(folder: Path, *hosts: str) -> tuple[Path, Path]:
@@ -13,7 +13,7 @@ def issue_server_certificate(folder: Path, *hosts: str) -> tuple[Path, Path]:
     The bundle has the lab's CA, followed by the system's CAs. The certificate file includes its key. The CA's key is
     never written.
     """
-    ca = new_authority("talos-stacks lab")
+    ca = new_ca("talos-stacks lab")
     pair = ca.issue("image factory", [SERVER_AUTH], hosts=hosts)
     server = folder / "factory.pem"
     server.touch(mode=0o600)

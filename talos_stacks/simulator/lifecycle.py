@@ -62,20 +62,20 @@ def _lifecycle_lock(run: Run, log: Log) -> AbstractContextManager[None]:
 
 
 def _create(run: Run, stack: StackFile, log: Log, snapshot: str) -> None:
-    sealed = network.should_isolate(stack, log)
+    isolated = network.should_isolate(stack, log)
     pulumi, etcd, etcdutl = (ensure_tool(tool, log) for tool in (PULUMI, ETCD, ETCDUTL))
     kubeadm_config = read_cluster_configuration() if stack.kubeadm else {}
     kubernetes = _ensure_kubernetes(stack, log) if stack.kubeadm or is_enabled("LAB_KUBERNETES") else None
     _stop(run)  # clean up after a crashed lab
-    if not sealed:
+    if not isolated:
         network.check_ports_free(stack)
     run.create()
     run.save(
         format=FORMAT,
         stack=run.stack,
         root=str(stack.path.parent),
-        sealed=sealed,
-        outer=namespace.namespace_id("self") if sealed else "",
+        sealed=isolated,
+        outer=namespace.namespace_id("self") if isolated else "",
         etcd=str(etcd),
         etcdutl=str(etcdutl),
         object_storage=str(ensure_tool(VERSITYGW, log)) if stack.object_storage else "",
@@ -91,7 +91,7 @@ def _create(run: Run, stack: StackFile, log: Log, snapshot: str) -> None:
     _launch_simulator(run, _KUBEADM_START_TIMEOUT if stack.kubeadm else _START_TIMEOUT)
     if stack.kubeadm:
         _prepare_migration(run, stack, log)
-    where = "in an isolated network namespace" if sealed else "on loopback addresses"
+    where = "in an isolated network namespace" if isolated else "on loopback addresses"
     log(f"==> {run} is running {where}, with {plural(len(stack.hardware()), 'machine')}")
 
 

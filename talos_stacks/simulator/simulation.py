@@ -54,14 +54,16 @@ def _issue_certificate(run: Run, stack: StackFile) -> Path:
     return issue_server_certificate(run.folder, *filter(None, (*services, stack.object_storage, SCALEWAY_HOST)))[1]
 
 
-def _start_factory(stack: StackFile, record: Any, registry: "Registry", certificate: Path, sealed: bool) -> str | None:
+def _start_factory(
+    stack: StackFile, record: Any, registry: "Registry", certificate: Path, isolated: bool
+) -> str | None:
     """Serve the stack's Image Factory URL and return it. Return None if its hostname cannot be redirected."""
     from talos_stacks.simulator.factory import Factory, serve
 
     url = urlsplit(stack.factory)
     host = url.hostname or ""
     is_address = host.replace(".", "").isdigit()
-    if not sealed and not is_address:
+    if not isolated and not is_address:
         return None
     secure = url.scheme != "http"
     address = host if is_address else FACTORY_ADDRESS

@@ -31,7 +31,7 @@ class Draft:
             result = _with_replacement(result, loc, self.replacements[loc])
         return result
 
-    def place(self, loc: Path) -> Path:
+    def original_path(self, loc: Path) -> Path:
         """Map a path in the patched file to the original file. A single value given for a list has no index."""
         original: Path = ()
         for part in loc:

@@ -39,7 +39,7 @@ def load(raw: object) -> Topology:
     if errors or expanded.errors or topology is None:
         raise TopologyError((*expanded.errors, *_map_to_file(expanded, errors)))
     topology._warnings = (*deprecated, *_map_to_file(expanded, warnings))
-    topology._places = tuple(expanded.file_path(("nodes", index)) for index in range(len(topology.nodes)))
+    topology._node_paths = tuple(expanded.file_path(("nodes", index)) for index in range(len(topology.nodes)))
     return topology.without_inactive_nodes()
 
 

@@ -98,18 +98,20 @@ def _apply_overrides(
     remaining = [position for position in range(len(entries)) if position not in merged]
     full = [_with_defaults(cluster, node) if (node := entries[position]) else None for position in remaining]
     nodes = [node.values if node else expanded[position][1] for position, node in zip(remaining, full, strict=True)]
-    places = tuple(node.places if node else {} for node in full)
-    return NodeList({**cluster, "nodes": nodes}, places, tuple(expanded[position][0] for position in remaining), errors)
+    key_paths = tuple(node.places if node else {} for node in full)
+    return NodeList(
+        {**cluster, "nodes": nodes}, key_paths, tuple(expanded[position][0] for position in remaining), errors
+    )
 
 
 def _with_defaults(cluster: Mapping[str, Any], entry: Entry) -> Entry:
-    values, places = entry.values, entry.places
+    values, key_paths = entry.values, entry.places
     for table, key in (("zones", "zone"), ("roles", "role")):
         name = str(values.get(key))
         defaults = mapping(mapping(mapping(cluster.get(table)).get(name)).get("nodes"))
         values = {**defaults, **values}
-        places = {**{str(field): (table, name, "nodes", str(field)) for field in defaults}, **places}
-    return Entry(values, places)
+        key_paths = {**{str(field): (table, name, "nodes", str(field)) for field in defaults}, **key_paths}
+    return Entry(values, key_paths)
 
 
 def _range_error(raw: Mapping[str, Any], index: int) -> Finding | None:

@@ -48,31 +48,33 @@ def run_rules(rules: Iterable[Rule[M]], model: M, draft: Draft) -> tuple[list[Fi
 def _report_and_remove(error: ValidationError, draft: Draft, model_class: type[BaseModel]) -> Iterator[Finding]:
     """Yield the errors of one round, and patch the draft so that the next round does not hit them."""
     errors = [
-        (draft.place(_loc(detail)), detail) for detail in error.errors(include_url=False) if not is_consequence(detail)
+        (draft.original_path(_loc(detail)), detail)
+        for detail in error.errors(include_url=False)
+        if not is_consequence(detail)
     ]
     # Do not also report a misspelled key as missing.
-    unknown = [place for place, detail in errors if detail["type"] == "extra_forbidden"]
-    intended = {name for place in unknown if (name := _intended_path(place, draft, model_class))[-1]}
-    for place, detail in errors:
-        also = (*place[:-1], *detail.get("ctx", {}).get("also", ()))
+    unknown = [path for path, detail in errors if detail["type"] == "extra_forbidden"]
+    intended = {name for path in unknown if (name := _intended_path(path, draft, model_class))[-1]}
+    for path, detail in errors:
+        also = (*path[:-1], *detail.get("ctx", {}).get("also", ()))
         is_reported = (
-            place in intended
-            or any(draft.is_replaced(related) for related in (place, also))
-            or draft.contains_replaced(place)
+            path in intended
+            or any(draft.is_replaced(related) for related in (path, also))
+            or draft.contains_replaced(path)
         )
         if not is_reported:
-            yield to_finding(detail, place, model_class, draft.keys(place[:-1]))
-    for place, _ in errors:
-        field = field_at(model_class, place)
-        draft.substitute(place, example_of(field) if field is not None and field.is_required() else DROP)
-    for place in intended:
-        if not draft.contains_replaced(place):
-            draft.substitute(place, DROP)
+            yield to_finding(detail, path, model_class, draft.keys(path[:-1]))
+    for path, _ in errors:
+        field = field_at(model_class, path)
+        draft.substitute(path, example_of(field) if field is not None and field.is_required() else DROP)
+    for path in intended:
+        if not draft.contains_replaced(path):
+            draft.substitute(path, DROP)
 
 
-def _intended_path(place: Path, draft: Draft, model_class: type[BaseModel]) -> Path:
+def _intended_path(path: Path, draft: Draft, model_class: type[BaseModel]) -> Path:
     """Return the path that an unknown key was probably meant to be. Its last part is "" if there is no match."""
-    parent, key = place[:-1], str(place[-1])
+    parent, key = path[:-1], str(path[-1])
     keys = keys_at(model_class, parent, draft.keys(parent))
     return (*parent, current_name(key, keys) or nearest(key, keys))
 
@@ -87,6 +89,6 @@ def _run_rule(rule: Rule[M], model: M, draft: Draft) -> Iterator[Finding]:
     if any(draft.invalidates(pattern) for pattern in rule.reads):
         return
     for finding in rule.check(model):
-        path = draft.place(finding.location.path)
-        if not any(draft.is_replaced(related) for related in (path, *map(draft.place, finding.also))):
+        path = draft.original_path(finding.location.path)
+        if not any(draft.is_replaced(related) for related in (path, *map(draft.original_path, finding.also))):
             yield replace(finding, location=Location(path=path), also=())

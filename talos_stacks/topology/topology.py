@@ -111,7 +111,7 @@ class Topology(Model):
     """Findings of the machine config checks to accept. Errors in the stack file itself cannot be waived."""
 
     _warnings: tuple[Finding, ...] = PrivateAttr(default=())
-    _places: tuple[Path, ...] = PrivateAttr(default=())
+    _node_paths: tuple[Path, ...] = PrivateAttr(default=())
     _written: tuple[Node, ...] = PrivateAttr(default=())
 
     @property
@@ -156,7 +156,7 @@ class Topology(Model):
     def place_of(self, node: Node) -> Path:
         """Return a node's path in the stack file. All nodes of a range share one path."""
         index = (self._written or self.nodes).index(node)
-        return self._places[index] if self._places else ("nodes", index)
+        return self._node_paths[index] if self._node_paths else ("nodes", index)
 
     @property
     def controlplanes(self) -> tuple[Node, ...]:

@@ -32,7 +32,7 @@ def volume(rest: str) -> str:
 
 
 def effects_between(before: str, after: str, minor: int) -> list[tuple[str, Impact]]:
-    return [(effect.place, effect.impact) for effect in effects_of_texts(text(before), text(after), minor)]
+    return [(effect.path, effect.impact) for effect in effects_of_texts(text(before), text(after), minor)]
 
 
 @pytest.mark.parametrize(

@@ -82,9 +82,9 @@ class Downloads:
 
     def transfer(self) -> None:
         """Take the snapshot in this process, whose modules are loaded already."""
-        credentials, place = running.read_talosconfig(self._target.talosconfig), SnapshotStorage(".", self._folder)
+        credentials, storage = running.read_talosconfig(self._target.talosconfig), SnapshotStorage(".", self._folder)
         download = take_snapshot(
-            "bench", [self._target], credentials, place, [self._recipient], wait_options=WaitOptions(), name="own"
+            "bench", [self._target], credentials, storage, [self._recipient], wait_options=WaitOptions(), name="own"
         )
         self.size = asyncio.run(download).size
         (self._folder / "own").unlink()

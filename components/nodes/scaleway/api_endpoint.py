@@ -19,7 +19,7 @@ def create_load_balancer(topology: Topology, network: Network, opts: pulumi.Reso
 
     It balances and checks plain TCP: the API servers terminate TLS and reject anonymous requests.
     """
-    settings, place, name = settings_of(topology), network.locality, _name(topology)
+    settings, locality, name = settings_of(topology), network.locality, _name(topology)
     if not settings.load_balancer:
         return
     (address,) = load_balancer_addresses(topology)
@@ -33,8 +33,8 @@ def create_load_balancer(topology: Topology, network: Network, opts: pulumi.Reso
                 private_network_id=network.id, ipam_ids=network.reserve("api", address, opts).id
             )
         ],
-        project_id=place.project,
-        zone=place.zone,
+        project_id=locality.project,
+        zone=locality.zone,
         opts=opts,
     )
     loadbalancers.Frontend(

@@ -39,9 +39,9 @@ class Images:
     """
 
     def __init__(self, args: PlatformArgs, opts: pulumi.ResourceOptions) -> None:
-        self._args, self._opts, self._place = args, opts, locality_of(args.topology)
+        self._args, self._opts, self._locality = args, opts, locality_of(args.topology)
         self._storage = ScalewayLifecycleProvider(
-            "object-storage", self._place, args.config, pulumi.ResourceOptions(parent=opts.parent)
+            "object-storage", self._locality, args.config, pulumi.ResourceOptions(parent=opts.parent)
         )
         self._bucket = storage.Bucket(
             "images",
@@ -49,8 +49,8 @@ class Images:
             # The bucket holds only files that can be downloaded again.
             force_destroy=True,
             lifecycle_rules=[storage.BucketLifecycleRuleArgs(enabled=True, abort_incomplete_multipart_upload_days=1)],
-            project_id=self._place.project,
-            region=self._place.region,
+            project_id=self._locality.project,
+            region=self._locality.region,
             opts=opts,
         )
         self._image_ids: dict[str, pulumi.Output[str]] = {}
@@ -77,14 +77,14 @@ class Images:
         return self._image_ids[boot.file_name]
 
     def _import_image(self, name: str, url: pulumi.Input[str]) -> pulumi.Output[str]:
-        place, topology, tags = self._place, self._args.topology, tags_for_stack(pulumi.get_stack())
+        locality, topology, tags = self._locality, self._args.topology, tags_for_stack(pulumi.get_stack())
         root_sizes = (settings_of(topology).root_volume_of(node).size for node in topology.nodes)
         file = ImageFile(
             name,
             {
                 "url": url,
-                "endpoint": object_storage_url(place),
-                "region": place.region,
+                "endpoint": object_storage_url(locality),
+                "region": locality.region,
                 "bucket": self._bucket.name,
                 "key": name,
                 "largest": min(root_sizes) * _GB,
@@ -96,8 +96,8 @@ class Images:
             name=name,
             import_=block.SnapshotImportArgs(bucket=file.bucket, key=file.key),
             tags=tags,
-            project_id=place.project,
-            zone=place.zone,
+            project_id=locality.project,
+            zone=locality.zone,
             opts=self._opts,
         )
         image = instance.Image(
@@ -106,8 +106,8 @@ class Images:
             root_volume_id=snapshot.id,
             architecture=_architecture(name),
             tags=tags,
-            project_id=place.project,
-            zone=place.zone,
+            project_id=locality.project,
+            zone=locality.zone,
             opts=self._opts,
         )
         return pulumi.Output.all(image.id, image.state).apply(partial(require_available, name))

@@ -42,55 +42,57 @@ class Network:
 
 
 def get_or_create_network(
-    topology: Topology, ground: FoundationNetwork | None, opts: pulumi.ResourceOptions
+    topology: Topology, foundation_network: FoundationNetwork | None, opts: pulumi.ResourceOptions
 ) -> Network:
     """Return the foundation's network, or the one that the topology names, or create one with a gateway."""
-    settings, place, tags = settings_of(topology), locality_of(topology), tags_for_stack(pulumi.get_stack())
+    settings, locality, tags = settings_of(topology), locality_of(topology), tags_for_stack(pulumi.get_stack())
     gateway, gateway_address = settings.gateway, topology.network.gateway
-    if ground:
-        return Network(ground.network, place, ground.gateway, tags=tags)
+    if foundation_network:
+        return Network(foundation_network.network, locality, foundation_network.gateway, tags=tags)
     if settings.private_network:
-        gateway_id = place.zoned(gateway.id) if gateway.id else None
-        return Network(place.regional(settings.private_network), place, gateway_id, tags=tags)
+        gateway_id = locality.zoned(gateway.id) if gateway.id else None
+        return Network(locality.regional(settings.private_network), locality, gateway_id, tags=tags)
     (nodes,) = [subnet for subnet in topology.network.nodes if isinstance(subnet, IPv4Network)]
     assert gateway.ip and gateway_address  # noqa: S101 - validation requires both for a new network
-    created = Network(create_private_network(topology.name, nodes, settings.vpc, place, opts).id, place, tags=tags)
-    new_gateway = create_public_gateway(topology.name, gateway.ip, gateway.type, place, opts)
+    created = Network(
+        create_private_network(topology.name, nodes, settings.vpc, locality, opts).id, locality, tags=tags
+    )
+    new_gateway = create_public_gateway(topology.name, gateway.ip, gateway.type, locality, opts)
     attachment = attach_gateway(new_gateway.id, created, gateway_address, opts)
     return replace(created, gateway=attachment.gateway_id, route_dependencies=(attachment,))
 
 
 def create_private_network(
-    name: str, subnet: IPv4Network, vpc_id: str | None, place: Locality, opts: pulumi.ResourceOptions
+    name: str, subnet: IPv4Network, vpc_id: str | None, locality: Locality, opts: pulumi.ResourceOptions
 ) -> vpc.PrivateNetwork:
     """Create a private network in the VPC ``vpc_id``, or in a new VPC."""
     return vpc.PrivateNetwork(
         "network",
         name=name,
-        vpc_id=place.regional(vpc_id) if vpc_id else _vpc(name, place, opts),
+        vpc_id=locality.regional(vpc_id) if vpc_id else _vpc(name, locality, opts),
         ipv4_subnet=vpc.PrivateNetworkIpv4SubnetArgs(subnet=str(subnet)),
-        project_id=place.project,
-        region=place.region,
+        project_id=locality.project,
+        region=locality.region,
         opts=opts,
     )
 
 
-def _vpc(name: str, place: Locality, opts: pulumi.ResourceOptions) -> pulumi.Output[str]:
-    return vpc.Vpc("vpc", name=name, project_id=place.project, region=place.region, opts=opts).id
+def _vpc(name: str, locality: Locality, opts: pulumi.ResourceOptions) -> pulumi.Output[str]:
+    return vpc.Vpc("vpc", name=name, project_id=locality.project, region=locality.region, opts=opts).id
 
 
 def create_public_gateway(
-    name: str, ip: str, kind: str, place: Locality, opts: pulumi.ResourceOptions
+    name: str, ip: str, kind: str, locality: Locality, opts: pulumi.ResourceOptions
 ) -> vpc.PublicGateway:
     """Create a public gateway with an IP address that is already reserved."""
     return vpc.PublicGateway(
         "gateway",
         name=name,
         type=kind,
-        ip_id=place.zoned(ip),
+        ip_id=locality.zoned(ip),
         bastion_enabled=False,
-        project_id=place.project,
-        zone=place.zone,
+        project_id=locality.project,
+        zone=locality.zone,
         opts=opts,
     )
 

@@ -37,7 +37,7 @@ class Node(NodeComponent):
         super().__init__("talos-stacks:scaleway:Node", name, None, opts)
         self._name, self._args, self._node = name, args, instance_of(args.node)
         self._platform: Platform = args.platform
-        self._place = locality_of(args.topology)
+        self._locality = locality_of(args.topology)
         self._child = pulumi.ResourceOptions(parent=self, provider=self._platform.provider)
         server = self._server()
         nic = self._private_nic(server)
@@ -47,10 +47,10 @@ class Node(NodeComponent):
         self.provisioned = ProvisionedNode(name, str(self._node.address), resources=(server, nic), component=self)
 
     def _server(self) -> instance.Server:
-        args, node, place = self._args, self._node, self._place
+        args, node, locality = self._args, self._node, self._locality
         gates, import_id = prepend_hook(self._platform.volume_removal_hook, args.hooks), None
         if node.adopt:
-            import_id = place.zoned(node.adopt.id)
+            import_id = locality.zoned(node.adopt.id)
             location = args.topology.place_of(node)
             gates = args.importer.hooks(self._name, location, _SERVER_KEYS, {"name", "tags"}, gates)
         root = settings_of(args.topology).root_volume_of(node)
@@ -65,8 +65,8 @@ class Node(NodeComponent):
             placement_group_id=self._platform.placement_groups[node.role].id,
             root_volume=instance.ServerRootVolumeArgs(volume_type=root.type, size_in_gb=root.size),
             additional_volume_ids=[volume.id for volume in (*ephemeral, *self._volumes())],
-            project_id=place.project,
-            zone=place.zone,
+            project_id=locality.project,
+            zone=locality.zone,
             opts=self._options(
                 args.importer.options("Server", self._name, import_id),
                 ignore_changes=["image", "placementGroupId", "cloudInit", "userData"],
@@ -82,16 +82,16 @@ class Node(NodeComponent):
 
     def _private_nic(self, server: instance.Server) -> instance.PrivateNic:
         network, adopt, options = self._platform.network, self._node.adopt, self._args.importer.options
-        place = self._place
-        reserved = options("Ip", self._name, place.regional(adopt.address) if adopt else None)
+        locality = self._locality
+        reserved = options("Ip", self._name, locality.regional(adopt.address) if adopt else None)
         address = network.reserve(self._name, self._node.address, self._options(reserved))
-        import_id = place.zoned(f"{adopt.id}/{adopt.private_nic}") if adopt else None
+        import_id = locality.zoned(f"{adopt.id}/{adopt.private_nic}") if adopt else None
         return instance.PrivateNic(
             self._name,
             server_id=server.id,
             private_network_id=network.id,
             ipam_ip_ids=[address.id],
-            zone=place.zone,
+            zone=locality.zone,
             opts=self._options(
                 options("PrivateNic", self._name, import_id, ["ipamIpIds"]),
                 delete_before_replace=True,
@@ -104,7 +104,7 @@ class Node(NodeComponent):
     def _volume(self, key: str, settings: BlockVolume, *key_path: str) -> block.Volume:
         name, gates, import_id = f"{self._name}-{key}", None, None
         if settings.adopt:
-            import_id = self._place.zoned(settings.adopt)
+            import_id = self._locality.zoned(settings.adopt)
             location = (*self._args.topology.place_of(self._node), *key_path)
             gates = self._args.importer.hooks(name, location, _VOLUME_KEYS, {"name"})
         return block.Volume(
@@ -112,7 +112,7 @@ class Node(NodeComponent):
             name=name,
             size_in_gb=settings.size,
             iops=settings.iops,
-            project_id=self._place.project,
-            zone=self._place.zone,
+            project_id=self._locality.project,
+            zone=self._locality.zone,
             opts=self._options(self._args.importer.options("Volume", name, import_id), hooks=gates),
         )

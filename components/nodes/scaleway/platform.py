@@ -24,8 +24,8 @@ class Platform(pulumi.ComponentResource):
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("talos-stacks:scaleway:Platform", name, None, opts)
-        topology, place = args.topology, locality_of(args.topology)
-        self.provider = provider(name, place, args.config, self)
+        topology, locality = args.topology, locality_of(args.topology)
+        self.provider = provider(name, locality, args.config, self)
         child = pulumi.ResourceOptions(parent=self, provider=self.provider)
         self.network = get_or_create_network(topology, args.foundation_network, child)
         if not self.network.route_dependencies and unconfigured_nodes(topology, args.state):
@@ -40,15 +40,15 @@ class Platform(pulumi.ComponentResource):
 
 
 def _placement_groups(topology: Topology, opts: pulumi.ResourceOptions) -> Mapping[str, instance.PlacementGroup]:
-    modes, place = settings_of(topology).placement_groups, locality_of(topology)
+    modes, locality = settings_of(topology).placement_groups, locality_of(topology)
     return {
         role: instance.PlacementGroup(
             role,
             name=f"{topology.name}-{role}",
             policy_type="max_availability",
             policy_mode=modes.mode_of(machine_type),
-            project_id=place.project,
-            zone=place.zone,
+            project_id=locality.project,
+            zone=locality.zone,
             opts=opts,
         )
         for role, machine_type in {node.role: node.machine_type for node in topology.nodes}.items()

@@ -44,23 +44,23 @@ def environment(topology: Topology) -> Mapping[str, str | None]:
     return environment_for(locality_of(topology))
 
 
-def environment_for(place: Locality) -> Mapping[str, str | None]:
+def environment_for(locality: Locality) -> Mapping[str, str | None]:
     """Return the provider's environment variables with the values that match a location, or None if none may be set."""
-    regions = dict.fromkeys(("SCW_DEFAULT_REGION", "SCW_REGION", "SCALEWAY_REGION"), place.region)
+    regions = dict.fromkeys(("SCW_DEFAULT_REGION", "SCW_REGION", "SCALEWAY_REGION"), locality.region)
     storage = ("SCW_S3_ENDPOINT", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3")
     return {
         "SCW_API_URL": _API,
-        "SCW_DEFAULT_PROJECT_ID": place.project,
-        "SCW_DEFAULT_ZONE": place.zone,
+        "SCW_DEFAULT_PROJECT_ID": locality.project,
+        "SCW_DEFAULT_ZONE": locality.zone,
         **regions,
-        **dict.fromkeys(storage, object_storage_url(place)),
+        **dict.fromkeys(storage, object_storage_url(locality)),
         **dict.fromkeys(_FORBIDDEN_VARIABLES.split()),
     }
 
 
-def object_storage_url(place: Locality) -> str:
+def object_storage_url(locality: Locality) -> str:
     """Return the URL of the region's object storage."""
-    return f"https://s3.{place.region}.scw.cloud"
+    return f"https://s3.{locality.region}.scw.cloud"
 
 
 def lifecycle_secrets(topology: Topology) -> Collection[str]:
@@ -68,7 +68,7 @@ def lifecycle_secrets(topology: Topology) -> Collection[str]:
     return ACCESS_KEY, SECRET_KEY
 
 
-def provider(name: str, place: Locality, config: pulumi.Config, parent: pulumi.Resource) -> pulumi.ProviderResource:
+def provider(name: str, locality: Locality, config: pulumi.Config, parent: pulumi.Resource) -> pulumi.ProviderResource:
     """Return the provider that ``parent`` has inherited, or create one.
 
     The profile file of the Scaleway CLI only fills in arguments that are not set here.
@@ -78,9 +78,9 @@ def provider(name: str, place: Locality, config: pulumi.Config, parent: pulumi.R
         access_key=config.require_secret(ACCESS_KEY),
         secret_key=config.require_secret(SECRET_KEY),
         api_url=_API,
-        project_id=place.project,
-        region=place.region,
-        zone=place.zone,
+        project_id=locality.project,
+        region=locality.region,
+        zone=locality.zone,
         opts=pulumi.ResourceOptions(parent=parent),
     )
 
@@ -88,9 +88,9 @@ def provider(name: str, place: Locality, config: pulumi.Config, parent: pulumi.R
 class ScalewayLifecycleProvider(pulumi.ProviderResource):
     """A talos-lifecycle provider with the Scaleway API keys, for object storage and the Scaleway API."""
 
-    def __init__(self, name: str, place: Locality, config: pulumi.Config, opts: pulumi.ResourceOptions) -> None:
+    def __init__(self, name: str, locality: Locality, config: pulumi.Config, opts: pulumi.ResourceOptions) -> None:
         """Object storage selects the project by a suffix of the access key."""
-        access = config.require_secret(ACCESS_KEY).apply(lambda key: f"{key}@{place.project}")
+        access = config.require_secret(ACCESS_KEY).apply(lambda key: f"{key}@{locality.project}")
         keys = {"accessKey": access, "secretKey": config.require_secret(SECRET_KEY)}
         super().__init__(PACKAGE, name, keys, opts)
 

@@ -34,7 +34,7 @@ class Collection:
 
 
 class GitHostClient:
-    """A client for one repository, used as a context manager. Its methods return a summary or raise HostError."""
+    """A client for one repository, used as a context manager. Its methods return a summary or raise GitHostError."""
 
     def __init__(self, api: str, headers: Mapping[str, str], comments: Collection | None, issues: Collection) -> None:
         """``comments`` is None if the pipeline does not run for a merge request."""
@@ -106,7 +106,7 @@ def _has_title(issue: Mapping[str, Any], title: str) -> bool:
 
 
 def client_for_ci(environment: Mapping[str, str]) -> GitHostClient:
-    """Return a client for the CI system that this runs in. Raises HostError if a variable is missing."""
+    """Return a client for the CI system that this runs in. Raises GitHostError if a variable is missing."""
     if environment.get("GITHUB_ACTIONS"):
         return _github(environment)
     if environment.get("GITLAB_CI"):

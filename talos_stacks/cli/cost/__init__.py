@@ -52,12 +52,12 @@ def _build_bill(stack: StackFile) -> Bill:
     kind = topology.platform.kind
     if kind not in PLATFORMS:
         return Bill(kind, "", (), None)
-    place = PLATFORMS[kind].place(topology)
-    return Bill(kind, place, (*foundation_parts, *PLATFORMS[kind].parts(topology)), PriceList.of(kind, place))
+    location = PLATFORMS[kind].location(topology)
+    return Bill(kind, location, (*foundation_parts, *PLATFORMS[kind].parts(topology)), PriceList.of(kind, location))
 
 
 def _format_bill(name: str, bill: Bill) -> Iterator[str]:
-    prices, where = bill.prices, f"{bill.platform} {bill.place}".strip()
+    prices, where = bill.prices, f"{bill.platform} {bill.location}".strip()
     if prices:
         yield f"{name}: list prices of {where} on {prices.date}, in {prices.currency} per month"
     else:
@@ -83,7 +83,7 @@ def _to_json(name: str, bill: Bill) -> dict[str, Any]:
     return {
         "stack": name,
         "platform": bill.platform,
-        "place": bill.place or None,
+        "place": bill.location or None,
         "date": str(prices.date) if prices else None,
         "currency": prices.currency if prices else None,
         "parts": [asdict(part) | {"monthly": _number(bill.price(part))} for part in bill.parts],

@@ -30,18 +30,18 @@ class PriceList:
     monthly: Mapping[str, Decimal]
 
     @classmethod
-    def of(cls, platform: str, place: str) -> "PriceList | None":
+    def of(cls, platform: str, location: str) -> "PriceList | None":
         """Read a location's price list, or return None if there is none."""
-        file = _PRICES_FOLDER / f"{platform}-{place}.toml"
+        file = _PRICES_FOLDER / f"{platform}-{location}.toml"
         return cls(**tomllib.loads(file.read_text(encoding="utf-8"), parse_float=Decimal)) if file.exists() else None
 
 
 @dataclass(frozen=True)
 class Bill:
-    """The billable items of a stack. ``place`` is their location on the platform, such as a zone."""
+    """The billable items of a stack. ``location`` is where they are on the platform, such as a zone."""
 
     platform: str
-    place: str
+    location: str
     parts: tuple[Part, ...]
     prices: PriceList | None
 

@@ -125,10 +125,10 @@ def _format_report(imported: ImportedCluster, differences: Sequence[NodeDifferen
     if imported.waived:
         yield f"{colorize('waived, because the cluster already runs this way', 'yellow')}: {len(imported.waived)}"
         yield from (f"  {finding}" for finding in imported.waived)
-    for what in dict.fromkeys(blank.description for blank in imported.blanks.values()):
-        paths = (place for place, blank in imported.blanks.items() if blank.description == what)
+    for description in dict.fromkeys(blank.description for blank in imported.blanks.values()):
+        paths = (path for path, blank in imported.blanks.items() if blank.description == description)
         yield f"{colorize('to be filled in', 'yellow')}: {', '.join(paths)}"
-        yield f"  {what}"
+        yield f"  {description}"
     for diff in differences:
         yield from diff.lines()
     if not differences:

@@ -149,14 +149,12 @@ def _config_changes(prepared: PreparedStack, node: Node, text: str, *, upgrades:
     old, new = running_and_rendered(prepared, node, text)
     cause = cause_finder(lambda: origins_table(prepared.origins(node)), None)
     minor = prepared.plan.topology.talos_of(node).minor
-    impacts = {
-        effect.place: effect.impact for effect in effects(old.documents, new.documents, minor, upgrades=upgrades)
-    }
+    impacts = {effect.path: effect.impact for effect in effects(old.documents, new.documents, minor, upgrades=upgrades)}
     return [
         ConfigChange(
             change.display_path,
             format_change(change),
-            next((impacts[place] for place in impacts if change.display_path.startswith(place)), Impact.NOTHING),
+            next((impacts[prefix] for prefix in impacts if change.display_path.startswith(prefix)), Impact.NOTHING),
             cause(change),
         )
         for change in compare(old.redacted, new.redacted)

@@ -28,7 +28,7 @@ def has_rolling_update(workload: Object) -> bool:
 def pending_reason(workload: Object, *, down: int, require_available: bool) -> str:
     """Return why a rollout is incomplete, or "". With ``require_available``, the pods must also be available.
 
-    ``count_unavailable_nodes`` is the number of unavailable Nodes. That many pods may be missing.
+    ``down`` is the number of unavailable Nodes. That many pods may be missing.
     """
     status, fields = workload.get("status") or {}, _COUNTS[workload["kind"]]
     desired, updated, available = (int(status.get(key) or 0) for key in fields)

@@ -39,7 +39,7 @@ class Gateway:
         gateway = await self._id()
         return await self._ports(gateway) if gateway else {}
 
-    async def open(self, wanted: Collection[PortForward]) -> str:
+    async def open(self, forwards: Collection[PortForward]) -> str:
         """Create the missing port forwards, if the gateway exists. Return why one was rejected, or an empty string.
 
         Scaleway rejects a rule whose target machine does not exist yet. A public port that forwards to another target
@@ -47,7 +47,7 @@ class Gateway:
         """
         gateway, rejection = await self._id(), ""
         existing = await self._ports(gateway) if gateway else {}
-        missing = set(wanted) - existing.keys() if gateway else ()
+        missing = set(forwards) - existing.keys() if gateway else ()
         if taken := {port.public for port in missing} & {port.public for port in existing}:
             message = f"gateway port {min(taken)} forwards to another target; delete its PAT rule"
             raise ScalewayError(HTTPStatus.CONFLICT, message)
@@ -61,9 +61,9 @@ class Gateway:
                 rejection = f"{port.address}: {error}"
         return rejection
 
-    async def close(self, wanted: Collection[PortForward]) -> int:
+    async def close(self, forwards: Collection[PortForward]) -> int:
         """Delete these port forwards, and return how many existed."""
-        rules = [existing.rule for port, existing in (await self.ports()).items() if port in wanted]
+        rules = [existing.rule for port, existing in (await self.ports()).items() if port in forwards]
         for rule in rules:
             await self._client.delete(f"{self._path}/pat-rules/{rule}")
         return len(rules)

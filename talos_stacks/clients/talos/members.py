@@ -14,10 +14,10 @@ class NodeView:
     Attributes:
         up: True if its member is healthy, False if the node reports that no member runs, None if unknown.
         members: The node's own member list, or None if it returned none.
-        said: Why the member is not up. ``hint`` is the hint for that.
-        answers: The node responds and may still have its data. False in maintenance mode, where the data is lost.
+        problem: Why the member is not up. ``hint`` is the hint for that.
+        responds: The node responds and may still have its data. False in maintenance mode, where the data is lost.
         in_file: The node is a control plane in the stack file, as opposed to an unknown member.
-        leads: The member reports that it is the leader.
+        is_leader: The member reports that it is the leader.
         has_talos: False for a kubeadm machine, whose name and address a Talos node may take over.
         status: The member's own status. Unlike ``members``, it is available without a leader.
         leaderless: The member is running and has no leader.
@@ -116,8 +116,8 @@ class EtcdCluster:
         yield from self.member_list_problems()
         for view in self.control_planes:
             if view.up is None and view.name != besides and not (view.leaderless and self.has_quorum is False):
-                words = f"the state of {view.name} is unknown: {view.problem}"
-                yield Reason(words, view.hint or "check its console", unknown=view.name)
+                message = f"the state of {view.name} is unknown: {view.problem}"
+                yield Reason(message, view.hint or "check its console", unknown=view.name)
         for state in self.unknown_members:
             if state.name != besides:
                 yield describe_unknown_member(state, self)
@@ -162,14 +162,14 @@ def rejoin_command(view: NodeView) -> str:
 def describe_unknown_member(state: MemberState, etcd: EtcdCluster) -> Reason:
     """Describe a member that is not in the stack file. Suggest removing it only if it does not respond."""
     view = state.view
-    words = f"unknown member {state.name}{f' ({state.id})' if view else ''} counts toward quorum"
+    message = f"unknown member {state.name}{f' ({state.id})' if view else ''} counts toward quorum"
     if not view:
-        return Reason(words, "check its console: it may still be running")
+        return Reason(message, "check its console: it may still be running")
     if view.responds:
-        return Reason(f"{words} and responds", _keep_hint(state, view, etcd))
+        return Reason(f"{message} and responds", _keep_hint(state, view, etcd))
     endpoint = next((node.address for node in etcd.control_planes if node.up), "ADDRESS")
     hint = f"if it is permanently lost, run `talosctl -n {endpoint} etcd remove-member {state.id}`"
-    return Reason(f"{words} and does not respond ({view.problem})", hint)
+    return Reason(f"{message} and does not respond ({view.problem})", hint)
 
 
 def _keep_hint(state: MemberState, view: NodeView, etcd: EtcdCluster) -> str:

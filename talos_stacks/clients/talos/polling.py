@@ -43,7 +43,7 @@ class WaitOptions:
         attempts: How often to try an interrupted call. All conditions must hold in the same poll, which would never
             happen without retries on a network that drops some calls.
         report: Receives a line whenever the awaited condition changes, and a heartbeat with the last observation.
-        lent: An open client pool to reuse, instead of opening a new one for each wait.
+        shared_pool: An open client pool to reuse, instead of opening a new one for each wait.
     """
 
     timeout: float = 600.0

@@ -1,4 +1,4 @@
-"""Tell whether Talos's controllers have acted on a changed resource.
+"""Check whether Talos's controllers have acted on a changed resource.
 
 ApplyConfiguration returns once the configuration is stored. Controllers then derive resources from it and restart
 services, so for a while the old processes still run and report that they are healthy.

@@ -29,10 +29,10 @@ class Decision:
     """The result of a quorum check.
 
     Attributes:
-        yes: The operation is allowed.
-        words: The vote count, and the reasons for a rejection. ``hint`` is the hint for those.
-        lacking: Names the control planes in the stack file that are not voters, even if the operation is allowed.
-        lasting: Waiting will not change the rejection.
+        allowed: The operation is allowed.
+        message: The vote count, and the reasons for a rejection. ``hint`` is the hint for those.
+        non_voters: Names the control planes in the stack file that are not voters, even if the operation is allowed.
+        is_final: Waiting will not change the rejection.
         while_down: Allowed only because this member is not running, while other members are down too.
     """
 
@@ -57,11 +57,11 @@ def check_quorum(step: MemberOperation, name: str, views: Sequence[NodeView], *,
         for view in etcd.not_voting
     )
     lacking = lacking and f"control planes in the stack file that are not voters: {lacking}"
-    words = "; ".join(filter(None, [_describe_votes(step, name, own, etcd), lacking]))
+    message = "; ".join(filter(None, [_describe_votes(step, name, own, etcd), lacking]))
     if step is MemberOperation.GOES_DOWN and any(view.name == name and view.up is False for view in views):
         down = any(member.up is not True for member in etcd.voters if member is not own) or not etcd.members
-        words += f"; etcd is not running on {name}, so no vote is lost"
-        return Decision(True, words, while_down=down)
+        message += f"; etcd is not running on {name}, so no vote is lost"
+        return Decision(True, message, while_down=down)
     doubts = list(etcd.doubts(besides=name))
     if step is MemberOperation.LEAVES and own and own in etcd.voters and own.up is not True:
         # Removing a dead member costs no vote. Unreachable voters count as down, or two would block each other.
@@ -69,11 +69,11 @@ def check_quorum(step: MemberOperation, name: str, views: Sequence[NodeView], *,
         doubts = [doubt for doubt in doubts if doubt.unknown not in unreachable]
     objections = list(_objections(step, own, etcd, accept_loss))
     if not doubts and not objections:
-        return Decision(True, words, non_voters=lacking)
+        return Decision(True, message, non_voters=lacking)
     reasons = [*doubts, *objections]
     return Decision(
         False,
-        "; ".join([words, *(reason.message for reason in reasons)]),
+        "; ".join([message, *(reason.message for reason in reasons)]),
         hint="; ".join(dict.fromkeys(reason.hint for reason in reasons if reason.hint)),
         non_voters=lacking,
         is_final=not doubts and not etcd.not_voting and all(member.up for member in etcd.voters),

@@ -10,7 +10,7 @@ from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, stack_from
 
 
 async def require_unused_network(network: str, keys: Mapping[str, str]) -> None:
-    """Raise Refused, naming the stacks, if clusters have addresses in the network, which is given as ``region/id``."""
+    """Raise OperationError, naming the stacks, if clusters have addresses in the network (``region/id``)."""
     region, _, network_id = network.partition("/")
     by_stack: Counter[str] = Counter()
     try:

@@ -24,7 +24,7 @@ _TIMEOUT = httpx.Timeout(30, read=600)
 
 
 async def upload(file: ImageFile, keys: Mapping[str, str], report: Report) -> str:
-    """Upload the image unless an earlier update has, and return its SHA-256. Raises Refused."""
+    """Upload the image unless an earlier update has, and return its SHA-256. Raises OperationError."""
     store = _store(file, keys)
     async with httpx.AsyncClient(timeout=_TIMEOUT, follow_redirects=True) as client:
         with _translate_errors(file):
@@ -121,7 +121,7 @@ def _store(file: ImageFile, keys: Mapping[str, str]) -> S3Store:
 
 @contextmanager
 def _translate_errors(file: ImageFile) -> Iterator[None]:
-    """Convert HTTP and object store errors to a one-line Refused."""
+    """Convert HTTP and object store errors to a one-line OperationError."""
     try:
         yield
     except httpx.HTTPStatusError as error:

@@ -16,7 +16,7 @@ _ALREADY_DONE = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
 
 
 class ServerNetwork:
-    """The network resources of one machine. Methods raise NotReady and Refused.
+    """The network resources of one machine. Methods raise NotReady and OperationError.
 
     ``server`` is its OpenStack server ID. If that is empty, the operator has to free the port.
     """

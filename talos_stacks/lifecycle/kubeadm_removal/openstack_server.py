@@ -18,12 +18,12 @@ class Server:
         self._address = address
 
     async def running_evidence(self) -> str:
-        """Describe the server's status if it is on; empty if it is off or deleted. Raises CloudError and Refused."""
+        """Describe the server's status; empty if it is off or deleted. Raises CloudError and OperationError."""
         server = await self._get()
         return "" if server is None or server["status"] in _OFF else f"the server is {server['status']}"
 
     async def stop(self) -> None:
-        """Request a shutdown unless the server is off, without waiting for it. Raises CloudError and Refused."""
+        """Request a shutdown unless the server is off, without waiting for it. Raises CloudError and OperationError."""
         server = await self._get()
         if server is None:
             region = self._session.cloud.region

@@ -35,7 +35,7 @@ class Power:
         """Whether any of its ports has ever accepted a connection from here."""
 
     async def wait_for_cloud(self) -> None:
-        """Wait until OpenStack responds. Raises NotReady, or Refused if the server is a different machine."""
+        """Wait until OpenStack responds. Raises NotReady, or OperationError if the server is a different machine."""
 
         async def probe() -> Unmet | None:
             try:
@@ -48,7 +48,7 @@ class Power:
         await poll_until(self._machine, probe, self._wait_options)
 
     async def running_evidence(self) -> str:
-        """Return the evidence that the machine is on; empty if it is off. Raises Refused for a wrong server.
+        """Return the evidence that the machine is on; empty if it is off. Raises OperationError for a wrong server.
 
         Closed ports only prove that it is off if they were open before, because a firewall may block them.
         """
@@ -66,7 +66,7 @@ class Power:
         return "Kubernetes reports its Node as ready" if node and node.ready else ""
 
     async def power_off(self) -> None:
-        """Stop the server, or ask the operator to power it off, and wait for that. Raises NotReady and Refused."""
+        """Stop the server, or ask the operator to power it off, and wait. Raises NotReady and OperationError."""
         action = "stopping its server" if self._server else f"ready for shutdown: {self._hint}"
         self._wait_options.report(f"{label(self._machine)}: {action}")
 

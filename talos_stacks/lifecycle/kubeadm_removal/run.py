@@ -28,7 +28,7 @@ _QUORUM_HINT = "restore quorum first; see `etcdctl endpoint status --cluster` on
 async def remove_kubeadm_machine(
     removal: KubeadmRemoval, credentials: Credentials, report: Report, cloud: str = ""
 ) -> None:
-    """Remove the machine, or resume its removal. ``cloud`` is the OpenStack configuration, if any. Raises Refused."""
+    """Remove the machine, or resume its removal. ``cloud`` configures OpenStack, if used. Raises OperationError."""
     async with operation_context(removal.timeout, credentials, report) as (client_pool, wait_options):
         await _Removal(removal, client_pool, wait_options, cloud).run()
 

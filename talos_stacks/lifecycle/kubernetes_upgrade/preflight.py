@@ -38,7 +38,7 @@ class Preflight:
         self._wait_options = wait_options
 
     async def run(self, configurations: Mapping[str, str]) -> None:
-        """Raise Refused with everything that blocks the upgrade. ``configurations`` are by node name."""
+        """Raise OperationError with everything that blocks the upgrade. ``configurations`` are by node name."""
         problems = [
             line for member in self._members for line in _check_config(member, configurations[member.machine.name])
         ]

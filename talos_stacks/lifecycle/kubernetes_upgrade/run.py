@@ -43,7 +43,7 @@ class NodeConfig:
 async def upgrade_kubernetes(
     kubernetes: KubernetesTarget, credentials: Credentials, report: Report, *, adopt: bool
 ) -> None:
-    """Upgrade the cluster to the target images. Raises Refused.
+    """Upgrade the cluster to the target images. Raises OperationError.
 
     Every step reads the node's state first and only does what is left, so an interrupted upgrade resumes.
     With ``adopt``, a cluster that is already configured with the target images is not checked further.

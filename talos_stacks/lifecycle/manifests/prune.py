@@ -25,11 +25,11 @@ class PruneResult:
 class Pruner:
     """Prunes through one API server. Methods raise KubernetesError."""
 
-    def __init__(self, client: Client, objects: Objects, wanted: Collection[Reference]) -> None:
-        """``wanted`` has the objects of the current manifests."""
+    def __init__(self, client: Client, objects: Objects, desired: Collection[Reference]) -> None:
+        """``desired`` has the objects of the current manifests."""
         self._client = client
         self._objects = objects
-        self._wanted = frozenset(wanted)
+        self._desired = frozenset(desired)
 
     async def dry_run(self) -> list[Reference]:
         """Return the objects that `run` would delete."""
@@ -65,7 +65,7 @@ class Pruner:
         return ""
 
     async def _unlisted(self) -> list[Reference]:
-        stale = await inventory.read(self._client) - self._wanted
+        stale = await inventory.read(self._client) - self._desired
         return sorted(stale, key=lambda reference: (_LAST.get(reference.kind, 0), reference))
 
     async def _locate(self, reference: Reference) -> tuple[str, Object] | None:
@@ -74,7 +74,7 @@ class Pruner:
         if resource is None:
             return None
         # Talos 1.13 recorded a cluster-scoped object with a namespace if its manifest had one.
-        if not resource.namespaced and replace(reference, namespace="") in self._wanted:
+        if not resource.namespaced and replace(reference, namespace="") in self._desired:
             return None
         path = resource.path(reference.namespace, reference.name)
         live = await self._objects.get(path)

@@ -27,7 +27,7 @@ _REJECTED_HINT = (
 async def sync_manifests(
     manifests: Manifests, credentials: Credentials, report: Report, *, prunes: bool
 ) -> dict[str, str]:
-    """Apply the manifests, prune, and wait for rollouts. Raises Refused.
+    """Apply the manifests, prune, and wait for rollouts. Raises OperationError.
 
     Returns the drift that is left for the next update, by object or node. Without ``prunes``, that includes the objects
     that would have been deleted.
@@ -44,7 +44,7 @@ class _Sync:
         self._client_pool = client_pool
         self._wait_options = wait_options
         self._listing = DesiredManifests({}, prunes=False)
-        self._wanted: Mapping[Reference, DesiredObject] = {}
+        self._desired: Mapping[Reference, DesiredObject] = {}
         self._outcome = Outcome()
         self._changed: set[Reference] = set()
         self._drift: dict[str, str] = {}
@@ -89,12 +89,12 @@ class _Sync:
 
     async def _apply(self, api: Client) -> str:
         applying = Applier(api, inventoried=self._listing.prunes)
-        self._wanted = await applying.resolve(self._listing.manifests)
+        self._desired = await applying.resolve(self._listing.manifests)
         if self._listing.prunes:
             # Update the inventory first, so that an interrupted update leaves no untracked object.
-            known = {item.reference for item in self._wanted.values() if item.resource}
+            known = {item.reference for item in self._desired.values() if item.resource}
             await inventory.write(api, add=known - await inventory.read(api))
-        self._outcome = await applying.run(self._wanted)
+        self._outcome = await applying.run(self._desired)
         for reference, before in self._outcome.changed.items():
             self._changed.add(reference)
             self._wait_options.report(
@@ -103,7 +103,7 @@ class _Sync:
         return "" if self._outcome.rejected else _format_reasons(self._outcome.waiting)
 
     async def _prune(self, api: Client) -> str:
-        unlisted = await Pruner(api, Objects(api), self._wanted).run()
+        unlisted = await Pruner(api, Objects(api), self._desired).run()
         for reference in unlisted.deleted:
             self._wait_options.report(f"{reference} is no longer in any manifest and was deleted")
         for reference, reason in unlisted.kept.items():
@@ -111,7 +111,7 @@ class _Sync:
         return ""
 
     async def _record_prunable(self, api: Client) -> str:
-        prunable = await Pruner(api, Objects(api), self._wanted).dry_run()
+        prunable = await Pruner(api, Objects(api), self._desired).dry_run()
         self._drift = dict.fromkeys(map(str, prunable), UNLISTED)
         return ""
 
@@ -129,7 +129,7 @@ class _Sync:
         """Report the objects that other tools have taken over, in one line for each manifest and tool."""
         groups: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
         for reference, by in self._outcome.taken_over.items():
-            groups[self._listing.display_name(self._wanted[reference].manifest), by].append(str(reference))
+            groups[self._listing.display_name(self._desired[reference].manifest), by].append(str(reference))
         for (manifest, by), objects in groups.items():
             self._wait_options.report(
                 f"{', '.join(objects)} of {manifest}: skipped, because {by} took over the fields that would change;"
@@ -137,7 +137,7 @@ class _Sync:
             )
 
     def _name(self, reference: Reference) -> str:
-        return f"{reference} of {self._listing.display_name(self._wanted[reference].manifest)}"
+        return f"{reference} of {self._listing.display_name(self._desired[reference].manifest)}"
 
 
 def _format_reasons(reasons: Mapping[Reference, str]) -> str:

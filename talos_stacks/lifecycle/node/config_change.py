@@ -80,9 +80,9 @@ class ConfigChange:
                 if error.code in NO_RESPONSE:
                     return Unmet(error.message, error.hint, "the node to report whether the change needs a reboot")
                 return None  # The node was reset, or its current config is what needs fixing.
-            reasons = [effect.place for effect in effects if effect.impact is Impact.REBOOT]
+            reasons = [effect.path for effect in effects if effect.impact is Impact.REBOOT]
             if not reasons and for_any_change:
-                reasons = [effect.place for effect in effects]
+                reasons = [effect.path for effect in effects]
             if not reasons and dry_run.mode is ApplyMode.REBOOT:
                 reasons = ["reported by Talos"]
             return reasons

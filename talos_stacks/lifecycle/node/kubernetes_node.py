@@ -29,7 +29,7 @@ _TALOS_DRAIN = 300.0
 
 
 class MachineNode:
-    """The Kubernetes Node of one machine. Methods raise NotReady, KubernetesError and Refused."""
+    """The Kubernetes Node of one machine. Methods raise NotReady, KubernetesError and OperationError."""
 
     def __init__(self, task: Task, client_pool: ClientPool, wait_options: WaitOptions) -> None:
         self._task = task
@@ -172,7 +172,7 @@ class MachineNode:
 async def operation_context(
     timeout: float, credentials: Credentials, report: Report
 ) -> AsyncIterator[tuple[ClientPool, WaitOptions]]:
-    """Yield the client pool and the wait options for one operation. Client errors are raised as Refused."""
+    """Yield the client pool and the wait options for one operation. Client errors are raised as OperationError."""
     wait_options = WaitOptions(timeout=timeout, backoff=FAST_BACKOFF, report=report)
     try:
         async with wait_options.client_pool(credentials) as client_pool:

@@ -36,7 +36,7 @@ class NodeReboot:
 
     @contextlib.asynccontextmanager
     async def drained(self, *, drain_pods: bool = True) -> AsyncIterator[None]:
-        """Prepare the node to go down inside the block: check etcd quorum and, with ``empty``, drain it.
+        """Prepare the node to go down inside the block: check etcd quorum and, with ``drain_pods``, drain it.
 
         Quorum is checked before any change, and again after the drain, which can take long. If a check or the block
         fails, the Node is uncordoned.

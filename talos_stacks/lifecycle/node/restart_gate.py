@@ -11,7 +11,7 @@ from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater
 
 
 class RollingRestart:
-    """Changes machines behind health gates. Methods raise NotReady, TalosError and Refused."""
+    """Changes machines behind health gates. Methods raise NotReady, TalosError and OperationError."""
 
     def __init__(
         self,

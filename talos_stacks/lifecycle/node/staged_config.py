@@ -14,7 +14,7 @@ async def stage_and_reboot(task: Outage, configuration: str, credentials: Creden
 
     This succeeds once the node has rebooted, healthy or not: a bad config must reach the Pulumi state, or reverting it
     would be no change. An unhealthy node is not drained, because the new config may be its fix.
-    Raises NotReady, TalosError, KubernetesError, DrainError and Refused.
+    Raises NotReady, TalosError, KubernetesError, DrainError and OperationError.
     """
     wait_options = WaitOptions(timeout=task.timeout, backoff=FAST_BACKOFF, report=report)
     async with wait_options.client_pool(credentials) as client_pool:

@@ -21,7 +21,7 @@ class Wipe(Outage):
 
 
 async def wipe(spec: Wipe, credentials: Credentials, report: Report) -> None:
-    """Wipe the disks, and wait until the node is back and healthy. Raises Refused."""
+    """Wipe the disks, and wait until the node is back and healthy. Raises OperationError."""
     async with operation_context(spec.timeout, credentials, report) as (client_pool, wait_options):
         client = await client_pool.client(spec.machine)
         await _check_disks(spec, client)

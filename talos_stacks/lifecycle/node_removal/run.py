@@ -42,7 +42,7 @@ def dead_after(timeout: float) -> float:
 
 
 async def remove_node(membership: Membership, credentials: Credentials, report: Report) -> None:
-    """Remove the node, or resume its removal. Raises Refused."""
+    """Remove the node, or resume its removal. Raises OperationError."""
     async with operation_context(membership.timeout, credentials, report) as (client_pool, wait_options):
         alone = DESTROY in os.environ or await _has_no_etcd(membership, credentials)
         async with contextlib.nullcontext() if alone else _one_at_a_time:
@@ -50,7 +50,7 @@ async def remove_node(membership: Membership, credentials: Credentials, report: 
 
 
 async def remove_old_name(membership: Membership, credentials: Credentials, report: Report) -> None:
-    """Delete the stale Node of a machine that keeps running under a new name. Raises Refused."""
+    """Delete the stale Node of a machine that keeps running under a new name. Raises OperationError."""
     report(f"{label(membership.machine)}: the machine keeps running under a new name; deleting its old Node")
     async with operation_context(membership.timeout, credentials, report) as (client_pool, wait_options):
         await MachineNode(membership, client_pool, wait_options).delete_old_name()
@@ -185,7 +185,7 @@ class _Removal:
     async def _was_reset_aborted(self) -> bool:
         """Return whether the machine aborted its reset and rebooted. A retry may succeed if etcd was only busy.
 
-        Raises Refused for a worker, where the cause is unknown, and for a control plane after the last retry.
+        Raises OperationError for a worker, where the cause is unknown, and for a control plane after the last retry.
         """
         boot = await (await self._client_pool.client(self._machine)).boot_id()
         if not self._reset_boot_id or boot == self._reset_boot_id:

@@ -70,10 +70,10 @@ async def kubernetes(
     nodes: Sequence[Mapping[str, Any]],
     spec: KubernetesTarget,
     credentials: Credentials,
-    seen: Sequence[Mapping[str, Any]] = (),
+    previous: Sequence[Mapping[str, Any]] = (),
 ) -> list[dict[str, Any]]:
-    """Return ``nodes`` with their configured images. An unreachable node keeps those in ``seen``, from the state."""
-    last = {entry["node"]: entry["images"] for entry in seen}
+    """Return ``nodes`` with their configured images. An unreachable node keeps its state, from ``previous``."""
+    last = {entry["node"]: entry["images"] for entry in previous}
     slots = asyncio.Semaphore(_MAX_CONCURRENT)
 
     async def read_node(node: Mapping[str, Any], member: NodeImages) -> dict[str, Any]:
@@ -102,14 +102,14 @@ async def manifests(spec: Manifests, credentials: Credentials) -> dict[str, Any]
             if desired.manifests:
                 api = await ready_api(client_pool, control_planes, control_planes[-1], _QUICK_PROBE)
                 applying = Applier(api, inventoried=desired.prunes, dry_run=True)
-                wanted = await applying.resolve(desired.manifests)
-                outcome = await applying.run(wanted)
+                resolved = await applying.resolve(desired.manifests)
+                outcome = await applying.run(resolved)
                 drift |= {
                     str(reference): description
                     for reference, description in (outcome.changed | outcome.rejected).items()
                 }
                 if desired.prunes:
-                    drift |= dict.fromkeys(map(str, await Pruner(api, applying.objects, wanted).dry_run()), UNLISTED)
+                    drift |= dict.fromkeys(map(str, await Pruner(api, applying.objects, resolved).dry_run()), UNLISTED)
     except (NotReady, TalosError, CredentialsError, KubernetesError):
         return {}
     return {"drift": drift or None}

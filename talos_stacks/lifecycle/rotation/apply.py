@@ -23,7 +23,7 @@ LIFETIME = timedelta(hours=24)
 _SKIP_AFTER = 30.0
 """Seconds after which an unreachable node is skipped, if it is being removed from the cluster."""
 Change: TypeAlias = Callable[[str], str]
-"""Returns the changed machine config, or the same text if no change is needed. Raises Refused."""
+"""Returns the changed machine config, or the same text if no change is needed. Raises OperationError."""
 
 
 class ConfigUpdater:
@@ -66,7 +66,7 @@ class ConfigUpdater:
     async def apply_change(self, machine: Machine, change: Change, message: str) -> bool:
         """Apply a change until it is read back, and return whether the config had to change.
 
-        If it had to, ``message`` is reported. Raises NotReady, TalosError and Refused.
+        If it had to, ``message`` is reported. Raises NotReady, TalosError and OperationError.
         """
         clock, has_changed = asyncio.get_running_loop().time, False
         start = clock()

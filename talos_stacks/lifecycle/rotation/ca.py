@@ -33,7 +33,7 @@ async def rotate(
     *,
     leaving: Collection[str] = (),
 ) -> None:
-    """Roll the newest CAs and bootstrap token out to all nodes, or resume doing so. Raises Refused.
+    """Roll the newest CAs and bootstrap token out to all nodes, or resume doing so. Raises OperationError.
 
     ``tokens`` has every token the cluster has had, the new one last. Nodes in maintenance mode are skipped, because
     their first config has the new secrets. Nodes named in ``leaving`` are skipped if they are unreachable.
@@ -125,9 +125,9 @@ class _CaRotation:
                 await poll_until(machine, poll, self._wait_options)
 
 
-def _change(step: RotationStep, place: CaKind, pairs: Sequence[KeyPair]) -> tuple[Change, str]:
+def _change(step: RotationStep, ca_kind: CaKind, pairs: Sequence[KeyPair]) -> tuple[Change, str]:
     """Return a step's change to the machine config, and its progress message."""
-    return partial(apply_step, step, kind=place, pairs=pairs), step.value.format(place.name.title())
+    return partial(apply_step, step, kind=ca_kind, pairs=pairs), step.value.format(ca_kind.name.title())
 
 
 def _administrator(authority: KeyPair) -> Identity:

@@ -46,7 +46,7 @@ class Trust:
 def apply_step(step: RotationStep, text: str, kind: CaKind, pairs: Sequence[KeyPair]) -> str:
     """Return the machine config after a step, or the same text if the step is already done.
 
-    ``pairs`` has every CA that the cluster has had, the new one last. Raises Refused if the node has another CA.
+    ``pairs`` has every CA that the cluster has had, the new one last. Raises OperationError if the node has another CA.
     """
     documents = documents_in(text)
     settings = _ca_settings(documents, kind)
@@ -96,15 +96,15 @@ _STEPS: dict[RotationStep, Callable[[Trust, str, set[str]], tuple[str, list[str]
 }
 
 
-def _ca_settings(documents: Sequence[MappingNode], place: CaKind) -> "_Fields | _Document":
+def _ca_settings(documents: Sequence[MappingNode], ca_kind: CaKind) -> "_Fields | _Document":
     """Locate a CA's settings: in the v1alpha1 document, or from contract 1.14 on in a separate document."""
     is_worker = _value(entry(_main(documents), "machine"), "type") == "worker"
     own = next((document for document in documents if _value(document, "kind") == _DOCUMENT), None)
-    if place is CaKind.KUBERNETES and own is not None:
+    if ca_kind is CaKind.KUBERNETES and own is not None:
         return _Document(own, is_worker)
-    section = entry(_main(documents), place.value)
+    section = entry(_main(documents), ca_kind.value)
     if not isinstance(section, MappingNode):
-        raise OperationError(f"its machine config has no {place.value} section")
+        raise OperationError(f"its machine config has no {ca_kind.value} section")
     return _Fields(section, is_worker)
 
 

@@ -27,7 +27,7 @@ async def rotate_token(
     machines: ConfigUpdater,
     wait_options: WaitOptions,
 ) -> None:
-    """Switch the cluster to the last of ``tokens``, or resume doing so. Raises NotReady, TalosError and Refused.
+    """Switch the cluster to the last of ``tokens``, or resume doing so. Raises NotReady, TalosError and OperationError.
 
     Kubelets only need the token to join, but Talos restarts the kubelet and all static pods when it changes.
     """

@@ -35,7 +35,7 @@ async def take_snapshot(
     cluster: str,
     control_planes: Sequence[Machine],
     credentials: Credentials,
-    place: SnapshotStorage,
+    storage: SnapshotStorage,
     recipients: Sequence[str],
     *,
     wait_options: WaitOptions,
@@ -55,14 +55,14 @@ async def take_snapshot(
         async for voter in voters:
             client = await client_pool.client(voter)
             try:
-                with place.writing(name) as file:
+                with storage.writing(name) as file:
                     database = await encrypt(client.etcd_snapshot(), recipients, file)
             except TalosError as error:
                 failed.append(str(error))
             except BrokenStreamError as error:
                 failed.append(f"{voter.name}: {error}")
             else:
-                return StoredSnapshot(place.location_of(name), voter.name, database.size, database.sha256)
+                return StoredSnapshot(storage.location_of(name), voter.name, database.size, database.sha256)
             wait_options.report(f"snapshot failed: {failed[-1]}")
     if not failed:
         raise SnapshotError("\n".join(["cannot take a snapshot: etcd has no healthy voter", *unhealthy]))

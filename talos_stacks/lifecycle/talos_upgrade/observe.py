@@ -43,7 +43,7 @@ class Observer:
     async def observe(self) -> UpgradeObservation | None:
         """Return the node's state, or None if it is being adopted and is in maintenance mode.
 
-        Raises Refused for any other node in maintenance mode.
+        Raises OperationError for any other node in maintenance mode.
         """
 
         async def probe() -> UpgradeObservation | Unmet | None:
@@ -89,7 +89,7 @@ class Observer:
         tag, schematic, boot = (await client.version()).tag, await client.schematic(), await client.boot_id()
         status = await client.machine_status()
         is_target = (tag, schematic) == (self._release.version, self._release.schematic)
-        marker, cordoned = await self._read_annotations(hurry=self._adopt and is_target)
+        marker, cordoned = await self._read_annotations(fail_fast=self._adopt and is_target)
         version = read_version(tag)
         lifecycle = version is None or version.contract >= _LIFECYCLE
         if lifecycle and not is_target:
@@ -99,12 +99,12 @@ class Observer:
             tag, schematic, boot, status.stage, status.ready, marker, cordoned, lifecycle, can_stage
         )
 
-    async def _read_annotations(self, *, hurry: bool) -> tuple[Marker | None, bool]:
-        """Return the Node's marker and cordon. With ``hurry``, give up quickly: an adopted cluster may be down."""
+    async def _read_annotations(self, *, fail_fast: bool) -> tuple[Marker | None, bool]:
+        """Return the Node's marker and cordon. With ``fail_fast``, give up quickly: an adopted cluster may be down."""
         try:
-            return marker_and_cordon(await self._node.read(_QUICK_PROBE if hurry else None))
+            return marker_and_cordon(await self._node.read(_QUICK_PROBE if fail_fast else None))
         except NotReady:
-            if hurry:
+            if fail_fast:
                 return None, False
             raise
 
@@ -113,7 +113,7 @@ class Observer:
 
 
 def _can_stage(configuration: str) -> bool:
-    """Tell whether a boot with this configuration installs a staged upgrade.
+    """Return whether a boot with this configuration installs a staged upgrade.
 
     With an UnattendedInstallConfig Talos accepts the call, reboots, and skips the installation (Talos v1.14.0-rc.1,
     Install in v1alpha1_sequencer.go).

@@ -25,7 +25,7 @@ _IMAGE_DELETED = "not found in containerd store"
 async def upgrade_node(
     release: TalosInstallation, credentials: Credentials, report: Report, *, adopt: bool
 ) -> Mapping[str, str]:
-    """Upgrade the node, or resume its upgrade. Raises Refused.
+    """Upgrade the node, or resume its upgrade. Raises OperationError.
 
     ``adopt`` means that the node is not in the Pulumi state yet, so it may be in maintenance mode. Its first config
     installs the target, unless Talos is already on its disk. In that case the node joins with the version and schematic
@@ -136,7 +136,7 @@ class _Upgrade:
     def _on_lost_installer(self, error: TalosError) -> None:
         """Tolerate a lost connection to the installer. The reboot shows whether it has succeeded.
 
-        Raises Refused the second time, or a proxy that cuts all long calls would cause an endless series of reboots.
+        Raises OperationError the second time, or a proxy that cuts all long calls would cause endless reboots.
         """
         if self._lost_installer:
             raise OperationError(
@@ -208,7 +208,7 @@ class _Upgrade:
         await self._node.finish()
 
     async def _rolled_back(self, observed: UpgradeObservation) -> None:
-        """Report a rollback. Raises Refused, unless it was an earlier update's attempt, which this one retries."""
+        """Report a rollback. Raises OperationError, unless it was an earlier update's attempt, which is retried."""
         await self._node.finish()
         problem = (
             f"{label(self._machine)}: rebooted into {observed.version} instead of {self._release.version}:"

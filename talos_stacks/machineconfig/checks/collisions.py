@@ -80,8 +80,8 @@ def check_conflicting_fields(node_patches: NodePatches) -> Iterator[Finding]:
                 ):  # see form-of-contract
                     message = f"{kind} conflicts with {format_path(path)} at {other.location_of(entry)}"
                     finding = node_patches.finding(part, None, message, "set it in only one of them")
-                    place = replace(finding.location, document=other.document.place, path=entry.path)
-                    yield replace(finding, location=place)
+                    location = replace(finding.location, document=other.document.qualified_name, path=entry.path)
+                    yield replace(finding, location=location)
 
 
 def check_volume_names(node_patches: NodePatches) -> Iterator[Finding]:

@@ -93,8 +93,8 @@ class FinalConfig:
 
     def _finding(self, message: str, hint: str, title: str, path: Path, value: str) -> Finding:
         value_path, source, line = self._locate(title, path, value)
-        place = Location(project_path(source) if source else "", line, value_path, title, (self.node.name,))
-        return Finding(place, message, hint, value=value)
+        location = Location(project_path(source) if source else "", line, value_path, title, (self.node.name,))
+        return Finding(location, message, hint, value=value)
 
     def from_problem(self, problem: Problem) -> Finding:
         """Convert a Talos validation problem to a finding, keeping Talos's message."""
@@ -187,8 +187,8 @@ def _merge_failure(topology: Topology, node: Node, patches: Sequence[Patch], err
             problem = reason.problems[0]
             # For a JSON patch, the problem's line number refers to the config and not to the patch.
             line = None if patch.text.lstrip().startswith(("[", "- ")) else patch.line(problem.line)
-            place = Location(patch.file, line, nodes=(node.name,))
-            return Finding(place, problem.message, "fix the patch")
+            location = Location(patch.file, line, nodes=(node.name,))
+            return Finding(location, problem.message, "fix the patch")
     return Finding(Location(nodes=(node.name,)), str(error), "fix the patches")
 
 

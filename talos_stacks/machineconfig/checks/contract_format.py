@@ -14,7 +14,9 @@ from talos_stacks.machinery.fields import FIELD_MAPPINGS, FieldMapping, v1alpha1
 from talos_stacks.machinery.values import get
 
 MOVED = tuple(
-    move for move in FIELD_MAPPINGS if any(move.field[: len(place)] == place for place in conflicting_fields(move.kind))
+    move
+    for move in FIELD_MAPPINGS
+    if any(move.field[: len(prefix)] == prefix for prefix in conflicting_fields(move.kind))
 )
 """Fields that conflict with their replacement document."""
 REPLACEMENT_ADVICE: dict[tuple[str, ...], str] = {

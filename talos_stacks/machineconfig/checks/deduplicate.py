@@ -42,10 +42,10 @@ def is_duplicate(finding: Finding, other: Finding) -> bool:
     return not in_a_list and there.file != "" and (here.file, here.line) == (there.file, there.line)
 
 
-def _is_within(place: Location, other: Location) -> bool:
+def _is_within(location: Location, other: Location) -> bool:
     """Return whether ``location`` is at or below ``other``, ignoring list indexes."""
     keys = _keys(other.path)
-    return place.path == other.path if not keys else _keys(place.path)[: len(keys)] == keys
+    return location.path == other.path if not keys else _keys(location.path)[: len(keys)] == keys
 
 
 def _keys(path: Path) -> Path:

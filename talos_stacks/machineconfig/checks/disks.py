@@ -151,8 +151,8 @@ def _selector_errors(node: _NodeDisks, volume: _Volume) -> Iterator[tuple[str, s
         yield f"the selector of whole-disk volume {volume.name} matches the system disk", _HINT
     elif volume.whole:
         for other in node.conflicts(volume):
-            place = node.final.source_of(_MATCH, other.title)
-            message = f"the selector of whole-disk volume {volume.name} matches the disk of {other.name} ({place})"
+            source = node.final.source_of(_MATCH, other.title)
+            message = f"the selector of whole-disk volume {volume.name} matches the disk of {other.name} ({source})"
             yield message, _HINT
 
 

@@ -63,8 +63,8 @@ def _surviving_value(
             source = final.source_of((*path, *below), title)
             message = f"{format_config_path(title, path)}: {_describe(entry)} does not unset the value from {source}"
             hint = _hint(source, path, generated=not origin.file)
-            place = Location(patch.file, patch.line(entry.line), path, title, (final.node.name,))
-            yield Finding(place, message, hint)
+            location = Location(patch.file, patch.line(entry.line), path, title, (final.node.name,))
+            yield Finding(location, message, hint)
             return
 
 
@@ -117,7 +117,7 @@ def _ignored_values(text: str) -> tuple[tuple[str, Entry, _Steps], ...]:
         struct, node = struct_of(document), without_deletions(document.root.node)
         if struct is not None and node is not None:
             root = Entry((), document.root.line, node)
-            title = MAIN if document.is_main else document.place
+            title = MAIN if document.is_main else document.qualified_name
             ignored += [(title, entry, steps) for entry, steps in _walk(struct, root, ())]
     return tuple(ignored)
 

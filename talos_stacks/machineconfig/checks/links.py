@@ -42,8 +42,8 @@ def check_default_routes(final: FinalConfig) -> Iterator[Finding]:
         metric = route.get("metric") or _DEFAULT_METRIC
         first = defaults.setdefault((":" in gateway, metric), (gateway, title, path))
         if first[0] != gateway and (first[1], first[2][:-1]) != (title, path[:-1]):  # own-link covers a single link
-            place = final.source_of(first[2], first[1])
-            message = f"a second default route via {gateway} has the same metric as the one via {first[0]} ({place})"
+            source = final.source_of(first[2], first[1])
+            message = f"a second default route via {gateway} has the same metric as the one via {first[0]} ({source})"
             yield final.finding(message, f"remove it, or set a metric above {metric}", title=title, path=path)
 
 

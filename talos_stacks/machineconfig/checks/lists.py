@@ -68,8 +68,8 @@ def check_list_duplicates(final: FinalConfig) -> Iterator[Finding]:
             names = _IDENTITY_KEYS.get(field, ())
             for index, first in _duplicate_indexes(items, names):
                 shown = _entry_label(items[index], names, (*path, *names), HIDDEN)
-                place = final.source_of((*path, first), document.title)
-                message = f"{shown or 'an entry'} appears twice in {field}, first in {place}"
+                source = final.source_of((*path, first), document.title)
+                message = f"{shown or 'an entry'} appears twice in {field}, first in {source}"
                 yield final.finding(message, _HINT, title=document.title, path=(*path, index), value=shown)
 
 
@@ -140,7 +140,7 @@ def _free_form_duplicates(final: FinalConfig) -> Iterator[_Duplicate]:
     for kind, root in _FREE_FORM_MAPS:
         for title, path, free in final.all_at(*root, kinds=(kind,)):
             for below, items in _free_lists(free):
-                field, place = str((*path, *below)[-1]), (*path, *below)
+                field, full_path = str((*path, *below)[-1]), (*path, *below)
                 is_ignored = (kind, root) == _AUDIT or (
                     (kind, root) == _KUBELET and below[0] not in _STRICT_KUBELET_LISTS
                 )
@@ -149,7 +149,7 @@ def _free_form_duplicates(final: FinalConfig) -> Iterator[_Duplicate]:
                     if field not in _REPEATS_ALLOWED
                     else ()
                 ):
-                    yield _Duplicate(title, place, items, index, first, is_ignored)
+                    yield _Duplicate(title, full_path, items, index, first, is_ignored)
 
 
 def _free_lists(value: Any) -> Iterator[tuple[Path, list[Any]]]:

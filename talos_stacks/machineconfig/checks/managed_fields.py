@@ -46,9 +46,9 @@ def check_managed_fields(final: FinalConfig) -> Iterator[Finding]:
         value = final.find(*map(str, managed.path))
         if managed.differs(value):
             actual = "a different value" if looks_secret(managed.path, _text(value)) else _text(value)
-            place = format_config_path(*final.locate(managed.path))
+            field = format_config_path(*final.locate(managed.path))
             message = (
-                f"{place} is {actual or 'not set'}, but the stack file specifies {managed.display or managed.expected}"
+                f"{field} is {actual or 'not set'}, but the stack file specifies {managed.display or managed.expected}"
             )
             hint = "remove it from the patch" + (f", or set {managed.key} in the stack file" if managed.key else "")
             yield final.finding(message, hint, path=managed.path, value=actual)

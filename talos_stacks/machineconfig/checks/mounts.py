@@ -64,13 +64,13 @@ class _Volumes:
     @cached_property
     def partitions(self) -> tuple[str, ...]:
         """The mount points of the partitions in machine.disks."""
-        places = self.final.all_at("machine", "disks", "*", "partitions", "*", "mountpoint")
-        return tuple(posixpath.normpath(place) for _, _, place in places if place)
+        entries = self.final.all_at("machine", "disks", "*", "partitions", "*", "mountpoint")
+        return tuple(posixpath.normpath(mount_point) for _, _, mount_point in entries if mount_point)
 
     def _titles(self, kinds: tuple[str, ...]) -> Mapping[str, str]:
         return {document.name: document.title for kind in kinds for document in self.final.configuration.of_kind(kind)}
 
-    def place(self, name: str) -> str:
+    def source_of(self, name: str) -> str:
         return self.final.source_of(("name",), {**self.mounted, **self.raw}[name])
 
 
@@ -91,23 +91,25 @@ def check_mounts(final: FinalConfig) -> Iterator[Finding]:
 
 def _partition_findings(final: FinalConfig, volumes: _Volumes) -> Iterator[Finding]:
     """Report a machine.disks partition that is mounted over a volume."""
-    for title, path, place in final.all_at("machine", "disks", "*", "partitions", "*", "mountpoint"):
+    for title, path, mount_point in final.all_at("machine", "disks", "*", "partitions", "*", "mountpoint"):
         for name in volumes.mounted:
-            if place and _is_under(f"{_MOUNT_ROOT}/{name}", posixpath.normpath(place)):
-                message = f"mounts a partition at {place}, which hides volume {name} ({volumes.place(name)})"
+            if mount_point and _is_under(f"{_MOUNT_ROOT}/{name}", posixpath.normpath(mount_point)):
+                message = f"mounts a partition at {mount_point}, which hides volume {name} ({volumes.source_of(name)})"
                 yield final.finding(message, "use another mount point", title=title, path=path)
 
 
 def _source_problems(volumes: _Volumes, mount: _Mount) -> Iterator[tuple[str, str, str]]:
     """Yield the key, message and hint for a mount whose source is not what it appears to be."""
     source, key = mount.source, mount.keys[0]
-    if not any(_is_under(source, place) for place in _ROOT_DIRECTORIES):
+    if not any(_is_under(source, directory) for directory in _ROOT_DIRECTORIES):
         name = next((segment for segment in source.split("/") if segment in volumes.mounted), "")
         message = f"mounts {source}, which cannot exist because the root file system is read-only"
         hint = f"use {key}: {_MOUNT_ROOT}/{name}" if name else "use a path under /var, or a volume under /var/mnt"
         yield key, message, hint
         return
-    if any(_is_under(source, place) for place in (*volumes.partitions, *_TALOS_PATHS)) or not _is_under(source, "/var"):
+    if any(_is_under(source, directory) for directory in (*volumes.partitions, *_TALOS_PATHS)) or not _is_under(
+        source, "/var"
+    ):
         return
     names = source.removeprefix("/var/").split("/")
     name = names[1] if _is_under(source, _MOUNT_ROOT) and len(names) > 1 else ""
@@ -115,11 +117,13 @@ def _source_problems(volumes: _Volumes, mount: _Mount) -> Iterator[tuple[str, st
     if name and name in volumes.mounted:
         return
     if volume in volumes.raw:
-        message = f"mounts {source}, but volume {volume} ({volumes.place(volume)}) has no file system"
+        message = f"mounts {source}, but volume {volume} ({volumes.source_of(volume)}) has no file system"
         yield key, message, f"make {volume} a UserVolumeConfig, or remove the mount"
     elif volume:
         actual = f"{_MOUNT_ROOT}/{volume}"
-        message = f"mounts {source} from the system disk, but volume {volume} ({volumes.place(volume)}) is at {actual}"
+        message = (
+            f"mounts {source} from the system disk, but volume {volume} ({volumes.source_of(volume)}) is at {actual}"
+        )
         yield key, message, f"use {key}: {actual}"
     elif name:
         message = f"mounts {source} from the system disk, because the node has no volume {name}"
@@ -133,10 +137,10 @@ def _destination_problems(volumes: _Volumes, mount: _Mount) -> Iterator[tuple[st
     key, hint = mount.keys[1], "use another mount point"
     for name in volumes.mounted:
         if _is_under(f"{_MOUNT_ROOT}/{name}", mount.destination):
-            yield key, f"hides volume {name} ({volumes.place(name)}) behind {mount.source}", hint
-    for place in _TALOS_PATHS:
-        if _is_under(place, mount.destination):
-            yield key, f"hides {place}, which Talos needs, behind {mount.source}", hint
+            yield key, f"hides volume {name} ({volumes.source_of(name)}) behind {mount.source}", hint
+    for directory in _TALOS_PATHS:
+        if _is_under(directory, mount.destination):
+            yield key, f"hides {directory}, which Talos needs, behind {mount.source}", hint
             return
 
 
@@ -145,20 +149,20 @@ def _shadowed_mounts(final: FinalConfig, mount: _Mount, earlier: Sequence[_Mount
     for other in earlier:
         inside = _is_under(other.destination, mount.destination) and other.destination != mount.destination
         if other.path[:-1] == mount.path[:-1] and inside and other.source != other.destination:
-            place = final.source_of((*other.path, other.keys[1]))
-            message = f"hides the earlier mount at {other.destination} ({place})"
+            other_source = final.source_of((*other.path, other.keys[1]))
+            message = f"hides the earlier mount at {other.destination} ({other_source})"
             yield mount.keys[1], message, "move the outer mount to an earlier patch than the inner one"
 
 
 def _mounts(final: FinalConfig) -> Iterator[_Mount]:
-    places = (
+    mount_lists = (
         (("machine", "kubelet", "extraMounts"), ("source", "destination")),
         *(
             (("cluster", part, "extraVolumes"), ("hostPath", "mountPath"))
             for part in ("apiServer", "controllerManager", "scheduler")
         ),
     )
-    for path, keys in places:
+    for path, keys in mount_lists:
         for title, entry_path, entry in final.all_at(*path, "*"):
             source, destination = (str(entry.get(key, "")) for key in keys)
             if source.startswith("/") and entry.get("type", "bind") in ("bind", ""):
@@ -174,5 +178,5 @@ def _mounts(final: FinalConfig) -> Iterator[_Mount]:
             yield _Mount(source, source, title, entry_path[:-1], ("path", "path"))
 
 
-def _is_under(path: str, place: str) -> bool:
-    return path == place or path.startswith(f"{place.rstrip('/')}/")
+def _is_under(path: str, directory: str) -> bool:
+    return path == directory or path.startswith(f"{directory.rstrip('/')}/")

@@ -89,9 +89,9 @@ class NodePatches:
 
     def fields(self, *path: str) -> Iterator[tuple[PatchPart, Entry]]:
         """Yield every value set for a v1alpha1 field in merge order, including in documents that replace the field."""
-        places = {MAIN: path, **dict(document_paths_of(path))}
+        paths_by_kind = {MAIN: path, **dict(document_paths_of(path))}
         for kind, part in self._by_kind:
-            entry = part.document.root.get(*map(str, places[kind])) if kind in places else None
+            entry = part.document.root.get(*map(str, paths_by_kind[kind])) if kind in paths_by_kind else None
             if entry is not None:
                 yield part, entry
 
@@ -103,12 +103,12 @@ class NodePatches:
         self, part: PatchPart, entry: Entry | None, message: str, hint: str, *, called: Entry | None = None
     ) -> Finding:
         """Create a finding at a value, or at the start of its document. ``called`` is the entry that names a map."""
-        location = entry or part.document.root
-        named = called or location
-        place = Location(
-            part.patch.file, part.patch.line(location.line), location.path, part.document.place, (self.node.name,)
+        target = entry or part.document.root
+        named = called or target
+        location = Location(
+            part.patch.file, part.patch.line(target.line), target.path, part.document.qualified_name, (self.node.name,)
         )
-        return Finding(place, message, hint, value=part.format_value(named) if named.text else "")
+        return Finding(location, message, hint, value=part.format_value(named) if named.text else "")
 
     @cached_property
     def _by_kind(self) -> tuple[tuple[str, PatchPart], ...]:

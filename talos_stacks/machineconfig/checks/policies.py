@@ -27,8 +27,8 @@ def check_unreachable_rules(final: FinalConfig) -> Iterator[Finding]:
     first: dict[str, Path] = {}
     for title, path, resource in final.all_at(*_RESOURCES, kinds=(ENCRYPTION_KIND,)):
         if first.setdefault(str(resource), path) != path:
-            place = final.source_of(first[str(resource)], title)
-            message = f"these keys for {resource} are never used, because the keys in {place} come first"
+            source = final.source_of(first[str(resource)], title)
+            message = f"these keys for {resource} are never used, because the keys in {source} come first"
             yield final.finding(message, "remove them", title=title, path=path, value=str(resource))
 
 

@@ -13,12 +13,12 @@ _HINT = "use another interface"
 
 
 def check_link_members(
-    node_patches: NodePatches, own: PatchPart, link: Entry, place: str, name: str | None
+    node_patches: NodePatches, own: PatchPart, link: Entry, location: str, name: str | None
 ) -> Iterator[Finding]:
     """Report patches that reuse the primary link, or a member of its bond, in another link.
 
-    ``own`` and ``link`` locate the primary link in the built-in patch. ``place`` and ``name`` identify the link or VLAN
-    that holds the node's address.
+    ``own`` and ``link`` locate the primary link in the built-in patch. ``location`` and ``name`` identify the link or
+    VLAN that holds the node's address.
     """
     ports, bond = _ports(link), own.location_of(link)
     for part, entry in interface_entries(node_patches):
@@ -40,7 +40,7 @@ def check_link_members(
             if port.text == name:
                 is_routed = part.document.kind == "VRFConfig"
                 effect = "its routes leave the main table" if is_routed else "it loses its own address"
-                message = f"adds the primary link ({place}) to {parent}, so {effect}"
+                message = f"adds the primary link ({location}) to {parent}, so {effect}"
                 yield node_patches.finding(part, port, message, _HINT)
 
 

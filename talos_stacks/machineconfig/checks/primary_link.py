@@ -34,7 +34,7 @@ class _PrimaryLink:
     holder: Entry
 
     @property
-    def place(self) -> str:
+    def location(self) -> str:
         return self.holder_part.location_of(self.holder)
 
 
@@ -46,28 +46,30 @@ def check_primary_link(node_patches: NodePatches) -> Iterator[Finding]:
     primary, link = _find_primary_link(node_patches), node_patches.topology.link_of(node_patches.node)
     if primary is None:
         return
-    yield from check_link_members(node_patches, primary.part, primary.entry, primary.place, _holder_name(node_patches))
+    yield from check_link_members(
+        node_patches, primary.part, primary.entry, primary.location, _holder_name(node_patches)
+    )
     for part, entry, name in _named_links(node_patches):
         is_the_link = name.text == node_patches.topology.interface_of(node_patches.node)
         if entry in (primary.entry, primary.holder) or not (is_the_link or name.text == _holder_name(node_patches)):
             continue
-        ignored = f"makes Talos ignore the primary link ({primary.place}), leaving it without an address"
+        ignored = f"makes Talos ignore the primary link ({primary.location}), leaving it without an address"
         yield from _flag_findings(node_patches, part, entry, "ignore", TRUE_WORDS, ignored)
-        turned_off = f"takes down the primary link ({primary.place}), which holds the node's address"
+        turned_off = f"takes down the primary link ({primary.location}), which holds the node's address"
         yield from _flag_findings(node_patches, part, entry, "up", _FALSE_WORDS, turned_off)
         if is_the_link and link is not None:
-            place = primary.part.location_of(primary.entry)
-            yield from _mtu_findings(node_patches, place, part, entry, link.mtu or DEFAULT_MTU, "the link's mtu")
+            location = primary.part.location_of(primary.entry)
+            yield from _mtu_findings(node_patches, location, part, entry, link.mtu or DEFAULT_MTU, "the link's mtu")
             yield from _bond_findings(node_patches, primary, part, entry, link)
         for holder in _holders(node_patches, part, entry, name.text):
             yield from _address_findings(node_patches, primary, part, holder)
             yield from _default_route_findings(node_patches, primary, part, holder)
             if link is not None and link.vlan is not None:
                 mtu = link.vlan.mtu or link.mtu or DEFAULT_MTU
-                yield from _mtu_findings(node_patches, primary.place, part, holder, mtu, "the link's vlan.mtu")
+                yield from _mtu_findings(node_patches, primary.location, part, holder, mtu, "the link's vlan.mtu")
                 address = _node_cidr(node_patches)
                 message = (
-                    f"enables DHCP on the primary link ({primary.place}), which gets {address} from the stack file"
+                    f"enables DHCP on the primary link ({primary.location}), which gets {address} from the stack file"
                 )
                 yield from _flag_findings(node_patches, part, holder, "dhcp", TRUE_WORDS, message)
 
@@ -119,11 +121,11 @@ def _node_cidr(node_patches: NodePatches) -> str:
 
 
 def _mtu_findings(
-    node_patches: NodePatches, place: str, part: PatchPart, entry: Entry, expected: int, key: str
+    node_patches: NodePatches, location: str, part: PatchPart, entry: Entry, expected: int, key: str
 ) -> Iterator[Finding]:
     mtu = entry.get("mtu")
     if mtu is not None and mtu.text not in ("", str(expected)):
-        message = f"sets MTU {part.format_value(mtu)} on the primary link ({place}), which has MTU {expected}"
+        message = f"sets MTU {part.format_value(mtu)} on the primary link ({location}), which has MTU {expected}"
         yield node_patches.finding(part, mtu, message, f"set {key} in the stack file instead")
 
 
@@ -156,7 +158,7 @@ def _address_findings(
         if is_in_node_network or str(ip_interface(item.text)) == _node_cidr(node_patches):
             continue
         message = (
-            f"adds {part.format_value(item)} to the primary link ({primary.place}),"
+            f"adds {part.format_value(item)} to the primary link ({primary.location}),"
             f" which has {_node_cidr(node_patches)}"
         )
         yield node_patches.finding(part, item, message, "remove it, or put it on another interface or VLAN")
@@ -180,7 +182,7 @@ def _default_route_findings(
             if other_family == family and gateway.text != first.text:
                 message = (
                     f"adds a second default route via {part.format_value(gateway)} to the"
-                    f" primary link ({primary.place}),"
+                    f" primary link ({primary.location}),"
                     f" whose gateway is {first.text}"
                 )
                 hint = "set the gateway in the stack file instead, or give the route a metric above 1024"

@@ -47,8 +47,8 @@ def check_unused_credentials(final: FinalConfig) -> Iterator[Finding]:
         hosts = mirrors.get(name, mirrors.get(_WILDCARD, {}))
         others = [host for host in hosts if host != name and not {host, name} <= _DOCKER]
         if hosts and len(others) == len(hosts):
-            place = final.source_of(hosts[others[0]].path, hosts[others[0]].title)
-            message = f"{label} {name} does not apply to its mirrors ({', '.join(others)}, {place})"
+            source = final.source_of(hosts[others[0]].path, hosts[others[0]].title)
+            message = f"{label} {name} does not apply to its mirrors ({', '.join(others)}, {source})"
             hint = f"use the mirror's host name, {others[0]}"
             yield final.finding(message, hint, title=title, path=path)
 
@@ -57,8 +57,8 @@ def check_missing_mirror_path(final: FinalConfig) -> Iterator[Finding]:
     """Reject a mirror URL without a path when overridePath is set, because containerd then does not append /v2."""
     for mirror in _endpoints(final):
         if mirror.overrides_path and not _path(mirror.url):
-            host, place = _host(mirror.url), final.source_of(mirror.flag_path, mirror.title)
-            message = f"mirror {host} of {mirror.registry} has no path, but overridePath is set ({place})"
+            host, source = _host(mirror.url), final.source_of(mirror.flag_path, mirror.title)
+            message = f"mirror {host} of {mirror.registry} has no path, but overridePath is set ({source})"
             yield final.finding(message, "append /v2 to its URL", title=mirror.title, path=mirror.path)
 
 

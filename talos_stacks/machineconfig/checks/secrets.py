@@ -26,12 +26,12 @@ def check_machine_secrets(node_patches: NodePatches) -> Iterator[Finding]:
                 continue
             if part.document.kind == ENCRYPTION_KIND:  # this document lists keys, and a patch may add more
                 continue
-            place = (
-                format_config_path(part.document.place, entry.path)
+            display_path = (
+                format_config_path(part.document.qualified_name, entry.path)
                 if part.document.kind
                 else format_config_path(MAIN, path)
             )
-            message = f"{place} is a machine secret, which the stack manages"
+            message = f"{display_path} is a machine secret, which the stack manages"
             hint = f"remove it; to use your own, import a secrets.yaml that has {key} (secrets.importFrom)"
             if path == _AESCBC_KEY:
                 hint = 'remove the value; to keep reading data encrypted with it, use {{ secret("...") | flow }}'
@@ -42,7 +42,7 @@ def check_plaintext_secrets(node_patches: NodePatches) -> Iterator[Finding]:
     """Warn when a patch has a plaintext value that looks like a secret, judging by its key, name or format."""
     for part in node_patches.parts:
         for entry in _plaintext_secrets(part.patch.text)[part.index]:
-            message = f"{format_config_path(part.document.place, entry.path)} contains a plaintext secret"
+            message = f"{format_config_path(part.document.qualified_name, entry.path)} contains a plaintext secret"
             hint = (
                 'this file is under version control, so use {{ secret("...") }} in a file ending in .j2'
                 " (inside a manifest, add | flow)"

@@ -20,11 +20,11 @@ def check_static_pod_fields(final: FinalConfig) -> Iterator[Finding]:
         *final.all_at("pod", kinds=("KubeStaticPodConfig",)),
     ):
         containers = get(pod, "spec", "containers")
-        missing = [place for place in _REQUIRED_KEYS if not get(pod, *place)]
+        missing = [keys for keys in _REQUIRED_KEYS if not get(pod, *keys)]
         for index, container in enumerate(containers if isinstance(containers, list) else ()):
             missing += [("spec", "containers", index, key) for key in ("name", "image") if not get(container, key)]
-        for place in missing:
-            message = f"a static pod has no {format_config_path(MAIN, place)}, so the kubelet rejects all static pods"
+        for keys in missing:
+            message = f"a static pod has no {format_config_path(MAIN, keys)}, so the kubelet rejects all static pods"
             yield final.finding(message, "add it, or remove the pod", title=title, path=path)
 
 
@@ -37,10 +37,10 @@ def check_static_pod_names(final: FinalConfig) -> Iterator[Finding]:
         *final.all_at("machine", "pods", "*", "metadata"),
         *final.all_at("pod", "metadata", kinds=("KubeStaticPodConfig",)),
     ):
-        fields, place = metadata if isinstance(metadata, dict) else {}, (*path, "name")
+        fields, name_path = metadata if isinstance(metadata, dict) else {}, (*path, "name")
         name = str(fields.get("namespace", "default")), str(fields.get("name", ""))
-        other, other_path = first_by_name.setdefault(name, (title, place))
-        if name[1] and (other, other_path) != (title, place):  # the static-pod check reports a missing name
+        other, other_path = first_by_name.setdefault(name, (title, name_path))
+        if name[1] and (other, other_path) != (title, name_path):  # the static-pod check reports a missing name
             first = f"at {final.source_of(other_path, other)}" if other else "by Talos"
             message = f"static pod {'/'.join(name)} is already defined {first}, and the kubelet runs only one"
-            yield final.finding(message, "use another name", title=title, path=place)
+            yield final.finding(message, "use another name", title=title, path=name_path)

@@ -139,8 +139,8 @@ def _nearest_kind(name: str) -> str:
 def _nesting_hint(part: PatchPart, path: Path) -> str:
     """Suggest nesting a top-level key under machine or cluster, if it belongs there."""
     top = struct_of(part.document) if part.document.is_main and len(path) == 1 else None
-    places = [root.name for root in (top.fields if top else ()) if path[0] in _keys(root.type)]
-    return f"move it under {' or '.join(f'{place}:' for place in places)}" if places else ""
+    sections = [root.name for root in (top.fields if top else ()) if path[0] in _keys(root.type)]
+    return f"move it under {' or '.join(f'{section}:' for section in sections)}" if sections else ""
 
 
 def _spelling_hint(kind: Type | None, path: Path) -> str:

@@ -27,7 +27,7 @@ _SAMPLE_VALUES = ("192.0.2.1/24", "tcp://192.0.2.1:514", f"{'A' * 43}=")
 """Substitutes for secrets that need a specific format: an address, a server URL and a WireGuard key."""
 _PROBLEM = re.compile(r"^(\s*)\* (.*)$", re.MULTILINE)
 _QUOTED = re.compile(r'"([^"]*)"')
-_PLACE = re.compile(r"(?:machine|cluster)\.[\w.\[\]-]*")
+_CONFIG_PATH = re.compile(r"(?:machine|cluster)\.[\w.\[\]-]*")
 _VERSION = re.compile(r"v(\d+)\.(\d+)\.\d+")
 
 
@@ -46,10 +46,10 @@ def check_with_talosctl(finals: Iterable[FinalConfig]) -> Iterator[Finding]:
         if (mode, text) not in cache:
             cache[mode, text] = _definite_problems(program, mode, final)
         for problem in cache[mode, text]:
-            match = _PLACE.search(problem)
+            match = _CONFIG_PATH.search(problem)
             quoted = _QUOTED.findall(problem)
-            place = parse_path(match[0]) if match else ()
-            yield final.from_problem(Problem(problem, path=place, value=quoted[0] if quoted else ""))
+            config_path = parse_path(match[0]) if match else ()
+            yield final.from_problem(Problem(problem, path=config_path, value=quoted[0] if quoted else ""))
 
 
 def _definite_problems(program: str, mode: str, final: FinalConfig) -> tuple[str, ...]:

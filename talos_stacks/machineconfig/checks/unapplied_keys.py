@@ -81,8 +81,8 @@ class _NodeCheck:
         title, path = self._locate(settings[0].forms[0])
         subject = f"stack key {keys[0]} does" if len(keys) == 1 else f"stack keys {join_names(keys)} do"
         message = f"{subject} not reach {format_config_path(title, path)}: {cause.problem}"
-        place = Location(cause.file, None, path, title, (self._final.node.name,))
-        return Finding(place, message, f"{cause.fix}, or waive this check", check=check)
+        location = Location(cause.file, None, path, title, (self._final.node.name,))
+        return Finding(location, message, f"{cause.fix}, or waive this check", check=check)
 
     def _unreported_cause(self, setting: Setting) -> _Cause | None:
         """Return why a setting is missing, or None if that is accepted or another check reports it."""
@@ -110,8 +110,8 @@ class _NodeCheck:
             return False
         for error in errors:
             message = f"{error.message} (stack key {setting.key}): {cause.problem}"
-            place = replace(error.location, file=cause.file, line=None)
-            self.replacements.setdefault(error, replace(error, location=place, message=message, hint=cause.fix))
+            location = replace(error.location, file=cause.file, line=None)
+            self.replacements.setdefault(error, replace(error, location=location, message=message, hint=cause.fix))
         return True
 
     @staticmethod
@@ -121,8 +121,8 @@ class _NodeCheck:
         return not source or (source in built_in_patches() and source != setting.patch)
 
     def _related_errors(self, setting: Setting) -> Iterator[Finding]:
-        places = [self._locate(form) for form in setting.forms] if self._errors else []
-        return (error for error in self._errors if any(_overlaps(error.location, *place) for place in places))
+        paths = [self._locate(form) for form in setting.forms] if self._errors else []
+        return (error for error in self._errors if any(_overlaps(error.location, *path) for path in paths))
 
     def _locate(self, form: Form) -> tuple[str, Path]:
         return self._final.locate(form.path) if form.document == MAIN else (form.document, form.path)
@@ -165,8 +165,8 @@ class _NodeCheck:
         return _Cause(project_path(source), "this file replaces the built-in patch", f"add the setting to it, or {fix}")
 
 
-def _overlaps(place: Location, title: str, path: Path) -> bool:
+def _overlaps(location: Location, title: str, path: Path) -> bool:
     """Return whether a finding is at, above or below a path. ``title`` can also be a document kind."""
-    if title not in (place.document, place.document.partition("/")[0]) or (title == MAIN and not place.path):
+    if title not in (location.document, location.document.partition("/")[0]) or (title == MAIN and not location.path):
         return False
-    return all(ours == theirs for ours, theirs in zip(place.path, path, strict=False))
+    return all(ours == theirs for ours, theirs in zip(location.path, path, strict=False))

@@ -17,14 +17,14 @@ class SourceLookup:
         self._plan, self._file = plan, f"Pulumi.{stack}.yaml"
         self._origins: dict[str, Origins | None] = {}
 
-    def source_of(self, name: str, place: str) -> str:
+    def source_of(self, name: str, display_path: str) -> str:
         """Return the file and line that last set or deleted a node's field, or a note that no file does."""
         if name not in self._origins:
             self._origins[name] = self._compute(name)
         node_origins = self._origins[name]
         if node_origins is None:
             return "machine configuration"
-        title, path = find_path(node_origins.documents, place) or (MAIN, tuple(place.split(".")))
+        title, path = find_path(node_origins.documents, display_path) or (MAIN, tuple(display_path.split(".")))
         return str(node_origins.origin(title, path) or "no file sets it")
 
     def _compute(self, name: str) -> Origins | None:

@@ -55,7 +55,9 @@ class Origins:
             return self.steps(title, (*path, *below))[-1].origin
         except LookupError:
             deletions = [
-                steps for document, place, steps in self.removed if document == title and place[: len(path)] == path
+                steps
+                for document, removed_path, steps in self.removed
+                if document == title and removed_path[: len(path)] == path
             ]
             return deletions[-1][-1].origin if deletions else None
 
@@ -66,19 +68,21 @@ class Origins:
                 yield title, path, value, self.steps(title, path)
 
 
-def trace_origins(args: GenerateArgs, patches: Sequence[Patch], given: Mapping[Path, Origin] = _NO_ORIGINS) -> Origins:
+def trace_origins(
+    args: GenerateArgs, patches: Sequence[Patch], base_origins: Mapping[Path, Origin] = _NO_ORIGINS
+) -> Origins:
     """Apply ``patches`` to the base config for ``args``, and record each step. The patches in ``args`` are ignored.
 
-    ``given`` overrides the origin of base values at some paths of the main document. Raises ConfigError if Talos would
-    reject a patch.
+    ``base_origins`` overrides the origin of base values at some paths of the main document. Raises ConfigError if Talos
+    would reject a patch.
     """
-    return _Replay(args, given).run(patches)
+    return _Replay(args, base_origins).run(patches)
 
 
 class _Replay:
     """Applies patches one step at a time, tracking the documents and their histories."""
 
-    def __init__(self, args: GenerateArgs, given: Mapping[Path, Origin]) -> None:
+    def __init__(self, args: GenerateArgs, base_origins: Mapping[Path, Origin]) -> None:
         self._lenient, self._tolerant, self._release = args.lenient, args.tolerant, args.release
         self._base = Origin("", None, f"Talos defaults for {args.machine_type}, contract {args.contract}")
         self._documents: list[Document] = unpatched_documents(args)
@@ -87,7 +91,7 @@ class _Replay:
         self._patch: Patch | None = None
         for document in self._documents:
             self._follow(document.id, MISSING, Cursor())
-        for path, origin in given.items():
+        for path, origin in base_origins.items():
             _set_origin(self._histories[self._documents[0].id], path, origin)
 
     def run(self, patches: Sequence[Patch]) -> Origins:

@@ -135,9 +135,9 @@ class Trace:
     def record_deletion(self, history: History, path: Path, line: int | None) -> None:
         """Record that every value in a history was deleted."""
         origin = self.origin(line)
-        for place, steps in history.all(path):
+        for deleted_path, steps in history.all(path):
             if steps:
-                self.removed(place, (*steps, ValueEvent(origin, steps[-1].value, deleted=True)))
+                self.removed(deleted_path, (*steps, ValueEvent(origin, steps[-1].value, deleted=True)))
 
     def _map(
         self, kind: Type, history: History, before: Mapping[str, Any], after: Any, position: Cursor, path: Path

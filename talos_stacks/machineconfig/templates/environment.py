@@ -50,7 +50,7 @@ class _LineNumbers(Extension):
 def render(source: str, name: str, values: dict[str, object]) -> tuple[str, tuple[int, ...]]:
     """Return the rendered text and, for each of its lines, the line number in the template.
 
-    Raises TemplateFaultError. The output is literal: ``$VAR`` is not expanded, and nothing is quoted.
+    Raises TemplateRenderError. The output is literal: ``$VAR`` is not expanded, and nothing is quoted.
     """
     template = _template(source, name)
     try:

@@ -43,7 +43,7 @@ class MeteredContext(Context):
         """Whether the template has referenced a secret."""
 
     def charge(self, *values: object, steps: int = 0, reads: bool = True) -> None:
-        """Charge ``steps``, plus the cost of reading ``values`` recursively. Raise RefusedError at the limit.
+        """Charge ``steps``, plus the cost of reading ``values`` recursively. Raise TemplateRejectedError at the limit.
 
         ``reads`` means that the result depends on the values' content, which is an error if one contains a secret.
         """

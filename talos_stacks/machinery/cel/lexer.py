@@ -25,7 +25,7 @@ class CelError(Exception):
 
 
 def tokenize(text: str) -> list[tuple[str, str]]:
-    """Return the kind and text of each token, followed by an end token. Raises ReadError for invalid input."""
+    """Return the kind and text of each token, followed by an end token. Raises CelError for invalid input."""
     result: list[tuple[str, str]] = []
     position, end = 0, len(text.rstrip())
     while position < end:

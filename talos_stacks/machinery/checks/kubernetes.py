@@ -1,4 +1,4 @@
-"""Validate the Kubernetes documents that replace parts of ``machine`` and ``check_kube_cluster`` in Talos 1.14."""
+"""Validate the Kubernetes documents that replace parts of ``machine`` and ``cluster`` in Talos 1.14."""
 
 from collections.abc import Callable
 from ipaddress import ip_network

@@ -48,7 +48,7 @@ _CONFIG = ("machine", "kubelet", "extraConfig")
 
 
 def convert_kubelet(existing: SourceCluster, out: ConversionBuilder) -> None:
-    """Convert custom kubelet settings to ``machine.convert_kubelet``."""
+    """Convert custom kubelet settings to ``machine.kubelet``."""
     _convert_extra_args(existing, out)
     document = existing.first("KubeletConfiguration")
     if document is None:

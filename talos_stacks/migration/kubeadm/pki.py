@@ -30,7 +30,7 @@ _CONTRACT = "v1.6"
 
 
 def import_pki(files: Mapping[str, str], token: str | None, now: datetime | None = None) -> ImportedSecrets:
-    """Return the machine secrets for a kubeadm cluster. Raises RefusedSecrets with all errors at once.
+    """Return the machine secrets for a kubeadm cluster. Raises SecretsImportError with all errors at once.
 
     Each call generates new values for what kubeadm lacks: the cluster and machine identities and the encryption key.
 

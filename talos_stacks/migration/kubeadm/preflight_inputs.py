@@ -22,7 +22,7 @@ _SAVE_HINT = "save the output of `kubectl -n kube-system get configmap kubeadm-c
 
 
 def read_evidence(topology: Topology, folder: Path) -> tuple[Object, ...]:
-    """Read the node evidence that ``kubeadm.read_evidence`` names, relative to ``folder``.
+    """Read the node evidence that ``kubeadm.evidence`` names, relative to ``folder``.
 
     Raises FindingsError if the directory is missing or empty, or if a file is not valid YAML.
     """
@@ -78,7 +78,7 @@ def missing_argument_warnings(stack_plan: plan.Plan, folder: Path) -> Iterator[F
     )
     try:
         needed = [*settings.required_arguments(_load_cluster(topology, folder, source))]
-    except FindingsError:  # already reported by preflight_faults
+    except FindingsError:  # already reported by preflight_errors
         return
     for section, name in needed:
         is_typed = name == "oidc-issuer-url" and topology.api_server.oidc

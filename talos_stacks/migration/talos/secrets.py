@@ -9,7 +9,7 @@ from talos_stacks.migration.talos.machine import Machine
 
 
 def secrets_of(control_plane: Machine) -> ImportedSecrets:
-    """Return the secrets, as ``talosctl gen secrets --from-controlplane-config`` does. Raises RefusedSecrets."""
+    """Return the secrets, as ``talosctl gen secrets --from-controlplane-config`` does. Raises SecretsImportError."""
     tree: dict[str, Any] = {}
     for path, bundle_path in MACHINE_SECRET_PATHS.items():
         if value := control_plane.configuration.find(*path):

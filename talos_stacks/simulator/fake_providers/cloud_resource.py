@@ -27,8 +27,8 @@ class CloudResource(Resource):
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Fill in the default location and the computed outputs."""
-        kept = {name: (state or {}).get(name, UNKNOWN) for name in self.computed}
-        return {**self._cloud.default_location(self.schema), **kept, **inputs}
+        computed = {name: (state or {}).get(name, UNKNOWN) for name in self.computed}
+        return {**self._cloud.default_location(self.schema), **computed, **inputs}
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Validate a create or update as the cloud does, and return the attributes to store. Raises ProviderError."""

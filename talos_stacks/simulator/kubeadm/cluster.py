@@ -27,7 +27,7 @@ class KubeadmCluster:
         Args:
             site: The settings and programs that the machines share.
             vip: The address that keepalived holds. Empty if the cluster has a load balancer.
-            taken: Names that other machines use. The lab calls a kubeadm machine with such a name kubeadm-NAME.
+            reserved_names: Names that other machines use. A kubeadm machine with such a name becomes kubeadm-NAME.
         """
         self._site, self._vip, self._reserved_names = site, vip, reserved_names
         self._kubeadm = Kubeadm(site.programs / KUBEADM, site.description, site.token)

@@ -27,7 +27,7 @@ class UnparsableError(ConfigRejectedError):
 
 
 def parse_config(text: str) -> Settings:
-    """Parse a configuration that was accepted earlier. Raises RefusedError if it cannot be parsed."""
+    """Parse a configuration that was accepted earlier. Raises ConfigRejectedError if it cannot be parsed."""
     try:
         return _settings(parse_configuration(text))
     except ConfigError as error:
@@ -37,7 +37,7 @@ def parse_config(text: str) -> Settings:
 def validate_config(text: str, version: str = "", mode: str = "metal") -> tuple[Settings, tuple[str, ...]]:
     """Validate a configuration for a machine with this Talos version, and return it with the warnings.
 
-    Raises RefusedError for fields that the version does not know, and for an unsupported Kubernetes version.
+    Raises ConfigRejectedError for fields that the version does not know, and for an unsupported Kubernetes version.
     """
     try:
         configuration = parse_configuration(text, version)

@@ -55,7 +55,7 @@ class Request:
 
 
 async def send_request(host: str, port: int, context: ssl.SSLContext, path: str, **options: Any) -> Response:
-    """Send one request on a new connection. ``options`` are the keyword arguments of ``Client.ask``."""
+    """Send one request on a new connection. ``options`` are the keyword arguments of ``Client.request``."""
     client = Client(context)
     try:
         return await client.request(host, port, path, **options)

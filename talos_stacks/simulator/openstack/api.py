@@ -33,7 +33,7 @@ _UNAUTHORIZED = "The request you have made requires authentication."
 
 
 class Api:
-    """Issues and checks tokens. ``url`` is the API base URL; ``build_services`` has the handlers by service type."""
+    """Issues and checks tokens. ``url`` is the API base URL; ``services`` has the handlers by service type."""
 
     def __init__(self, url: str, region: str, services: Mapping[str, Service]) -> None:
         self._url, self._region, self._services = url, region, services

@@ -60,17 +60,17 @@ def check_extensions(topology: Topology) -> Iterator[Finding]:
 def check_overlays(topology: Topology) -> Iterator[Finding]:
     """Warn about an overlay or board that is not official for this Talos version. A private factory may have it."""
     for image, settings in topology.images.items():
-        talos, overlay, place = topology.talos_in(settings), settings.overlay, ("images", image, "overlay")
+        talos, overlay, path = topology.talos_in(settings), settings.overlay, ("images", image, "overlay")
         if overlay is None or talos.contract not in SUPPORT:
             continue
         boards = OVERLAYS.get(overlay.image, {})
         since = boards.get(overlay.name)
         if not boards:
             hint = f"check the name{did_you_mean(overlay.image, OVERLAYS)}, unless your Image Factory provides it"
-            yield Finding.at((*place, "image"), overlay.image, "is not a known overlay", hint)
+            yield Finding.at((*path, "image"), overlay.image, "is not a known overlay", hint)
         elif since is None:
             hint = f"check the name{did_you_mean(overlay.name, boards)}, unless your Image Factory provides it"
-            yield Finding.at((*place, "name"), overlay.name, f"is not a known board of {overlay.image}", hint)
+            yield Finding.at((*path, "name"), overlay.name, f"is not a known board of {overlay.image}", hint)
         elif since > talos.minor:
             hint = f"use Talos v1.{since}.0 or later"
-            yield Finding.at((*place, "name"), overlay.name, f"is not available for Talos {talos}", hint)
+            yield Finding.at((*path, "name"), overlay.name, f"is not available for Talos {talos}", hint)

@@ -29,17 +29,17 @@ def check_replaces(topology: Topology) -> Iterator[Finding]:
     for index, node in enumerate(topology.nodes):
         if node.replaces is None:
             continue
-        place, name = ("nodes", index, "replaces"), node.replaces
+        path, name = ("nodes", index, "replaces"), node.replaces
         if name not in old:
             hint = (
                 f"use a listed name{did_you_mean(name, old)}" if old else "remove it: the stack has no kubeadm section"
             )
-            yield Finding.at(place, name, "is not in kubeadm.nodes", hint)
+            yield Finding.at(path, name, "is not in kubeadm.nodes", hint)
         elif old[name].is_controlplane is not node.is_controlplane:
             message = f"is a {old[name].role}, but {node.name} is a {node.machine_type}"
-            yield Finding.at(place, name, message, "replace a machine with a node of the same type")
+            yield Finding.at(path, name, message, "replace a machine with a node of the same type")
         elif name in replaced_by:
-            yield Finding.at(place, name, f"is already replaced by {replaced_by[name]}", "replace each machine once")
+            yield Finding.at(path, name, f"is already replaced by {replaced_by[name]}", "replace each machine once")
         replaced_by.setdefault(name, node.name)
 
 
@@ -86,13 +86,13 @@ def check_server_ids(topology: Topology) -> Iterator[Finding]:
     """Require server IDs to be unique, and the platform to be OpenStack so that the servers can be stopped."""
     seen = set[str]()
     for index, node in enumerate(topology.kubeadm.nodes if topology.kubeadm else ()):
-        place = (*_SECTION, "nodes", index, "server")
+        path = (*_SECTION, "nodes", index, "server")
         if node.server and topology.platform.kind != "openstack":
             hint = "remove it: the update will ask you to power the machine off"
             message = f"is an OpenStack server, but the platform is {topology.platform.kind}"
-            yield Finding.at(place, node.server, message, hint)
+            yield Finding.at(path, node.server, message, hint)
         elif node.server in seen:
-            yield Finding.at(place, node.server, "already belongs to another machine", "use this machine's server ID")
+            yield Finding.at(path, node.server, "already belongs to another machine", "use this machine's server ID")
         seen.add(node.server or "")
 
 

@@ -82,9 +82,9 @@ def check_retiring_control_planes(topology: Topology) -> Iterator[Finding]:
     """Allow only one control plane node to retire per update, because each removal changes the quorum size."""
     retiring = [node for node in topology.nodes if node.is_controlplane and node.retire]
     for node in retiring[1:]:
-        place = ("nodes", topology.nodes.index(node), "retire")
+        path = ("nodes", topology.nodes.index(node), "retire")
         message = f"would retire {node.name} in the same update as {retiring[0].name}"
-        yield Finding.at(place, True, message, "retire one control plane node, run `up`, then retire the next")
+        yield Finding.at(path, True, message, "retire one control plane node, run `up`, then retire the next")
 
 
 def check_zones_declared(topology: Topology) -> Iterator[Finding]:

@@ -63,10 +63,12 @@ def check_port_reuse(topology: Topology) -> Iterator[Finding]:
         for name, link in node.other_links.items():
             if name == primary:
                 continue
-            for port, place, shown in _ports(name, link):
+            for port, port_path, shown in _ports(name, link):
                 if port in used and used[port] != name:
                     message = f"is already used by {used[port]}"
-                    yield Finding.at(("nodes", index, "otherLinks", name, *place), shown, message, "use another port")
+                    yield Finding.at(
+                        ("nodes", index, "otherLinks", name, *port_path), shown, message, "use another port"
+                    )
                 used.setdefault(port, name)
 
 
@@ -74,15 +76,15 @@ def check_bridge_ports(topology: Topology) -> Iterator[Finding]:
     """Require bridge ports to use kernel names and to have no addresses of their own."""
     for loc, node, name, link in _links(topology):
         for position, port in enumerate(link.bridge.ports if link.bridge else ()):
-            other, place = node.other_links.get(port), (*loc, "bridge", "ports", position)
+            other, port_path = node.other_links.get(port), (*loc, "bridge", "ports", position)
             if port == name:
-                yield Finding.at(place, port, "is the bridge itself", "list only its member ports")
+                yield Finding.at(port_path, port, "is the bridge itself", "list only its member ports")
             elif other and other.port:
                 message = "is selected by hardware, but a bridge port needs its kernel name"
-                yield Finding.at(place, port, message, "use the name shown by talosctl get links")
+                yield Finding.at(port_path, port, message, "use the name shown by talosctl get links")
             elif other and (other.addresses or other.dhcp):
                 message = "has its own addresses, which do not work on a bridge port"
-                yield Finding.at(place, port, message, f"move them to {name}")
+                yield Finding.at(port_path, port, message, f"move them to {name}")
 
 
 def check_link_addresses(topology: Topology) -> Iterator[Finding]:
@@ -138,16 +140,16 @@ def _links(topology: Topology) -> Iterator[tuple[Path, Node, str, OtherLink]]:
 def _addresses(topology: Topology) -> Iterator[tuple[Path, Node, IPv4Interface | IPv6Interface]]:
     """Yield the addresses of links and VLANs, except dummy links, where many nodes may share an address."""
     for loc, node, _, link in _links(topology):
-        for place, part in _link_and_vlans(loc, link) if not link.dummy else ():
+        for path, part in _link_and_vlans(loc, link) if not link.dummy else ():
             yield from (
-                ((*place, "addresses", position), node, address) for position, address in enumerate(part.addresses)
+                ((*path, "addresses", position), node, address) for position, address in enumerate(part.addresses)
             )
 
 
 def _destinations(topology: Topology) -> Iterator[tuple[Path, AnyNetwork]]:
     for loc, _, _, link in _links(topology):
-        for place, part in _link_and_vlans(loc, link):
-            yield from (((*place, "routes", position, "to"), route.to) for position, route in enumerate(part.routes))
+        for path, part in _link_and_vlans(loc, link):
+            yield from (((*path, "routes", position, "to"), route.to) for position, route in enumerate(part.routes))
 
 
 def _link_and_vlans(loc: Path, link: OtherLink) -> Iterator[tuple[Path, Addressed]]:

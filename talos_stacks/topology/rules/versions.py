@@ -10,10 +10,10 @@ from talos_stacks.versions import Version
 
 def check_talos_version(topology: Topology) -> Iterator[Finding]:
     """Require every Talos version to be in the compatibility table."""
-    for place, talos in _releases(topology):
+    for path, talos in _releases(topology):
         if talos.contract not in SUPPORT:
             message = f"is not a supported Talos version ({OLDEST_TALOS} to {NEWEST_TALOS})"
-            yield Finding.at(place, talos, message, "use one of those, or upgrade talos-stacks for a newer Talos")
+            yield Finding.at(path, talos, message, "use one of those, or upgrade talos-stacks for a newer Talos")
 
 
 def check_kubernetes_version(topology: Topology) -> Iterator[Finding]:
@@ -30,10 +30,10 @@ def check_kubernetes_version(topology: Topology) -> Iterator[Finding]:
 def check_image_versions(topology: Topology) -> Iterator[Finding]:
     """Reject an image older than ``versions.talos``, which determines the features of the whole cluster."""
     oldest = topology.versions.talos
-    for place, talos in _releases(topology):
+    for path, talos in _releases(topology):
         if talos < oldest:
             hint = f"set versions.talos to {talos}, and set talos to {oldest} in the other images"
-            yield Finding.at(place, talos, f"is older than versions.talos ({oldest})", hint)
+            yield Finding.at(path, talos, f"is older than versions.talos ({oldest})", hint)
 
 
 def _releases(topology: Topology) -> Iterator[tuple[Path, Version]]:

@@ -1,4 +1,4 @@
-"""Changing the counters in ``secrets.started_rotations``."""
+"""Changing the counters in ``secrets.rotations``."""
 
 import pytest
 

@@ -12,11 +12,11 @@ from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.simulator.machine.apid import listener
 from talos_stacks.simulator.machine.apid.listener import Listener
-from talos_stacks.simulator.machine.pki import CertKeyPair, new_authority, server_context
+from talos_stacks.simulator.machine.pki import CertKeyPair, new_ca, server_context
 
 
 def certificate(address: str) -> CertKeyPair:
-    return new_authority("talos").issue("talos", [SERVER_AUTH], hosts=[address])
+    return new_ca("talos").issue("talos", [SERVER_AUTH], hosts=[address])
 
 
 async def test_close_aborts_connection_in_tls_handshake(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,10 +9,10 @@ import pytest
 
 from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.simulator.machine.http import Client, HttpServer, Request, Response, send_request
-from talos_stacks.simulator.machine.pki import client_context, new_authority, server_context
+from talos_stacks.simulator.machine.pki import client_context, new_ca, server_context
 
 HOST, PORT = "127.0.10.202", 6443
-AUTHORITY = new_authority("web")
+AUTHORITY = new_ca("web")
 PAIR = AUTHORITY.issue("web", [SERVER_AUTH], hosts=[HOST])
 
 

@@ -11,7 +11,7 @@ from talos_stacks.topology import Topology
 class PricedPlatform(Protocol):
     """The interface of a platform module."""
 
-    def place(self, topology: Topology) -> str:
+    def location(self, topology: Topology) -> str:
         """Return the stack's location, as it appears in the price list's file name."""
 
     def parts(self, topology: Topology) -> Iterable[Part]:

@@ -14,7 +14,7 @@ _SECRET = "Secret Manager"  # noqa: S105 - a product name
 _ROOT_VOLUME_PRODUCTS = {"sbs_volume": _BLOCK_STORAGE.format(5), "l_ssd": "Local Storage"}
 
 
-def place(topology: Topology) -> str:
+def location(topology: Topology) -> str:
     """Return the zone."""
     return _settings(topology).zone
 

@@ -43,7 +43,7 @@ def generate(into: Path) -> tuple[Path, ...]:
 
 
 def _is_empty_service(file: Path) -> bool:
-    """Tell whether the grpclib plugin wrote a file for a proto without a service."""
+    """Return whether the grpclib plugin wrote a file for a proto without a service."""
     return file.name.endswith("_grpc.py") and "class " not in file.read_text()
 
 

@@ -31,7 +31,7 @@ RESOURCES: Mapping[str, Resource] = {
 
 
 def resource_of(urn: str) -> Resource:
-    """Return the resource implementation for the type in a URN. Raises Refused."""
+    """Return the resource implementation for the type in a URN. Raises OperationError."""
     token = urn.split("::")[-2].rpartition("$")[2]
     if token not in RESOURCES:
         raise OperationError(f"unknown resource type {token}; this provider has: {', '.join(RESOURCES)}")

@@ -31,12 +31,12 @@ class Call:
 
     @property
     def credentials(self) -> "Credentials":
-        """The Talos credentials from the provider configuration. Raises Refused if there are none."""
+        """The Talos credentials from the provider configuration. Raises OperationError if there are none."""
         return self.identity()
 
 
 class Resource:
-    """A resource type. The async methods may contact nodes, and may be canceled at any time. All raise Refused.
+    """A resource type. The async methods may contact nodes, and may be canceled at any time. All raise OperationError.
 
     ``state`` has the previous inputs and outputs. Create, update and read return the outputs to store on top of the
     inputs or the state, where None removes a property. The default implementations only change the Pulumi state.

@@ -26,7 +26,7 @@ _PROVIDE_HINT = "pass /etc/kubernetes/pki/apiserver.crt from each of these nodes
 class _Certificate:
     """The SANs of a certificate, and its location in the input."""
 
-    place: Location
+    location: Location
     names: frozenset[str]
 
     @property
@@ -40,7 +40,7 @@ def check_certificates(cluster: Cluster) -> Iterator[Problem]:
     for certificate in provided:
         if certificate.missing:
             message = f"the API server's certificate lacks {certificate.missing}"
-            yield blocker(certificate.place, message, _RENEW_HINT, _owner(cluster, certificate))
+            yield blocker(certificate.location, message, _RENEW_HINT, _owner(cluster, certificate))
     names = frozenset[str]().union(*(certificate.names for certificate in provided))
     unchecked = [machine for machine in cluster.control_planes if not {machine.name, machine.address} & names]
     if unchecked or not provided:

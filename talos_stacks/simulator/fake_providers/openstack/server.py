@@ -72,8 +72,8 @@ class Server(CloudResource):
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Default to a running server, and keep the current network if the inputs name no port."""
-        kept = {"networks": state["networks"]} if state and not get(inputs, "networks", 0, "port") else {}
-        return {"powerState": "active", **await super().plan(state, inputs), **kept}
+        computed = {"networks": state["networks"]} if state and not get(inputs, "networks", 0, "port") else {}
+        return {"powerState": "active", **await super().plan(state, inputs), **computed}
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Attach the port, and pick a host that satisfies the server group's policy."""

@@ -44,10 +44,10 @@ class File(Resource):
         """Derive the file name from the URL. The size is computed."""
         url = inputs["url"]
         name = UNKNOWN if url is UNKNOWN else urlsplit(url).path.rsplit("/", 1)[-1]
-        kept: Properties = {"size": UNKNOWN}
+        computed: Properties = {"size": UNKNOWN}
         if state:
-            kept = {key: state[key] for key in ("fileName", "size") if key in state}
-        return {"fileName": name, **_DEFAULTS, **kept, **inputs}
+            computed = {key: state[key] for key in ("fileName", "size") if key in state}
+        return {"fileName": name, **_DEFAULTS, **computed, **inputs}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Download and check the first bytes, and add the file to the datastore."""

@@ -37,8 +37,8 @@ class Vm(Resource):
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Fill in defaults. The VMID, MAC addresses and guest agent data are computed."""
-        kept = {name: state[name] for name in _COMPUTED if name in state} if state else {}
-        return {**_DEFAULTS, **dict.fromkeys(_COMPUTED, UNKNOWN), **kept, **inputs}
+        computed = {name: state[name] for name in _COMPUTED if name in state} if state else {}
+        return {**_DEFAULTS, **dict.fromkeys(_COMPUTED, UNKNOWN), **computed, **inputs}
 
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
         """Return the changed properties that replace the VM."""

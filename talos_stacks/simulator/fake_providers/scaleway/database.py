@@ -45,8 +45,8 @@ class Instance(CloudResource):
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Keep the instance's address unless its network changes."""
         planned, before = await super().plan(state, inputs), get(state, "privateNetwork", default={})
-        kept = before if before.get("pnId") == planned["privateNetwork"]["pnId"] else {"ip": UNKNOWN, "port": _PORT}
-        return {**planned, "privateNetwork": {**kept, **planned["privateNetwork"]}}
+        computed = before if before.get("pnId") == planned["privateNetwork"]["pnId"] else {"ip": UNKNOWN, "port": _PORT}
+        return {**planned, "privateNetwork": {**computed, **planned["privateNetwork"]}}
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Allocate the requested address, or else the highest free one."""

@@ -30,8 +30,8 @@ class Port(Resource):
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Default to forwarding both TCP and UDP."""
-        kept = {name: (state or {}).get(name, UNKNOWN) for name in _COMPUTED}
-        return {"protocol": "both", **self._cloud.default_location(self.schema), **kept, **inputs}
+        computed = {name: (state or {}).get(name, UNKNOWN) for name in _COMPUTED}
+        return {"protocol": "both", **self._cloud.default_location(self.schema), **computed, **inputs}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Open the port."""

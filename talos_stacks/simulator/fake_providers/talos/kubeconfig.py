@@ -21,10 +21,10 @@ class Kubeconfig(Resource):
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Keep the stored kubeconfig unless it expires soon. An invalid certificate is an error."""
         planned = {"certificateRenewalDuration": "720h", "endpoint": inputs["node"], **inputs}
-        kept = {name: state.get(name) for name in _COMPUTED} if state else dict.fromkeys(_COMPUTED, UNKNOWN)
+        computed = {name: state.get(name) for name in _COMPUTED} if state else dict.fromkeys(_COMPUTED, UNKNOWN)
         if state and _expires_soon(state, planned):
-            kept = dict.fromkeys(_COMPUTED, UNKNOWN)
-        return {**planned, **kept}
+            computed = dict.fromkeys(_COMPUTED, UNKNOWN)
+        return {**planned, **computed}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Fetch the kubeconfig."""

@@ -42,8 +42,8 @@ class MachineSecrets(Resource):
             return {"talosVersion": version or _DEFAULT_VERSION, **dict.fromkeys(_COMPUTED, UNKNOWN)}
         if version is not None and version != state.get("talosVersion"):
             return {"talosVersion": version, **dict.fromkeys(_COMPUTED, UNKNOWN)}
-        kept = {name: state.get(name) for name in ("talosVersion", *_COMPUTED)}
-        return {**kept, "clientConfiguration": UNKNOWN} if _expires_soon(state) else kept
+        computed = {name: state.get(name) for name in ("talosVersion", *_COMPUTED)}
+        return {**computed, "clientConfiguration": UNKNOWN} if _expires_soon(state) else computed
 
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
         """Replace the secrets only if the version is lowered."""
@@ -70,10 +70,12 @@ class MachineSecrets(Resource):
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Keep the secrets, and renew the client certificate if it expires soon."""
-        kept = {**state, "talosVersion": planned["talosVersion"]}
+        computed = {**state, "talosVersion": planned["talosVersion"]}
         if _expires_soon(state):
-            kept["clientConfiguration"] = bundle.client_configuration(bundle.from_properties(state["machineSecrets"]))
-        return kept
+            computed["clientConfiguration"] = bundle.client_configuration(
+                bundle.from_properties(state["machineSecrets"])
+            )
+        return computed
 
 
 def _state(secrets: "bundle.Bundle", version: str) -> Properties:

@@ -7,7 +7,7 @@ from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.apid.roles import IMPERSONATOR
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.pki import CertKeyPair, client_context, new_authority, server_context
+from talos_stacks.simulator.machine.pki import CertKeyPair, client_context, new_ca, server_context
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.views import NodeView
 
@@ -23,7 +23,7 @@ class Identity:
 def maintenance_identity(session: BootContext) -> Identity:
     """Return an identity with a throwaway CA that does not ask for client certificates."""
     hosts = (session.hostname, session.address)
-    pair = new_authority("maintenance").issue("maintenance-service.talos.dev", [SERVER_AUTH], hosts=hosts)
+    pair = new_ca("maintenance").issue("maintenance-service.talos.dev", [SERVER_AUTH], hosts=hosts)
     return Identity(server_context(pair, h2=True))
 
 

@@ -60,11 +60,11 @@ def check_shared_wwids(topology: Topology) -> Iterator[Finding]:
         if isinstance(node, BareMetalNode):
             named: dict[Path, Disk] = {("disks", name): disk for name, disk in node.disks.items()}
             disks = named if node.install_disk in named.values() else {("installDisk",): node.install_disk, **named}
-            for place, disk in disks.items():
+            for disk_path, disk in disks.items():
                 if disk.wwid and owners.setdefault(disk.wwid, node.name) != node.name:
                     message = f"is also the WWID of a disk on {owners[disk.wwid]}"
                     hint = f"use the WWID that talosctl get disks shows for {node.name}"
-                    yield Finding.at(("nodes", index, *place), disk.wwid, message, hint)
+                    yield Finding.at(("nodes", index, *disk_path), disk.wwid, message, hint)
 
 
 def check_volume_disks(topology: Topology) -> Iterator[Finding]:

@@ -55,11 +55,11 @@ def check_adopted_instances(topology: Topology) -> Iterator[Finding]:
             hint = "set it to that network, or set platform.foundation to the network's foundation"
             yield Finding.at(("platform", "privateNetwork"), NOTHING, message, hint)
         volumes = [(("volumes", name), volume) for name, volume in node.volumes.items()]
-        for place, volume in [(("ephemeral",), node.ephemeral), *volumes]:
+        for key_path, volume in [(("ephemeral",), node.ephemeral), *volumes]:
             if node.adopt and volume and volume.adopt is None:
                 message = f"is required to adopt {node.name} unchanged, or a new volume would be attached"
                 hint = "set the existing volume's ID (`scw block volume list`), or add the volume later"
-                yield Finding.at(("nodes", index, *place, "adopt"), NOTHING, message, hint)
+                yield Finding.at(("nodes", index, *key_path, "adopt"), NOTHING, message, hint)
 
 
 def check_single_network(topology: Topology) -> Iterator[Finding]:
@@ -87,9 +87,9 @@ def check_gateway_ip(topology: Topology) -> Iterator[Finding]:
         return
     source = "foundation" if settings.foundation else "privateNetwork"
     message = f"applies only to a new network, but platform.{source} names an existing one"
-    for place, value in ((path, ip), (("platform", "vpc"), settings.vpc)):
+    for key_path, value in ((path, ip), (("platform", "vpc"), settings.vpc)):
         if value is not None:
-            yield Finding.at(place, value, message, "remove one of them")
+            yield Finding.at(key_path, value, message, "remove one of them")
 
 
 def check_network_source(topology: Topology) -> Iterator[Finding]:

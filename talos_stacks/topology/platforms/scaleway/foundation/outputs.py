@@ -69,10 +69,10 @@ def check_outputs(foundation: Foundation, raw: object) -> None:
     try:
         outputs = Outputs.model_validate(raw)
     except ValidationError as error:
-        places = dict.fromkeys(tuple(detail["loc"]) for detail in error.errors())
+        paths = dict.fromkeys(tuple(detail["loc"]) for detail in error.errors())
         hint = "use another resource, or remove its id"
         message = "cannot be determined from the existing resource"
-        raise TopologyError(Finding.at((OUTPUT, *place), NOTHING, message, hint) for place in places) from None
+        raise TopologyError(Finding.at((OUTPUT, *path), NOTHING, message, hint) for path in paths) from None
     if foundation.network and outputs.network and outputs.network.subnet != foundation.network.subnet:
         message = f"differs from {outputs.network.subnet}, the subnet of foundation.network.id"
         path = (OUTPUT, "network", "subnet")
