@@ -24,7 +24,7 @@ from talos_stacks.cli.options import (
     selected_stack,
 )
 from talos_stacks.cli.render import origins_table
-from talos_stacks.cli.render_input import RenderedNode, RenderedStack
+from talos_stacks.cli.render_input import RenderedConfig, RenderedStack
 from talos_stacks.cli.render_input import read as read_folders
 from talos_stacks.cli.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.running_configs import RunningConfig
@@ -114,7 +114,7 @@ def _compare_folders(options: argparse.Namespace) -> Comparison:
     return _filter_nodes(options, diffs), []
 
 
-def _cause_of_rendered(before: RenderedNode, after: RenderedNode) -> Cause:
+def _cause_of_rendered(before: RenderedConfig, after: RenderedConfig) -> Cause:
     """Name no causes if either side was rendered without origins."""
     old, new = before.origins, after.origins
     return (lambda change: "") if old is None or new is None else cause_finder(lambda: new, lambda: old)

@@ -17,7 +17,7 @@ from talos_stacks.machinery import ConfigError
 
 
 @dataclass(frozen=True)
-class RenderedNode:
+class RenderedConfig:
     """One node's final machine config, and its origins if they were written."""
 
     config: ComparableConfig
@@ -29,7 +29,7 @@ class RenderedStack:
     """The rendering of one stack. `secrets` is `redacted` or `shown`."""
 
     secrets: str
-    nodes: Mapping[str, RenderedNode]
+    nodes: Mapping[str, RenderedConfig]
 
     @classmethod
     def empty(cls) -> "RenderedStack":
@@ -62,10 +62,12 @@ def _read_rendering(folder: Path) -> tuple[str, RenderedStack]:
         raise CliError(f"the rendering in {folder} cannot be read; render it again") from None
 
 
-def _read_node(folder: Path, shows_secrets: bool, has_origins: bool) -> RenderedNode:
+def _read_node(folder: Path, shows_secrets: bool, has_origins: bool) -> RenderedConfig:
     config = parse_documents((folder / FINAL).read_text(encoding="utf-8"))
     secret_paths = _read_secret_paths(config, folder) if shows_secrets else marked_paths(config)
-    return RenderedNode(with_secret_paths(config, secret_paths), _read_json(folder / ORIGINS) if has_origins else None)
+    return RenderedConfig(
+        with_secret_paths(config, secret_paths), _read_json(folder / ORIGINS) if has_origins else None
+    )
 
 
 def _read_secret_paths(config: Documents, folder: Path) -> frozenset[DocumentPath]:

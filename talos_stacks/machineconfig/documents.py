@@ -10,7 +10,7 @@ from talos_stacks.machinery.yaml.load import MappingNode
 
 
 @dataclass(frozen=True)
-class Document:
+class PatchDocument:
     """One YAML document. If it has no kind, it belongs to the main v1alpha1 document."""
 
     root: Entry
@@ -49,7 +49,7 @@ class Document:
 
 
 @lru_cache(maxsize=512)
-def parse(text: str) -> tuple[Document, ...]:
+def parse(text: str) -> tuple[PatchDocument, ...]:
     """Return the non-empty documents in a text. Raise ConfigError with one problem if it is not valid YAML."""
     return tuple(map(_document, parse_entries(text)))
 
@@ -63,6 +63,6 @@ def _duplicate_keys(entries: Iterable[Entry]) -> Iterator[tuple[Entry, int]]:
             first.setdefault(child.path[-1], child.line)
 
 
-def _document(root: Entry) -> Document:
+def _document(root: Entry) -> PatchDocument:
     kind, name = root.get("kind"), root.get("name")
-    return Document(root, kind.text if kind else "", name.text if kind and name else "")
+    return PatchDocument(root, kind.text if kind else "", name.text if kind and name else "")

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator
 
 from talos_stacks.findings import URL_CREDENTIALS
-from talos_stacks.machineconfig.documents import Document, parse
+from talos_stacks.machineconfig.documents import PatchDocument, parse
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machineconfig.redaction import is_machine_secret, is_named_secret
 from talos_stacks.machinery.errors import ConfigError
@@ -32,7 +32,7 @@ _MANIFESTS = ("contents", "manifest")
 _SECRET_DATA_KEYS = ("stringData", "data")
 
 
-def find_plaintext_secrets(document: Document) -> Iterator[Entry]:
+def find_plaintext_secrets(document: PatchDocument) -> Iterator[Entry]:
     """Yield the plaintext secrets in a document. The machine-secrets check covers machine secrets."""
     for entry in document.entries:
         name, value = entry.get("name"), entry.get("value")

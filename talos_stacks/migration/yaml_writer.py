@@ -33,7 +33,7 @@ class Blank:
 
 
 @dataclass(frozen=True)
-class Secret:
+class SecretReference:
     """A reference to a stack secret, written as a call of the template function ``secret``."""
 
     name: str
@@ -91,7 +91,7 @@ def _list(key: str, values: Sequence[Any], indent: str) -> Iterator[str]:
 
 
 def _scalar(value: Any, indent: str) -> str:
-    if isinstance(value, Secret):
+    if isinstance(value, SecretReference):
         return f'{{{{ secret("{value.name}") | flow }}}}'
     if isinstance(value, str) and _TEMPLATE.search(value):
         return f"{{{{ {json.dumps(value, ensure_ascii=False)} | flow }}}}"

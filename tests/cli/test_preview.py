@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.cli.preview import json_format, markdown
-from talos_stacks.cli.preview.changes import ConfigChange, Preview, VersionChange, build_preview
+from talos_stacks.cli.preview.changes import Preview, ValueChange, VersionChange, build_preview
 from talos_stacks.cli.preview.pulumi_preview import PulumiPreview, Step, run_preview
 from talos_stacks.cli.preview.text import lines
 from talos_stacks.cli.stackfile import read
@@ -105,15 +105,13 @@ def test_unreachable_node_does_not_count_as_unchanged(nodes: FakeNodes) -> None:
 
 def test_json_has_the_pinned_keys() -> None:
     versions = (VersionChange("v1", "v2"),)
-    changes = (ConfigChange("machine.env.A", "+ machine.env.A: a", Impact.NOTHING, ""),)
+    changes = (ValueChange("machine.env.A", "+ machine.env.A: a", Impact.NOTHING, ""),)
     resources = (Step("create", "proxmoxve", "Vm", "w1", (), {}, {}),)
     summary = Preview("lab", talos=versions, kubernetes=versions, changed=changes, edited=changes, resources=resources)
     assert_pinned_keys("preview", json_format.to_json(summary))
 
 
-MANY_CHANGES = tuple(
-    ConfigChange("", f"+ machine.sysctls.own{number}: 1", Impact.NOTHING, "") for number in range(3000)
-)
+MANY_CHANGES = tuple(ValueChange("", f"+ machine.sysctls.own{number}: 1", Impact.NOTHING, "") for number in range(3000))
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ class StepError(Exception):
     """The program or the cluster did not do what a step expects."""
 
 
-FAILURES = (StepError, TalosError, kubeapi.KubernetesError, kubernetes.KubernetesError)
+FAILURES = (StepError, TalosError, kubeapi.KubernetesError, kubernetes.KubernetesProbeError)
 _POLL_INTERVAL = 0.5
 
 

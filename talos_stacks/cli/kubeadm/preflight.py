@@ -18,8 +18,8 @@ from talos_stacks.cli.write_files import write_all
 from talos_stacks.migration.kubeadm.preflight import (
     CHECKS,
     TOKEN_FILE,
-    Cluster,
     MigrationTarget,
+    PreflightCluster,
     Report,
     Severity,
     preflight,
@@ -105,7 +105,7 @@ def run(options: argparse.Namespace) -> int:
     plan = MigrationTarget(options.talos, datetime.now(UTC), token[0] if token else "")
     report = preflight(objects, plan, dict(options.waive))
     if options.write is not None:
-        files = remediation_files(Cluster(objects, plan), token)
+        files = remediation_files(PreflightCluster(objects, plan), token)
         write_all(files, options.write, force=options.force, private={TOKEN_FILE})
         print_progress(f"wrote {', '.join(files)} to {options.write}; review them, then apply them")
     if options.output == "json":

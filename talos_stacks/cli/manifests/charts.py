@@ -8,7 +8,7 @@ from pathlib import Path
 from talos_stacks.cli.manifests import checks
 from talos_stacks.cli.manifests.helm import TIME_ZONES, Helm, HelmError, digest_of
 from talos_stacks.cli.manifests.normalize import normalize_chart
-from talos_stacks.cli.manifests.objects import Document, parse_documents
+from talos_stacks.cli.manifests.objects import ManifestObject, parse_documents
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.cli.terminal import print_progress
 from talos_stacks.findings import Finding
@@ -89,7 +89,7 @@ class Charts:
         self.errors.append(checks.chart_finding(name, message, hint, "digest"))
         return None
 
-    def _render_all(self, helm: Helm, archives: Mapping[str, Path], time_zone: str) -> dict[str, list[Document]]:
+    def _render_all(self, helm: Helm, archives: Mapping[str, Path], time_zone: str) -> dict[str, list[ManifestObject]]:
         renderings = {}
         for name, archive in archives.items():
             try:

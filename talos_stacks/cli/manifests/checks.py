@@ -4,7 +4,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from talos_stacks.cli.manifests.objects import Document, differences
+from talos_stacks.cli.manifests.objects import ManifestObject, differences
 from talos_stacks.findings import Finding, Location, Path, join_names, secret_placeholder
 from talos_stacks.machineconfig.placeholder import has_encoded_placeholder
 from talos_stacks.topology.manifests import Chart
@@ -25,7 +25,7 @@ def chart_finding(name: str, message: str, hint: str, *keys: str) -> Finding:
     return Finding(Location(path=path), message, hint)
 
 
-def unreproducible_objects(name: str, first: list[Document], second: list[Document]) -> Iterator[Finding]:
+def unreproducible_objects(name: str, first: list[ManifestObject], second: list[ManifestObject]) -> Iterator[Finding]:
     """Report each object that differs between two renderings. Only paths are shown, never values."""
     paths_by_object: defaultdict[str, list[str]] = defaultdict(list)
     for object_name, path in differences(first, second):
@@ -38,7 +38,7 @@ def unreproducible_objects(name: str, first: list[Document], second: list[Docume
         yield chart_finding(name, f"{object_name} differs between renderings{where}", hint, "values")
 
 
-def floating_images(name: str, rendering: Sequence[Document]) -> Iterator[Finding]:
+def floating_images(name: str, rendering: Sequence[ManifestObject]) -> Iterator[Finding]:
     """Report each image that has no tag, or the tag `latest`."""
     for document in rendering:
         for image in dict.fromkeys(document.floating_images):

@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from talos_stacks.cli.manifests.objects import Document
+from talos_stacks.cli.manifests.objects import ManifestObject
 from talos_stacks.findings import secret_placeholder
 from talos_stacks.machineconfig.placeholder import has_placeholder, substitute_secrets
 from talos_stacks.machinery.yaml.load import MappingNode, compose
@@ -22,7 +22,7 @@ _CLUSTER_SCOPED = """
 """The built-in kinds that are not namespaced."""
 
 
-def normalize_chart(chart: Chart, rendering: Sequence[Document]) -> str:
+def normalize_chart(chart: Chart, rendering: Sequence[ManifestObject]) -> str:
     """Return the text to store: valid YAML, with a quoted `<secret name>` for each secret."""
     definitions = (
         document.value["spec"] for document in rendering if document.value["kind"] == "CustomResourceDefinition"
@@ -41,7 +41,7 @@ def normalize_chart(chart: Chart, rendering: Sequence[Document]) -> str:
     return "---\n".join(f"{text.strip(chr(10))}\n" for text in texts)
 
 
-def _missing_namespace(chart: Chart, rendering: Sequence[Document]) -> Iterator[str]:
+def _missing_namespace(chart: Chart, rendering: Sequence[ManifestObject]) -> Iterator[str]:
     """Yield the release's Namespace if it is missing. Helm would create it, but Talos only applies the manifest."""
     if chart.namespace in BUILT_IN_NAMESPACES or f"Namespace {chart.namespace}" in {
         document.name for document in rendering
@@ -66,7 +66,7 @@ def _add_namespace(text: str, namespace: str, cluster_scoped: set[str]) -> str:
     return f"{text[: first.index]}namespace: {json.dumps(namespace)}{gap}{text[first.index :]}"
 
 
-def _decode_placeholders(document: Document) -> str:
+def _decode_placeholders(document: ManifestObject) -> str:
     """Return a document's text, with a Secret's base64-encoded placeholders moved to `stringData`."""
     data = document.value.get("data")
     if document.value.get("kind") != "Secret" or not isinstance(data, dict):

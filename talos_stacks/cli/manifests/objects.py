@@ -18,7 +18,7 @@ _PINNED = re.compile(r"@sha256:[0-9a-f]{64}$|:(?!latest$)[\w.-]+$")
 
 
 @dataclass(frozen=True)
-class Document:
+class ManifestObject:
     """One Kubernetes object, as text and parsed."""
 
     text: str = field(repr=False)
@@ -53,13 +53,13 @@ class Document:
                 yield str(value)
 
 
-def parse_documents(rendering: str) -> list[Document]:
+def parse_documents(rendering: str) -> list[ManifestObject]:
     """Return the objects in a rendering. Raises machinery.ConfigError for invalid YAML."""
     parsed = [(text, value) for text in _SEPARATOR.split(rendering) for value in load(text) if value]
     return [document for text, value in parsed for document in _flatten(text, value)]
 
 
-def _flatten(text: str, value: Any) -> Iterator[Document]:
+def _flatten(text: str, value: Any) -> Iterator[ManifestObject]:
     """Yield an object, or each item of a List, because namespaces are added to single objects."""
     if not isinstance(value, dict) or not value.get("kind"):
         raise ConfigError("a document has no kind")
@@ -67,10 +67,10 @@ def _flatten(text: str, value: Any) -> Iterator[Document]:
         for item in value["items"]:
             yield from _flatten(json.dumps(item, indent=2), item)
     else:
-        yield Document(text, value)
+        yield ManifestObject(text, value)
 
 
-def differences(first: list[Document], second: list[Document]) -> Iterator[tuple[str, str]]:
+def differences(first: list[ManifestObject], second: list[ManifestObject]) -> Iterator[tuple[str, str]]:
     """Yield the object and path of each difference. Values are omitted, because they are often private keys."""
     ours, theirs = ({document.name: document.leaves for document in side} for side in (first, second))
     for name in dict.fromkeys((*ours, *theirs)):

@@ -36,7 +36,7 @@ class VersionChange:
 
 
 @dataclass(frozen=True)
-class ConfigChange:
+class ValueChange:
     """A change of one machine config value, and the nodes that it affects. ``text`` is safe to show."""
 
     path: str
@@ -59,8 +59,8 @@ class Preview:
     rejoining: tuple[str, ...] = ()
     """Nodes that are recreated or configured again, for example after a reset."""
     leaving: tuple[str, ...] = ()
-    changed: tuple[ConfigChange, ...] = ()
-    edited: tuple[ConfigChange, ...] = ()
+    changed: tuple[ValueChange, ...] = ()
+    edited: tuple[ValueChange, ...] = ()
     """Manual edits of running machine configs, shown as the change that would revert them."""
     unreachable: tuple[str, ...] = ()
     """Nodes that did not return their machine config, each with the reason."""
@@ -144,14 +144,14 @@ def build_preview(stack: StackFile, digest: PulumiPreview, state: State, *, quer
     return replace(summary, edited=_merge_config_changes(edited), unreachable=tuple(unreachable))
 
 
-def _config_changes(prepared: PreparedStack, node: Node, text: str, *, upgrades: bool = False) -> list[ConfigChange]:
+def _config_changes(prepared: PreparedStack, node: Node, text: str, *, upgrades: bool = False) -> list[ValueChange]:
     """Compare ``text`` with the machine config that the files produce for a node."""
     old, new = running_and_rendered(prepared, node, text)
     cause = cause_finder(lambda: origins_table(prepared.origins(node)), None)
     minor = prepared.plan.topology.talos_of(node).minor
     impacts = {effect.path: effect.impact for effect in effects(old.documents, new.documents, minor, upgrades=upgrades)}
     return [
-        ConfigChange(
+        ValueChange(
             change.display_path,
             format_change(change),
             next((impacts[prefix] for prefix in impacts if change.display_path.startswith(prefix)), Impact.NOTHING),
@@ -161,9 +161,9 @@ def _config_changes(prepared: PreparedStack, node: Node, text: str, *, upgrades:
     ]
 
 
-def _merge_config_changes(changes: Mapping[str, Sequence[ConfigChange]]) -> tuple[ConfigChange, ...]:
+def _merge_config_changes(changes: Mapping[str, Sequence[ValueChange]]) -> tuple[ValueChange, ...]:
     """Merge identical changes into one that lists all its nodes."""
-    rows: dict[ConfigChange, list[str]] = {}
+    rows: dict[ValueChange, list[str]] = {}
     for name, node_changes in changes.items():
         for change in node_changes:
             rows.setdefault(change, []).append(name)

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from talos_stacks.cli.preview.changes import ConfigChange, Preview, VersionChange
+from talos_stacks.cli.preview.changes import Preview, ValueChange, VersionChange
 
 
 def to_json(summary: Preview) -> dict[str, Any]:
@@ -31,7 +31,7 @@ def _version_json(change: VersionChange) -> dict[str, Any]:
     return {"from": change.old, "to": change.new, "machines": list(change.machines)}
 
 
-def _config_json(change: ConfigChange) -> dict[str, Any]:
+def _config_json(change: ValueChange) -> dict[str, Any]:
     return {
         "path": change.path,
         "change": change.text,

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from talos_stacks.cli.preview.changes import ConfigChange, Preview
+from talos_stacks.cli.preview.changes import Preview, ValueChange
 from talos_stacks.cli.preview.text import format_nodes, sections
 from talos_stacks.findings import plural
 
@@ -56,13 +56,13 @@ def _body(preview: Preview) -> Iterator[str]:
     for number, (title, rows) in enumerate(sections(preview), 1):
         yield f"{number}. **{title}**"
         yield ""
-        if changes := [row for row in rows if isinstance(row, ConfigChange)]:
+        if changes := [row for row in rows if isinstance(row, ValueChange)]:
             yield from _table(changes)
         yield from (f"   - {_code(row)}" for row in rows if isinstance(row, str))
         yield ""
 
 
-def _table(changes: Sequence[ConfigChange]) -> Iterator[str]:
+def _table(changes: Sequence[ValueChange]) -> Iterator[str]:
     yield "   | change | effect | nodes | source |"
     yield "   | --- | --- | --- | --- |"
     for change in changes:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from talos_stacks.cli.preview.changes import ConfigChange, Preview, VersionChange
+from talos_stacks.cli.preview.changes import Preview, ValueChange, VersionChange
 from talos_stacks.cli.terminal import colorize
 from talos_stacks.findings import join_names
 
@@ -17,16 +17,16 @@ def lines(preview: Preview) -> Iterator[str]:
         yield f"{colorize('warning:', 'yellow')} {warning}"
     for number, (title, rows) in enumerate(sections(preview), 1):
         yield colorize(f"{number}. {title}", "bold")
-        yield from (f"   {_format_config_change(row) if isinstance(row, ConfigChange) else row}" for row in rows)
+        yield from (f"   {_format_config_change(row) if isinstance(row, ValueChange) else row}" for row in rows)
     if not (preview.errors or preview.has_changes):
         yield f"no changes in {preview.stack}"
 
 
-def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ConfigChange]]]:
+def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange]]]:
     """Yield the title and rows of each section: the changes in rollout order, then what `up` leaves alone."""
     order = f"control planes one at a time, then workers, {preview.workers_at_once} at a time"
     manifests = ["objects that differ from Talos's or the stack's manifests are applied"]
-    candidates: tuple[tuple[str, Sequence[str | ConfigChange]], ...] = (
+    candidates: tuple[tuple[str, Sequence[str | ValueChange]], ...] = (
         (
             "Platform resources",
             [f"{step.op} {step.kind} {step.name}{_format_reasons(step.diff_reasons)}" for step in preview.resources],
@@ -57,7 +57,7 @@ def _format_version(change: VersionChange) -> str:
     return f"{change.old} -> {change.new}{f': {format_nodes(change.machines)}' if change.machines else ''}"
 
 
-def _format_config_change(change: ConfigChange) -> str:
+def _format_config_change(change: ValueChange) -> str:
     cause = f"  {change.cause}" if change.cause else ""
     return f"{change.text}  ({change.impact.value}; {format_nodes(change.machines)}){cause}"
 

@@ -20,7 +20,7 @@ from talos_stacks.topology import stackfile
 
 
 @dataclass
-class Impact:
+class UpdateImpact:
     """The effect of an update on all stacks."""
 
     differences: list[NodeDifference] = field(default_factory=list)
@@ -33,13 +33,13 @@ class Impact:
     """Errors that a stack has both before and after."""
 
 
-def assess(project: Path, before: Sources, after: Sources, changed_built_ins: Sequence[str]) -> Impact:
+def assess(project: Path, before: Sources, after: Sources, changed_built_ins: Sequence[str]) -> UpdateImpact:
     """Compare every stack under two selections of patch files.
 
     ``changed_built_ins`` are the built-in patches that differ from the project's previous release. Both sides are
     rendered with their new content.
     """
-    impact = Impact()
+    impact = UpdateImpact()
     for name in stackfile.names(project):
         try:
             stack = read(name, project)
@@ -51,7 +51,9 @@ def assess(project: Path, before: Sources, after: Sources, changed_built_ins: Se
     return impact
 
 
-def _assess_stack(stack: StackFile, before: Sources, after: Sources, changed: Sequence[str], impact: Impact) -> None:
+def _assess_stack(
+    stack: StackFile, before: Sources, after: Sources, changed: Sequence[str], impact: UpdateImpact
+) -> None:
     (old, old_errors), (new, new_errors) = _plan(stack, before), _plan(stack, after)
     old_configs, new_configs = _configs(stack, old), _configs(stack, new)
     is_rendered = new is not None and len(new_configs) == len(new.topology.nodes)

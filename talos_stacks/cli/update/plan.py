@@ -8,7 +8,7 @@ from talos_stacks.cli.new import requirements
 from talos_stacks.cli.new.files import project_files, release_lock
 from talos_stacks.cli.update.changes import Changes, FileChange, read_file
 from talos_stacks.cli.update.environment import EnvironmentAction, plan_environment
-from talos_stacks.cli.update.impact import Impact, assess
+from talos_stacks.cli.update.impact import UpdateImpact, assess
 from talos_stacks.cli.update.managed_files import plan_managed_files
 from talos_stacks.cli.update.patch_copies import plan_patch_copies
 from talos_stacks.machineconfig.built_in import DISABLED, changed_since
@@ -27,7 +27,7 @@ class UpdatePlan:
     """In an order in which the project renders either its old or its new machine configs after every step."""
     environment: EnvironmentAction
     notes: list[str]
-    impact: Impact
+    impact: UpdateImpact
     conflicts: list[str]
     """Why the copies of built-in patches stay in the project. Empty if they can be removed."""
 

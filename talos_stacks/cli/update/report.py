@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from talos_stacks.cli.terminal import colorize
 from talos_stacks.cli.update.changes import FileChange
-from talos_stacks.cli.update.impact import Impact
+from talos_stacks.cli.update.impact import UpdateImpact
 from talos_stacks.cli.update.managed_files import MERGE_FOLDER
 from talos_stacks.cli.update.plan import UpdatePlan
 from talos_stacks.findings import URL_CREDENTIALS, plural
@@ -47,7 +47,7 @@ def _file_lines(change: FileChange) -> Iterator[str]:
         yield f"  {colorize(text, _COLORS[line[0]]) if line[0] in _COLORS else text}"
 
 
-def _impact_lines(impact: Impact) -> Iterator[str]:
+def _impact_lines(impact: UpdateImpact) -> Iterator[str]:
     changes = (line for difference in impact.differences for line in difference.lines(name_stack=True))
     yield from _section(f"the machine config of {plural(len(impact.differences), 'node')} changes:", changes)
     heading = "machine configs may change; compare them with the running nodes using `talos-stacks diff`:"

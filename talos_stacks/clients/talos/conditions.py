@@ -181,7 +181,7 @@ async def _kubernetes_ready(client_pool: ClientPool, machine: Machine) -> Unmet 
         readiness = await kubernetes.readyz(address, context, port=port, timeout=client_pool.call_timeout)
     except CredentialsError as error:
         return Unmet(str(error), hint)
-    except kubernetes.KubernetesError as error:
+    except kubernetes.KubernetesProbeError as error:
         client_pool.forget_kubernetes(machine)
         return Unmet(str(error), hint)
     if readiness.ready:

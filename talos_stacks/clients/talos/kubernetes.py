@@ -16,7 +16,7 @@ from talos_stacks.ports import KUBERNETES_API_PORT
 _SafeLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # every gate reads a kubeconfig of each control plane
 
 
-class KubernetesError(Exception):
+class KubernetesProbeError(Exception):
     """A failed probe of the Kubernetes API. The message contains no secrets."""
 
 
@@ -68,20 +68,20 @@ class Identity:
 async def readyz(
     address: str, context: ssl.SSLContext, *, port: int = KUBERNETES_API_PORT, timeout: float = 5.0
 ) -> Readiness:
-    """Query ``https://<address>:<port>/readyz`` within ``timeout`` seconds. Raises KubernetesError."""
+    """Query ``https://<address>:<port>/readyz`` within ``timeout`` seconds. Raises KubernetesProbeError."""
     return _readiness(await _request(address, port, context, "/readyz?verbose", timeout))
 
 
 async def get(address: str, context: ssl.SSLContext, path: str, *, port: int, timeout: float) -> dict[str, Any]:
-    """Return an object or a list from the API server at an address; raises KubernetesError."""
+    """Return an object or a list from the API server at an address; raises KubernetesProbeError."""
     response = await _request(address, port, context, path, timeout)
     endpoint = address_map.format_host_port(address, port)
     if response.status != HTTPStatus.OK:
-        raise KubernetesError(f"{endpoint} returned status {response.status}")
+        raise KubernetesProbeError(f"{endpoint} returned status {response.status}")
     try:
         return dict(json.loads(response.body))
     except (ValueError, TypeError):
-        raise KubernetesError(f"{endpoint} returned invalid JSON") from None
+        raise KubernetesProbeError(f"{endpoint} returned invalid JSON") from None
 
 
 async def _request(address: str, port: int, context: ssl.SSLContext, path: str, timeout: float) -> https.Response:
@@ -89,17 +89,17 @@ async def _request(address: str, port: int, context: ssl.SSLContext, path: str, 
     try:
         return await https.fetch(address, port, context, path, timeout=timeout)
     except TimeoutError:
-        raise KubernetesError(f"no response from {endpoint} within {timeout:g} s") from None
+        raise KubernetesProbeError(f"no response from {endpoint} within {timeout:g} s") from None
     except ssl.SSLCertVerificationError as error:
-        raise KubernetesError(f"certificate verification failed for {endpoint}: {error.verify_message}") from None
+        raise KubernetesProbeError(f"certificate verification failed for {endpoint}: {error.verify_message}") from None
     except ssl.SSLError as error:
-        raise KubernetesError(f"TLS with {endpoint} failed: {error.reason or 'handshake failed'}") from None
+        raise KubernetesProbeError(f"TLS with {endpoint} failed: {error.reason or 'handshake failed'}") from None
     except OSError as error:
-        raise KubernetesError(
+        raise KubernetesProbeError(
             f"no connection to {endpoint}: {(error.strerror or type(error).__name__).lower()}"
         ) from None
     except ValueError:
-        raise KubernetesError(f"{endpoint} returned an invalid HTTP response") from None
+        raise KubernetesProbeError(f"{endpoint} returned an invalid HTTP response") from None
 
 
 def _readiness(response: https.Response) -> Readiness:

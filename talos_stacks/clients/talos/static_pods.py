@@ -44,7 +44,7 @@ async def unmet(client_pool: ClientPool, machine: Machine) -> Unmet | None:
     node = running[pods[0].name].pod.removeprefix(f"{_NAMESPACE}/{pods[0].name}-")
     try:
         listed = await _get(client_pool, machine, _MIRROR_PODS + node)
-    except (kubernetes.KubernetesError, CredentialsError) as error:
+    except (kubernetes.KubernetesProbeError, CredentialsError) as error:
         return _pod_unmet(client, pods[0], f"does not serve: {error}")
     mirrors = {f"{_NAMESPACE}/{item['metadata']['name']}": item for item in listed.get("items") or ()}
     for pod in pods:
@@ -62,7 +62,7 @@ async def _get(client_pool: ClientPool, machine: Machine, path: str) -> Json:
     try:
         port = client_pool.ports.kubernetes
         return await kubernetes.get(str(machine.address), context, path, port=port, timeout=client_pool.call_timeout)
-    except kubernetes.KubernetesError:
+    except kubernetes.KubernetesProbeError:
         client_pool.forget_kubernetes(machine)
         raise
 

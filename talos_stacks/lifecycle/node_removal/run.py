@@ -18,7 +18,7 @@ from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node_removal.spec import Membership
-from talos_stacks.lifecycle.node_removal.steps import MachineState, RemovalObservation, RemovalStep, next_step
+from talos_stacks.lifecycle.node_removal.steps import RemovalObservation, RemovalState, RemovalStep, next_step
 
 DESTROY = "TALOS_STACKS_DESTROY"
 """The environment variable that is set when the whole cluster is destroyed, which skips drains and quorum checks."""
@@ -120,13 +120,13 @@ class _Removal:
             if isinstance(state, Unmet):
                 return state
             member, node = await self._cluster_entries()
-            if state is MachineState.UNREACHABLE and node and node.is_foreign:
+            if state is RemovalState.UNREACHABLE and node and node.is_foreign:
                 self._wait_options.report(f"{label(self._machine)}: skipped, because it runs {node.system}, not Talos")
                 return RemovalObservation(state, member=False, node=False)
             if member is None:
                 hint = "restore quorum first; run `talosctl etcd members` against each control plane"
                 return Unmet("no control plane returned it", hint, "the etcd member list")
-            doubt = self._reason_to_wait(member, node, clock() - start) if state is MachineState.UNREACHABLE else None
+            doubt = self._reason_to_wait(member, node, clock() - start) if state is RemovalState.UNREACHABLE else None
             return doubt or RemovalObservation(state, member, node is not None)
 
         return await poll_until(self._machine, probe, self._wait_options)
@@ -138,17 +138,17 @@ class _Removal:
         member = await self._etcd_member.is_member() if self._membership.is_control_plane else False
         return member, await self._node.read()
 
-    async def _state(self) -> MachineState | Unmet:
+    async def _state(self) -> RemovalState | Unmet:
         """Return the machine's state, or an Unmet if it rejects the call, as a node of another cluster does."""
         try:
             status = await (await self._client_pool.client(self._machine)).machine_status()
         except TalosError as error:
             if await in_maintenance(self._client_pool, self._machine):
-                return MachineState.MAINTENANCE
+                return RemovalState.MAINTENANCE
             if error.code in INTERRUPTED:
-                return MachineState.UNREACHABLE
+                return RemovalState.UNREACHABLE
             return Unmet(error.message, error.hint, "the Talos API to respond with the cluster's certificate")
-        return MachineState.SHUTTING_DOWN if status.stage.is_going_down else MachineState.RUNNING
+        return RemovalState.SHUTTING_DOWN if status.stage.is_going_down else RemovalState.RUNNING
 
     def _reason_to_wait(self, member: bool, node: Node | None, silent: float) -> Unmet | None:
         """Return why a machine that has not responded for ``silent`` seconds may still be running, or None."""
@@ -226,21 +226,21 @@ class _Removal:
                 self._resets += 1
                 await client.reset(graceful=leaves, reboot=self._membership.reboot, labels=labels)
             await self._wait_for(
-                "the reset to start", lambda state, now: state is not MachineState.RUNNING or now != boot
+                "the reset to start", lambda state, now: state is not RemovalState.RUNNING or now != boot
             )
 
     async def _wait(self) -> None:
-        await self._wait_for("the reset to finish", lambda state, _: state is not MachineState.SHUTTING_DOWN)
+        await self._wait_for("the reset to finish", lambda state, _: state is not RemovalState.SHUTTING_DOWN)
 
-    async def _wait_for(self, what: str, is_done: Callable[[MachineState | Unmet, str], bool]) -> None:
+    async def _wait_for(self, what: str, is_done: Callable[[RemovalState | Unmet, str], bool]) -> None:
         async def probe() -> Unmet | None:
             state = await self._state()
             boot = (
-                await (await self._client_pool.client(self._machine)).boot_id() if state is MachineState.RUNNING else ""
+                await (await self._client_pool.client(self._machine)).boot_id() if state is RemovalState.RUNNING else ""
             )
             if is_done(state, boot):
                 return None
-            description = state.value if isinstance(state, MachineState) else state.seen
+            description = state.value if isinstance(state, RemovalState) else state.seen
             return Unmet(description, "check the node's console, and power-cycle it if it hangs", what)
 
         await poll_until(self._machine, probe, self._reset_wait)

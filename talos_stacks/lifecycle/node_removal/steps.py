@@ -16,7 +16,7 @@ class RemovalStep(Enum):
     NOTHING = "nothing"
 
 
-class MachineState(Enum):
+class RemovalState(Enum):
     """The state of the machine. The values appear in messages."""
 
     RUNNING = "running"
@@ -32,7 +32,7 @@ class MachineState(Enum):
 class RemovalObservation:
     """The machine's state, whether it is an etcd ``member`` (voter or learner), and whether it has a ``node``."""
 
-    state: MachineState
+    state: RemovalState
     member: bool
     node: bool
 
@@ -44,9 +44,9 @@ def next_step(observed: RemovalObservation) -> RemovalStep:
     Its Node is deleted last, because the drain needs it to find the pods.
     """
     match observed.state:
-        case MachineState.SHUTTING_DOWN:
+        case RemovalState.SHUTTING_DOWN:
             return RemovalStep.WAIT
-        case MachineState.RUNNING:
+        case RemovalState.RUNNING:
             return RemovalStep.LEAVE if observed.member else RemovalStep.RESET
     if observed.member:
         return RemovalStep.REMOVE

@@ -6,7 +6,7 @@ from functools import cached_property
 
 from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.deletes import deletes_document
-from talos_stacks.machineconfig.documents import Document, Entry, parse
+from talos_stacks.machineconfig.documents import Entry, PatchDocument, parse
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.placeholder import is_marker, with_markers
@@ -24,7 +24,7 @@ class PatchPart:
     """One YAML document of a patch."""
 
     patch: Patch
-    document: Document
+    document: PatchDocument
     index: int = 0
     """The document's position in the patch."""
 

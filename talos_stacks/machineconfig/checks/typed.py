@@ -4,19 +4,19 @@ from collections.abc import Iterator, Sequence
 from copy import copy
 
 from talos_stacks.machineconfig.deletes import DELETE, PATCH
-from talos_stacks.machineconfig.documents import Document, Entry
+from talos_stacks.machineconfig.documents import Entry, PatchDocument
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, AnyMap, Field, ListOf, MapOf, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNode, SequenceNode
 
 
-def struct_of(document: Document) -> Struct | None:
+def struct_of(document: PatchDocument) -> Struct | None:
     """Return a document's schema, or None if it is not a mapping or its kind is unknown."""
     if not document.is_mapping:
         return None
     return V1ALPHA1 if document.is_main else DOCUMENTS.get(document.kind)
 
 
-def typed_entries(document: Document) -> Iterator[tuple[Entry, Type, Field | None]]:
+def typed_entries(document: PatchDocument) -> Iterator[tuple[Entry, Type, Field | None]]:
     """Yield every value that has a Talos type, with that type and its field, in document order."""
     struct = struct_of(document)
     if struct is not None:

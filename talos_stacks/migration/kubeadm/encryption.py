@@ -7,7 +7,7 @@ from talos_stacks.compatibility import ENCRYPTION_IN_STEPS
 from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, OVERLAP, ConversionBuilder
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
-from talos_stacks.migration.yaml_writer import Commented, Secret
+from talos_stacks.migration.yaml_writer import Commented, SecretReference
 from talos_stacks.versions import Version
 
 _KEYS = {"secretbox": ("key2", "secretboxEncryptionSecret"), "aescbc": ("key1", "aescbcEncryptionSecret")}
@@ -46,7 +46,7 @@ def convert(existing: SourceCluster, argument: Argument, talos: Version, out: Co
         _, setting = _KEYS[provider]
         secret = f"kubeadm{setting[0].upper()}{setting[1:]}"
         why = f"Keep this {provider} key. Existing Secrets are encrypted with it and cannot be read without it."
-        out.patch(CONTROL_PLANES, ("cluster", setting), Secret(secret), why)
+        out.patch(CONTROL_PLANES, ("cluster", setting), SecretReference(secret), why)
         out.carry(argument.location, argument.value, f"cluster.{setting}, from the stack secret {secret}")
     if "secretbox" not in providers:
         out.patch(OVERLAP, _SECRETBOX_PATH, {"$patch": "delete"}, f"Talos's key is removed because {_REASON}.")

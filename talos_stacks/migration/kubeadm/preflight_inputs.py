@@ -15,7 +15,7 @@ from talos_stacks.migration.kubeadm.objects import Object, read_texts
 from talos_stacks.topology import Topology
 
 if TYPE_CHECKING:
-    from talos_stacks.migration.kubeadm.preflight import Cluster
+    from talos_stacks.migration.kubeadm.preflight import PreflightCluster
 
 _EVIDENCE_HINT = "see `talos-stacks kubeadm preflight --help` for how to collect evidence"
 _SAVE_HINT = "save the output of `kubectl -n kube-system get configmap kubeadm-config -o yaml`"
@@ -88,8 +88,8 @@ def missing_argument_warnings(stack_plan: plan.Plan, folder: Path) -> Iterator[F
             yield Finding.at(("kubeadm", "configuration"), source, message, hint)
 
 
-def _load_cluster(topology: Topology, folder: Path, source: str) -> "Cluster":
-    from talos_stacks.migration.kubeadm.preflight import Cluster, MigrationTarget
+def _load_cluster(topology: Topology, folder: Path, source: str) -> "PreflightCluster":
+    from talos_stacks.migration.kubeadm.preflight import MigrationTarget, PreflightCluster
 
     documents = [
         item for item in _read(folder, source, "configuration", _SAVE_HINT) if item.kind == "ClusterConfiguration"
@@ -97,7 +97,7 @@ def _load_cluster(topology: Topology, folder: Path, source: str) -> "Cluster":
     if len(documents) != 1:
         message = f"must contain one ClusterConfiguration, but has {len(documents)}"
         raise FindingsError([Finding.at(("kubeadm", "configuration"), source, message, _SAVE_HINT)])
-    return Cluster([Object(source, documents[0].value)], MigrationTarget.of(topology, datetime.now(UTC)))
+    return PreflightCluster([Object(source, documents[0].value)], MigrationTarget.of(topology, datetime.now(UTC)))
 
 
 def _read(folder: Path, source: str, key: str, hint: str) -> tuple[Object, ...]:

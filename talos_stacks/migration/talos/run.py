@@ -19,7 +19,7 @@ from talos_stacks.migration.talos.normalize import normalize_config
 from talos_stacks.migration.talos.required_values import blanks_in, with_placeholders
 from talos_stacks.migration.talos.secrets import secrets_of
 from talos_stacks.migration.talos.stack import stack_of
-from talos_stacks.migration.talos.writing import Secrets, patch_files, stack_file
+from talos_stacks.migration.talos.writing import SecretCollector, patch_files, stack_file
 from talos_stacks.migration.yaml_writer import Blank
 
 _UNWAIVABLE = frozenset(
@@ -55,7 +55,7 @@ def import_cluster(machines: Sequence[Machine], stack: str, patches: Path) -> Im
     bundle = secrets_of(next((machine for machine in machines if machine.is_control_plane), machines[0])).bundle
     with_blanks = stack_of(machines, bundle)
     cluster = with_placeholders(with_blanks)
-    secrets, files = Secrets(), dict[str, str]()
+    secrets, files = SecretCollector(), dict[str, str]()
     with TemporaryDirectory(prefix="talos-stacks-") as folder:
         root = Path(folder, "patches")
         Sources(patches).copy_to(root)
@@ -109,7 +109,9 @@ def _findings_to_waive(cluster: Mapping[str, Any], root: Path) -> Iterable[Findi
     return ()
 
 
-def _differences(plan: Plan, machines: Sequence[Machine], bundle: Bundle, secrets: Secrets) -> dict[str, Difference]:
+def _differences(
+    plan: Plan, machines: Sequence[Machine], bundle: Bundle, secrets: SecretCollector
+) -> dict[str, Difference]:
     """Return the difference between the generated and the actual config of each node, by node name."""
     by_node = {}
     for machine in machines:

@@ -9,12 +9,12 @@ from talos_stacks.machineconfig.paths import MAIN, Documents
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.talos.derive_patches import Difference
-from talos_stacks.migration.yaml_writer import Secret, block
+from talos_stacks.migration.yaml_writer import SecretReference, block
 
 _TOP_LEVEL_KEYS = ("machine", "cluster")
 
 
-class Secrets:
+class SecretCollector:
     """Collects the values that must not be written to a file, and names each one."""
 
     def __init__(self) -> None:
@@ -27,7 +27,7 @@ class Secrets:
         if isinstance(value, list):
             return [self.extract(title, (*path, index), item) for index, item in enumerate(value)]
         if isinstance(value, str) and value and looks_secret(path, value):
-            return Secret(self._register(title, path, value))
+            return SecretReference(self._register(title, path, value))
         return value
 
     def _register(self, title: str, path: Path, value: str) -> str:
@@ -41,7 +41,7 @@ class Secrets:
         return free
 
 
-def patch_files(level: str, cluster: str, difference: Difference, secrets: Secrets) -> dict[str, str]:
+def patch_files(level: str, cluster: str, difference: Difference, secrets: SecretCollector) -> dict[str, str]:
     """Return the patches of one level by project path. Deletions sort before additions."""
     sides = {"70-{}-without": difference.removed, "71-{}-imported": difference.added}
     return {
@@ -51,7 +51,7 @@ def patch_files(level: str, cluster: str, difference: Difference, secrets: Secre
     }
 
 
-def _patch(cluster: str, documents: Documents, secrets: Secrets) -> str:
+def _patch(cluster: str, documents: Documents, secrets: SecretCollector) -> str:
     lines = [f'{{% if cluster.name == "{cluster}" %}}']
     for index, (title, values) in enumerate(documents.items()):
         lines += ["---"] if index else []

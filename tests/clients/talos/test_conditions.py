@@ -297,9 +297,9 @@ async def test_readyz_fails_on_non_http_server_and_closed_port() -> None:
     server = await asyncio.start_server(noise, "127.7.0.1", 0, ssl=machines.server_context(authority, pair))
     async with server:
         port = server.sockets[0].getsockname()[1]
-        with pytest.raises(kubernetes.KubernetesError, match="invalid HTTP response"):
+        with pytest.raises(kubernetes.KubernetesProbeError, match="invalid HTTP response"):
             await kubernetes.readyz("127.7.0.1", context, port=port)
-    with pytest.raises(kubernetes.KubernetesError, match="no connection to"):
+    with pytest.raises(kubernetes.KubernetesProbeError, match="no connection to"):
         await kubernetes.readyz("127.7.0.1", context, port=port)
     assert context.verify_mode is ssl.CERT_REQUIRED
 

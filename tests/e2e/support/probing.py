@@ -9,7 +9,7 @@ from operator import itemgetter
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.clients.talos.kubernetes import Identity, KubernetesError, readyz
+from talos_stacks.clients.talos.kubernetes import Identity, KubernetesProbeError, readyz
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.pki import CURVE
 from tests.e2e.support.kubernetes_api import server_url
@@ -74,7 +74,7 @@ async def _readyz_error(url: str, context: ssl.SSLContext) -> str:
         response = await readyz(
             server.hostname or "", context, port=server.port or KUBERNETES_API_PORT, timeout=TIMEOUT
         )
-    except KubernetesError as error:
+    except KubernetesProbeError as error:
         return str(error)
     if response.failing and {*response.failing} <= {"etcd", "etcd-readiness"}:
         return LEADERLESS

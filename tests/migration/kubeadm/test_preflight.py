@@ -15,8 +15,8 @@ from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.objects import read_texts
 from talos_stacks.migration.kubeadm.preflight import (
     CHECKS,
-    Cluster,
     MigrationTarget,
+    PreflightCluster,
     Report,
     Severity,
     preflight,
@@ -431,7 +431,7 @@ def test_remediation_files_fix_their_findings() -> None:
     agent = {"securityContext": {"capabilities": {"add": ["SYS_MODULE"]}}}
     objects = read_texts({"a": configuration(), "b": json.dumps(workload(name="cilium", container=agent))})
     plan = MigrationTarget(Version(1, 13, 9), NOW, "abcdef")
-    files = remediation_files(Cluster(objects, plan), ("abcdef", "0123456789abcdef"))
+    files = remediation_files(PreflightCluster(objects, plan), ("abcdef", "0123456789abcdef"))
     assert not findings_of(run_preflight(files["bootstrap-token.yaml"]), "bootstrap-token")
     (values,) = load(files["cilium-values.yaml"])
     assert (values["updateStrategy"], values["k8sServiceHost"]) == ({"type": "OnDelete"}, "lb.example.net")

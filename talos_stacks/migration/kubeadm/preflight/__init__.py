@@ -4,7 +4,7 @@
 """
 
 from talos_stacks.migration.kubeadm.preflight.checks import CHECKS, LISTS, offline_findings, preflight
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, MigrationTarget
+from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget, PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.remediations import TOKEN_FILE, read_token, remediation_files
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Report, Severity
 
@@ -12,8 +12,8 @@ __all__ = [
     "CHECKS",
     "LISTS",
     "TOKEN_FILE",
-    "Cluster",
     "MigrationTarget",
+    "PreflightCluster",
     "Problem",
     "Report",
     "Severity",

@@ -6,7 +6,7 @@ from typing import Any
 
 from talos_stacks.findings import show
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Workload, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown
 from talos_stacks.ports import KUBERNETES_API_PORT
 
@@ -31,7 +31,7 @@ _CREDENTIALS = re.compile(r"(?i)authorization|bearer|--cert\b|--token\b|--kubeco
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
-def check_host_paths(cluster: Cluster) -> Iterator[Problem]:
+def check_host_paths(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find workloads that mount a host path that does not exist on Talos."""
     if not cluster.has_kind(_WORKLOADS):
         hint = "pass the output of `kubectl get daemonset,deployment,statefulset,cronjob -A -o yaml`, or --kubeconfig"
@@ -56,7 +56,7 @@ def _is_below(path: str, parents: tuple[str, ...]) -> bool:
     return any(f"{path}/".startswith(f"{parent}/") for parent in parents)
 
 
-def check_probes(cluster: Cluster) -> Iterator[Problem]:
+def check_probes(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find pods that call an API server's health endpoints without credentials."""
     if _sets_anonymous_auth(cluster):
         return
@@ -69,7 +69,7 @@ def check_probes(cluster: Cluster) -> Iterator[Problem]:
                 yield blocker(location, message, hint, name_of(workload.source))
 
 
-def check_endpoint_health(cluster: Cluster) -> Iterator[Problem]:
+def check_endpoint_health(cluster: PreflightCluster) -> Iterator[Problem]:
     """Report that the load balancer's health check cannot be inspected from inside the cluster."""
     config = cluster.configuration
     if config.endpoint and not _sets_anonymous_auth(cluster) and not cluster.other_pods:
@@ -78,7 +78,7 @@ def check_endpoint_health(cluster: Cluster) -> Iterator[Problem]:
         yield unknown(config.location("controlPlaneEndpoint"), message, hint)
 
 
-def _sets_anonymous_auth(cluster: Cluster) -> bool:
+def _sets_anonymous_auth(cluster: PreflightCluster) -> bool:
     """Return whether --anonymous-auth is set. Talos then gets the same flag and behaves the same."""
     return "anonymous-auth" in cluster.arguments("apiServer")
 
@@ -96,7 +96,7 @@ def _probes_anonymously(container: Mapping[str, Any]) -> bool:
     return bool(_HEALTH_URL.search(text)) and not _CREDENTIALS.search(text)
 
 
-def check_budgets(cluster: Cluster) -> Iterator[Problem]:
+def check_budgets(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find PodDisruptionBudgets that allow no eviction, which would block a drain forever."""
     if not cluster.has_kind("PodDisruptionBudget"):
         hint = "pass the output of `kubectl get pdb -A -o yaml`, or --kubeconfig; waive this if there are none"
@@ -116,7 +116,7 @@ def _allows_eviction_when_healthy(budget: Object) -> bool:
     return int(status.get("expectedPods", 0)) > int(status.get("desiredHealthy", 0))
 
 
-def _blocking_reason(cluster: Cluster, budget: Object) -> str:
+def _blocking_reason(cluster: PreflightCluster, budget: Object) -> str:
     """Return why a budget allows no eviction, or "" if it allows one. Its status takes precedence over its spec."""
     spec, status = budget.value.get("spec") or {}, budget.value.get("status") or {}
     if "expectedPods" in status:

@@ -9,7 +9,7 @@ from talos_stacks.findings import Location, join_names
 from talos_stacks.migration.kubeadm import encryption
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.objects import CERTIFICATE
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Machine
+from talos_stacks.migration.kubeadm.preflight.cluster import Machine, PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Severity, blocker, unknown
 
 _LOCAL = ("127.0.0.1", "localhost")
@@ -34,7 +34,7 @@ class _Certificate:
         return join_names(name for name in _LOCAL if name not in self.names)
 
 
-def check_certificates(cluster: Cluster) -> Iterator[Problem]:
+def check_certificates(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find API server certificates that fail through KubePrism, which nodes reach at 127.0.0.1 or localhost."""
     provided = list(_parse_certificates(cluster))
     for certificate in provided:
@@ -47,7 +47,7 @@ def check_certificates(cluster: Cluster) -> Iterator[Problem]:
         yield _check_cert_sans(cluster, unchecked)
 
 
-def _check_cert_sans(cluster: Cluster, unchecked: list[Machine]) -> Problem:
+def _check_cert_sans(cluster: PreflightCluster, unchecked: list[Machine]) -> Problem:
     """Fall back on ``certSANs``. kubeadm adds the local names to a certificate only if they are listed there."""
     config = cluster.configuration
     location, owners = config.location("apiServer", "certSANs"), join_names(unchecked) or "the control plane nodes"
@@ -58,7 +58,7 @@ def _check_cert_sans(cluster: Cluster, unchecked: list[Machine]) -> Problem:
     return unknown(location, message, _PROVIDE_HINT)
 
 
-def _parse_certificates(cluster: Cluster) -> Iterator[_Certificate]:
+def _parse_certificates(cluster: PreflightCluster) -> Iterator[_Certificate]:
     """Yield the API server certificates among the provided files and the node evidence."""
     texts = [(item.location(), str(item.value["text"])) for item in cluster.all(CERTIFICATE)]
     for machine in cluster.control_planes:
@@ -76,11 +76,11 @@ def _parse_certificates(cluster: Cluster) -> Iterator[_Certificate]:
             yield _Certificate(location, frozenset(sans))
 
 
-def _owner(cluster: Cluster, certificate: _Certificate) -> str:
+def _owner(cluster: PreflightCluster, certificate: _Certificate) -> str:
     return next((node.name for node in cluster.control_planes if {node.name, node.address} & certificate.names), "")
 
 
-def check_encryption_keys(cluster: Cluster) -> Iterator[Problem]:
+def check_encryption_keys(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find encryption at rest that the Talos API servers cannot decrypt."""
     for argument in cluster.arguments("apiServer").get("encryption-provider-config", ()):
         out = ConversionBuilder({})

@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 
 from talos_stacks.migration.kubeadm.preflight.cilium import agents
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import Problem, blocker, warning
 
 _AGENT = "calico-node"
 
 
-def check_ports(cluster: Cluster) -> Iterator[Problem]:
+def check_ports(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find Calico agents whose traffic the stack's firewall or security groups would drop."""
     is_blocked = cluster.plan.opens_only_cilium_ports
     for agent in agents(cluster, _AGENT) if is_blocked is not False else ():

@@ -16,7 +16,7 @@ from talos_stacks.migration.kubeadm.preflight import (
     settings,
     token,
 )
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, MigrationTarget
+from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget, PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Report, Severity, apply_waivers
 
 
@@ -24,7 +24,7 @@ from talos_stacks.migration.kubeadm.preflight.report import Problem, Report, Sev
 class Check:
     """A preflight check, and a description of what it requires."""
 
-    run: Callable[[Cluster], Iterator[Problem]]
+    run: Callable[[PreflightCluster], Iterator[Problem]]
     description: str
 
 
@@ -91,17 +91,17 @@ def preflight(
     ``waivers_location`` locates the waivers if they come from a file. Raises FindingsError without a valid
     ClusterConfiguration.
     """
-    return apply_waivers(_run_checks(Cluster(objects, plan), CHECKS), waivers, CHECKS, waivers_location)
+    return apply_waivers(_run_checks(PreflightCluster(objects, plan), CHECKS), waivers, CHECKS, waivers_location)
 
 
-def offline_findings(cluster: Cluster, waivers: Mapping[str, str]) -> tuple[Finding, ...]:
+def offline_findings(cluster: PreflightCluster, waivers: Mapping[str, str]) -> tuple[Finding, ...]:
     """Return the blocking findings that follow from the ClusterConfiguration alone."""
     return apply_waivers(_run_checks(cluster, _OFFLINE_CHECKS), waivers, CHECKS, Location()).with_severity(
         Severity.STOP
     )
 
 
-def _run_checks(cluster: Cluster, checks: Iterable[str]) -> Iterator[Problem]:
+def _run_checks(cluster: PreflightCluster, checks: Iterable[str]) -> Iterator[Problem]:
     for check in checks:
         for problem in CHECKS[check].run(cluster):
             yield replace(problem, finding=replace(problem.finding, check=check))

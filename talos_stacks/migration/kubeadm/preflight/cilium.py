@@ -5,7 +5,7 @@ from typing import Any
 
 from talos_stacks.findings import join_names
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Workload, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import Problem, blocker, warning
 
 AGENT, ENVOY = "cilium", "cilium-envoy"
@@ -16,14 +16,14 @@ _FORBIDDEN = ("SYS_MODULE", "SYS_BOOT")
 _UPGRADE_HINT = "upgrade Cilium with the Helm values that --write generates"
 
 
-def agents(cluster: Cluster, name: str = AGENT) -> Iterator[Workload]:
+def agents(cluster: PreflightCluster, name: str = AGENT) -> Iterator[Workload]:
     """Yield the DaemonSet with this name, if there is one."""
     for workload in cluster.workloads:
         if workload.source.kind == "DaemonSet" and name_of(workload.source).rpartition("/")[2] == name:
             yield workload
 
 
-def check_restarts(cluster: Cluster) -> Iterator[Problem]:
+def check_restarts(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find agents that a change of Helm values would restart on kubeadm nodes."""
     for agent in agents(cluster):
         if _strategy(agent.source) != "OnDelete":
@@ -32,7 +32,7 @@ def check_restarts(cluster: Cluster) -> Iterator[Problem]:
             yield blocker(location_of(agent.source, "updateStrategy"), message, hint, name_of(agent.source))
 
 
-def check_endpoint(cluster: Cluster) -> Iterator[Problem]:
+def check_endpoint(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find agents that connect to KubePrism, which exists only on Talos."""
     for agent in agents(cluster):
         ports = {_variables(container).get("KUBERNETES_SERVICE_PORT") for container in agent.containers}
@@ -42,7 +42,7 @@ def check_endpoint(cluster: Cluster) -> Iterator[Problem]:
             yield blocker(location_of(agent.source, "k8sServicePort"), message, hint, name_of(agent.source))
 
 
-def check_cgroups(cluster: Cluster) -> Iterator[Problem]:
+def check_cgroups(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find agents that mount cgroups themselves."""
     for agent in agents(cluster):
         if any(container.get("name") == _CGROUPS for container in agent.containers):
@@ -51,7 +51,7 @@ def check_cgroups(cluster: Cluster) -> Iterator[Problem]:
             yield blocker(location_of(agent.source, "initContainers", _CGROUPS), message, hint, name_of(agent.source))
 
 
-def check_capabilities(cluster: Cluster) -> Iterator[Problem]:
+def check_capabilities(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find agents that request a capability that Talos denies."""
     for agent in agents(cluster):
         for container in agent.containers:
@@ -67,7 +67,7 @@ def check_capabilities(cluster: Cluster) -> Iterator[Problem]:
                 )
 
 
-def check_envoy(cluster: Cluster) -> Iterator[Problem]:
+def check_envoy(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find a standalone Envoy that an upgrade would restart, which breaks all connections through it."""
     for agent in agents(cluster, ENVOY):
         if _strategy(agent.source) != "OnDelete":

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import Problem, blocker, warning
 
 _CINDER = "cinder.csi.openstack.org"
@@ -11,7 +11,7 @@ _UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
 _NAMING_HINT = "name each Talos node after its server, without a domain such as .novalocal"
 
 
-def check_provider(cluster: Cluster) -> Iterator[Problem]:
+def check_provider(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find Nodes that the cloud controller has not initialized, and warn about its naming requirement."""
     for node in kubeadm_node_objects(cluster):
         if any(taint.get("key") == _UNINITIALIZED for taint in (node.value.get("spec") or {}).get("taints") or ()):
@@ -24,7 +24,7 @@ def check_provider(cluster: Cluster) -> Iterator[Problem]:
             yield warning(argument.location, "the cloud controller finds a Node's server by its name", _NAMING_HINT)
 
 
-def check_cinder(cluster: Cluster) -> Iterator[Problem]:
+def check_cinder(cluster: PreflightCluster) -> Iterator[Problem]:
     """Warn about the Cinder CSI driver's requirements."""
     for driver in cluster.all("CSIDriver"):
         if name_of(driver) == _CINDER:

@@ -80,7 +80,7 @@ class Workload:
             yield from self.pod.get(key) or ()
 
 
-class Cluster(SourceCluster):
+class PreflightCluster(SourceCluster):
     """A kubeadm cluster and its migration target. Raises FindingsError without a valid ClusterConfiguration."""
 
     def __init__(self, objects: Sequence[Object], plan: MigrationTarget) -> None:

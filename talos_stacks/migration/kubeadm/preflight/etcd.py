@@ -8,7 +8,7 @@ from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.migration.kubeadm import control_plane
 from talos_stacks.migration.kubeadm.api_server import check_etcd_servers
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, Severity, blocker, unknown
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
 from talos_stacks.versions import Contract, Version
@@ -26,7 +26,7 @@ _CLEAN = "No custom content found"
 _CUSTOM = "custom content"
 
 
-def check_stacked(cluster: Cluster) -> Iterator[Problem]:
+def check_stacked(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find etcd members that are not at an API server's address, which is the only place where Talos looks."""
     out = ConversionBuilder({})
     control_plane.reject_external_etcd(cluster, out)
@@ -45,7 +45,7 @@ def check_stacked(cluster: Cluster) -> Iterator[Problem]:
             )
 
 
-def check_versions(cluster: Cluster) -> Iterator[Problem]:
+def check_versions(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find members whose etcd version is incompatible with Talos's."""
     talos = cluster.plan.talos
     joining = ETCD.get(talos.contract)
@@ -80,7 +80,7 @@ def _version_gap_hint(running: Version) -> str:
     return f"migrate to Talos {join_names(compatible, conjunction='or')} first"
 
 
-def check_v2_data(cluster: Cluster) -> Iterator[Problem]:
+def check_v2_data(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find custom data in etcd's v2 store, which keeps etcd 3.6 from starting."""
     joining = ETCD.get(cluster.plan.talos.contract)
     if joining is None or joining <= _LAST_WITH_V2:
@@ -102,7 +102,7 @@ def check_v2_data(cluster: Cluster) -> Iterator[Problem]:
     yield from _check_v2_evidence(cluster)
 
 
-def _check_v2_evidence(cluster: Cluster) -> Iterator[Problem]:
+def _check_v2_evidence(cluster: PreflightCluster) -> Iterator[Problem]:
     unchecked = []
     for machine in cluster.control_planes:
         evidence = cluster.evidence(machine)
@@ -122,11 +122,11 @@ def _check_v2_evidence(cluster: Cluster) -> Iterator[Problem]:
         yield unknown(INPUT, message, "pass evidence from those nodes (see --help)")
 
 
-def _members(cluster: Cluster) -> list[StaticPod]:
+def _members(cluster: PreflightCluster) -> list[StaticPod]:
     return [pod for pod in cluster.pods if pod.section == "etcd"]
 
 
-def _images(cluster: Cluster) -> list[tuple[Location, str]]:
+def _images(cluster: PreflightCluster) -> list[tuple[Location, str]]:
     """Return the members' images. Without manifests, use the tag in the ClusterConfiguration."""
     config, path = cluster.configuration, ("etcd", "local", "imageTag")
     configured = [(config.location(*path), f":{config.value(*path)}")] if config.has(*path) else []

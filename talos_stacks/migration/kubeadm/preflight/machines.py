@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import Location, join_names
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, Machine, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.cluster import Machine, PreflightCluster, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown
 
 _EVIDENCE_HINT = "pass evidence from those hosts (see --help)"
@@ -17,7 +17,7 @@ _NOT_BLOCKED = ("open", "refused")
 _HOSTNAME = "kubernetes.io/hostname"
 
 
-def check_nodes(cluster: Cluster) -> Iterator[Problem]:
+def check_nodes(cluster: PreflightCluster) -> Iterator[Problem]:
     """Report a missing Node list and unreachable Nodes."""
     if not cluster.has_kind("Node"):
         hint = "pass the output of `kubectl get node -o yaml`, or --kubeconfig"
@@ -28,7 +28,7 @@ def check_nodes(cluster: Cluster) -> Iterator[Problem]:
             yield unknown(machine.location, "is unreachable, so its machine cannot be checked", hint, machine.name)
 
 
-def check_clocks(cluster: Cluster) -> Iterator[Problem]:
+def check_clocks(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find unsynchronized control plane clocks, which make certificates and tokens appear expired or not yet valid."""
     unchecked = []
     for machine in cluster.control_planes:
@@ -44,7 +44,7 @@ def check_clocks(cluster: Cluster) -> Iterator[Problem]:
         yield unknown(INPUT, message, _EVIDENCE_HINT)
 
 
-def check_ports(cluster: Cluster) -> Iterator[Problem]:
+def check_ports(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find blocked and untested ports between the kubeadm machines and the future Talos nodes."""
     untested = []
     for machine in cluster.reachable_machines:
@@ -61,7 +61,7 @@ def check_ports(cluster: Cluster) -> Iterator[Problem]:
     yield from _check_outbound(cluster)
 
 
-def _check_outbound(cluster: Cluster) -> Iterator[Problem]:
+def _check_outbound(cluster: PreflightCluster) -> Iterator[Problem]:
     """Check the connections from kubeadm control plane nodes to the future Talos nodes."""
     untested, kubeadm_addresses = [], {machine.address for machine in cluster.machines}
     for machine in cluster.control_planes:
@@ -94,7 +94,7 @@ def _untested_problem(targets: list[str], direction: str) -> Problem:
     return unknown(INPUT, message, _EVIDENCE_HINT)
 
 
-def _inbound_probes(cluster: Cluster, machine: Machine) -> Iterator[tuple[Location, dict[str, str]]]:
+def _inbound_probes(cluster: PreflightCluster, machine: Machine) -> Iterator[tuple[Location, dict[str, str]]]:
     """Yield the results of port probes from hosts outside the cluster to this machine."""
     for evidence in cluster.external_evidence:
         yield evidence.location("reaches"), _probe_results(evidence).get(machine.address, {})
@@ -109,7 +109,7 @@ def _probe_results(evidence: Object) -> dict[str, dict[str, str]]:
     return by_address
 
 
-def check_local_volumes(cluster: Cluster) -> Iterator[Problem]:
+def check_local_volumes(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find PersistentVolumes whose data is on the disk of a machine that will be removed."""
     if not cluster.has_kind("PersistentVolume"):
         hint = "pass the output of `kubectl get pv -o yaml`, or --kubeconfig; waive this if there are none"

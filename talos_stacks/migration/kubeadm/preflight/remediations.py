@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 from talos_stacks.migration.kubeadm.cluster import convert_endpoint
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.preflight.cilium import ENVOY, agents
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.token import GROUPS, TYPE
 from talos_stacks.migration.yaml_writer import Commented, block, comment
 
@@ -53,7 +53,7 @@ def health_probe() -> str:
     )
 
 
-def cilium_values(cluster: Cluster) -> str | None:
+def cilium_values(cluster: PreflightCluster) -> str | None:
     """Return Cilium's Helm values for the migration, or None without Cilium or an endpoint."""
     out = ConversionBuilder({})
     convert_endpoint(cluster, out)
@@ -91,7 +91,7 @@ def cilium_values(cluster: Cluster) -> str | None:
     )
 
 
-def bootstrap_token(cluster: Cluster, token: tuple[str, str]) -> str:
+def bootstrap_token(cluster: PreflightCluster, token: tuple[str, str]) -> str:
     """Return the Secret for a bootstrap token that kubeadm and Talos nodes can join with for thirty days."""
     token_id, secret = token
     data = {
@@ -109,7 +109,7 @@ def bootstrap_token(cluster: Cluster, token: tuple[str, str]) -> str:
     )
 
 
-def remediation_files(cluster: Cluster, token: tuple[str, str] | None) -> dict[str, str]:
+def remediation_files(cluster: PreflightCluster, token: tuple[str, str] | None) -> dict[str, str]:
     """Return the contents of the remediation files, by file name."""
     files = {"health-probe.yaml": health_probe()}
     if values := cilium_values(cluster):

@@ -12,7 +12,7 @@ from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.control_plane import convert_control_plane
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
 from talos_stacks.migration.kubeadm.preflight import etcd
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Severity, blocker
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.versions import read_version
@@ -25,7 +25,7 @@ class _WithoutFiles(SourceCluster):
         return None
 
 
-def convert_settings(cluster: Cluster) -> ConversionBuilder:
+def convert_settings(cluster: PreflightCluster) -> ConversionBuilder:
     """Convert the control plane's settings from the ClusterConfiguration and the provided static pods."""
     existing, out = _WithoutFiles([*cluster.all("ClusterConfiguration"), *cluster.all("Pod")]), ConversionBuilder({})
     out.stack["versions"] = {"talos": str(cluster.plan.talos)}
@@ -35,7 +35,7 @@ def convert_settings(cluster: Cluster) -> ConversionBuilder:
     return out
 
 
-def check_supported(cluster: Cluster) -> Iterator[Problem]:
+def check_supported(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find unsupported settings. Each is waived by the name that `transcribe` uses for it."""
     etcd_locations = [problem.finding.location for problem in etcd.check_stacked(cluster)]
     for finding in convert_settings(cluster).unsupported:
@@ -45,7 +45,7 @@ def check_supported(cluster: Cluster) -> Iterator[Problem]:
             yield Problem(Severity.STOP, Finding(finding.location, finding.message, hint, value=finding.value), about)
 
 
-def check_version(cluster: Cluster) -> Iterator[Problem]:
+def check_version(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find a minor version that differs from the stack's. Both would share one etcd without a proper upgrade."""
     config, topology = cluster.configuration, cluster.plan.topology
     if topology is None:
@@ -59,7 +59,7 @@ def check_version(cluster: Cluster) -> Iterator[Problem]:
             yield blocker(location, message, hint, str(actual))
 
 
-def check_networks(cluster: Cluster) -> Iterator[Problem]:
+def check_networks(cluster: PreflightCluster) -> Iterator[Problem]:
     """Find networks, a DNS domain or an endpoint that differ from the stack's, which would split the cluster."""
     config, topology = cluster.configuration, cluster.plan.topology
     if topology is None:
@@ -79,7 +79,7 @@ def check_networks(cluster: Cluster) -> Iterator[Problem]:
             yield blocker(config.location(*path), message, hint, path[-1])
 
 
-def required_arguments(cluster: Cluster) -> Iterator[tuple[str, str]]:
+def required_arguments(cluster: PreflightCluster) -> Iterator[tuple[str, str]]:
     """Yield the component and name of each flag that the Talos control plane nodes also need."""
     for section, values in convert_settings(cluster).patches[CONTROL_PLANES]["cluster"].items():
         yield from ((section, name) for name in values.get("extraArgs", ()))

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 from talos_stacks.findings import join_names
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import Cluster, location_of
+from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, location_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
 
 TYPE = "bootstrap.kubernetes.io/token"
@@ -17,7 +17,7 @@ _SOON = timedelta(days=1)
 _HINT = "generate a Secret for the stack's token with --write and --token, then apply it"
 
 
-def check_tokens(cluster: Cluster) -> Iterator[Problem]:
+def check_tokens(cluster: PreflightCluster) -> Iterator[Problem]:
     """Check that at least one bootstrap token is usable."""
     secrets = [secret for secret in cluster.all("Secret") if secret.value.get("type") == TYPE]
     if not secrets and not cluster.all("SecretList"):
