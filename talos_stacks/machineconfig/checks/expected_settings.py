@@ -128,14 +128,16 @@ def _network(facts: NodeFacts) -> Iterator[Setting]:
     patch = "all/21-links" if facts.in_documents else "all/20-network"
     if facts.leases:
         forms = _by_contract(facts, _field(_INTERFACES, [{"dhcp": True}]), _document("DHCPv4Config", {}))
-        yield _setting("platform.dhcp", "all/22-addresses" if facts.in_documents else patch, *forms)
+        yield _setting("platform.dhcp", "all/22-addresses" if facts.in_documents else patch, *forms, is_implied=True)
     else:
         for address in facts.addresses:
             links = _on_any_link(facts, {"addresses": [address]}, {"addresses": [{"address": address}]})
             yield _setting("address", patch, *links, is_implied=True)
         for gateway in facts.gateways:
             route = {"routes": [{"gateway": gateway}]}
-            yield _setting(_site_key(facts, "gateways", "gateway"), patch, *_on_any_link(facts, route, route))
+            key = _site_key(facts, "gateways", "gateway")
+            # A cloud stack always names its gateway, but an imported node may get the route from DHCP.
+            yield _setting(key, patch, *_on_any_link(facts, route, route), is_implied=True)
     for vip in facts.vips:
         document, shared = _document(f"Layer2VIPConfig/{vip}", {}), {"vip": {"ip": vip}}
         fields = (_field(_INTERFACES, [shared]), _field(_INTERFACES, [{"vlans": [shared]}]))
