@@ -76,7 +76,8 @@ def _missing_input(source: str, path: Path, secrets: Mapping[str, str | None]) -
     if source == MACHINE_SECRETS_KEY:
         if MACHINE_SECRETS_KEY not in secrets:
             message = "is not a secret of this stack, but a new cluster needs it"
-            yield message, "set it with `talos-stacks kubeadm import` before the first `pulumi up`"
+            hint = f"set it with `talos-stacks kubeadm import` or `pulumi config set --secret {source} < secrets.yaml`"
+            yield message, f"{hint} before the first `pulumi up`"
     elif not path.exists():
         yield "is missing, but a new cluster needs it", "provide it before the first `pulumi up`"
     elif path.is_dir() and BOOTSTRAP_TOKEN_KEY not in secrets:

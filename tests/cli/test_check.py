@@ -290,7 +290,8 @@ def test_import_from_stack_secret_needs_no_file(checkout: Path, run: Run) -> Non
         0,
         "lab: no findings\n",
         "warning: Pulumi.lab.yaml: secrets.importFrom: machineSecrets is not a secret of this stack, but a new cluster"
-        " needs it; set it with `talos-stacks kubeadm import` before the first `pulumi up`\n",
+        " needs it; set it with `talos-stacks kubeadm import` or"
+        " `pulumi config set --secret machineSecrets < secrets.yaml` before the first `pulumi up`\n",
     )
     edit(checkout, "config:\n", "config:\n  talos-stacks:machineSecrets: {secure: v1:abc:def}\n")
     assert run("check")[::2] == (0, "")
