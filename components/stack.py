@@ -36,7 +36,7 @@ def load_stack(config: pulumi.Config | None = None) -> StackConfig:
     """
     config = config or default_config()
     has_foundation, has_cluster = (read_config_object(config, key) is not None for key in ("foundation", "cluster"))
-    foundation, errors = _foundation_module().settings_in(config) if has_foundation else (None, [])
+    foundation, errors = _foundation_module().load_settings(config) if has_foundation else (None, [])
     cluster = ClusterArgs.from_config(config) if has_cluster or not has_foundation else None
     if cluster is None:
         require_pulumi_version()
@@ -49,7 +49,7 @@ def load_stack(config: pulumi.Config | None = None) -> StackConfig:
     if os.environ.get(ONLY_STATE):
         return StackConfig(None, cluster)  # a state check must not update the foundation
     if topology.platform.stands_on == pulumi.get_stack():
-        run_blocking(_foundation_module().look_at(topology, foundation))
+        run_blocking(_foundation_module().check_cluster_fits(topology, foundation))
     return StackConfig(foundation, cluster)
 
 

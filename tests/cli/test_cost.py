@@ -85,7 +85,7 @@ def test_without_a_price_list_the_total_is_unknown(run: Run, checkout: Path) -> 
 class Rented:
     """A fake platform for rented bare metal."""
 
-    def place(self, topology: Topology) -> str:
+    def location(self, topology: Topology) -> str:
         return "cellar"
 
     def parts(self, topology: Topology) -> Iterator[Part]:

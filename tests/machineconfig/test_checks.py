@@ -307,8 +307,8 @@ def test_real_secret_value_is_checked_but_never_shown(tmp_path: Path) -> None:
         stack(), {"cp1": [resolve_patch_secrets(patch, {"ip": "192.168.1.77"}) for patch in patches]}
     )
     assert finding.message == "sets the address 192.168.1.77/24, but the stack file specifies 192.168.1.121"
-    redacted = str(redact_finding(finding, "is refused", patches))
-    assert redacted.startswith("patches/node/cp1/70-nic.yaml.j2:1 (cp1): is refused; give ip a value of the form")
+    redacted = str(redact_finding(finding, "is invalid", patches))
+    assert redacted.startswith("patches/node/cp1/70-nic.yaml.j2:1 (cp1): is invalid; set ip to a value in the format")
 
 
 def test_all_findings_are_reported_at_once(tmp_path: Path) -> None:

@@ -28,7 +28,7 @@ class FakeGateway:
         self.open_ports |= set(ports)
         return ""
 
-    async def shut(self, ports: Collection[PortForward]) -> int:
+    async def close(self, ports: Collection[PortForward]) -> int:
         self._fail("shut")
         closed, self.open_ports = self.open_ports & set(ports), self.open_ports - set(ports)
         return len(closed)

@@ -105,7 +105,7 @@ async def test_refused_connection_has_a_hint() -> None:
             TalosError, match=r"no connection to 127\.7\.0\.1:.*check that the machine is powered on"
         ) as caught:
             await machine.version()
-    assert caught.value.rejected
+    assert caught.value.refused
 
 
 async def test_client_reconnects_after_a_call_times_out() -> None:
