@@ -27,6 +27,7 @@ INTEGRATION = (
     # Whole stacks and labs.
     "tests/chaos/",
     "tests/simulator/simulation/test_lab.py",
+    "tests/pulumi_cli/test_language_host.py",
     "tests/e2e/",
     # These wait for a real etcd to elect leaders and change members.
     "tests/cli/test_reset_wipe.py",
@@ -34,6 +35,9 @@ INTEGRATION = (
     "tests/cli/test_status.py",
     "tests/simulator/machine/test_drain.py",
     "tests/simulator/machine/test_etcd.py",
+    "tests/simulator/machine/test_cluster.py",
+    "tests/clients/talos/test_etcd.py",
+    "tests/lifecycle/talos_upgrade/test_image_pulls.py",
     "tests/lifecycle/kubeadm_removal/test_run.py",
     "tests/lifecycle/node_removal/test_run.py",
     "tests/lifecycle/talos_upgrade/test_interrupted.py",
@@ -42,8 +46,11 @@ INTEGRATION = (
     "tests/lifecycle/talos_upgrade/test_failures.py",
     "tests/lifecycle/talos_upgrade/test_two_control_planes.py",
     "tests/lifecycle/talos_upgrade/test_run.py",
-    # Hundreds of generated cases.
+    # Many cases, each of which renders a stack.
     "tests/cli/test_diff_fuzz.py",
+    "tests/cli/test_diff_secrets.py",
+    "tests/migration/talos/test_projects.py",
+    "tests/migration/talos/test_round_trip.py",
     "tests/components/test_every_key.py",
     "tests/fuzz/",
     "tests/machineconfig/test_fuzz.py",

@@ -68,7 +68,9 @@ def install() -> None:
 
 def forward(name: str) -> None:
     """Replace the module that is being imported under an old name with an alias of its successor."""
-    sys.modules[name] = _Alias(name)
+    alias = _Alias(name)
+    alias.__spec__ = sys.modules[name].__spec__  # `importlib.util.find_spec` fails on a module without one
+    sys.modules[name] = alias
     if name != "components":  # a checkout still has that folder
         warn(name, MODULES[name])
 

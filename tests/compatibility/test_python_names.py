@@ -81,7 +81,7 @@ def test_pin_check_detects_breaking_changes(pin, problem):
 def test_old_and_new_module_names_share_their_classes():
     assert import_module("topology.loader").TopologyError is import_module("talos_stacks.topology").TopologyError
     assert import_module("components.cluster").Cluster is import_module("talos_stacks.components.cluster").Cluster
-    assert all(import_module(old).__name__ == old for old in MODULES)
+    assert all(import_module(old).__spec__.name == old for old in MODULES)
 
 
 @pytest.mark.parametrize("statement", ["import topology", "import talos_stacks, findings.text"])
