@@ -148,9 +148,16 @@ man: setup ## regenerate the man page after a change to a command's options
 screenshot: setup ## regenerate the screenshot of the rehearsal report in docs/; needs chromium
 	@SCREENSHOT=docs/rehearsal.png $(BIN)/python -m pytest -q tests/cli/html_report -k picture
 
+.PHONY: reference
+reference: setup ## regenerate the reference pages of the stack file, commands, checks and example stacks
+	@$(BIN)/python -m tools.docs
+
 .PHONY: draw
-draw: setup ## regenerate docs/topologies.md after a change to a stack file
-	@$(BIN)/talos-stacks draw --write
+draw: reference ## regenerate the diagrams of the example stacks; the same as `make reference`
+
+.PHONY: docs
+docs: setup ## build the manual as a searchable site in dist/site; a broken link is an error
+	@$(BIN)/mkdocs build --strict
 
 .PHONY: fuzz
 fuzz: setup ## test with new random topologies, patches and stack files: make fuzz FUZZ=20000

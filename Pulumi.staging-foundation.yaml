@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=docs/stack.schema.json
-# Shared infrastructure for Pulumi.staging.yaml and its applications (docs/how-to/scaleway.md). Omit any part, or set its id to use an existing one.
+# Shared infrastructure for Pulumi.staging.yaml and its applications (docs/how-to/scaleway.md#use-a-foundation). Omit any part, or set its id to use an existing one.
 config:
   talos-stacks:foundation:
     name: staging

@@ -16,7 +16,7 @@ as-variable:
 LAB := $(BIN)/talos-stacks-lab
 
 .PHONY: rehearse
-rehearse: as-variable setup ## create a stack on simulated machines: make rehearse STACK=homelab [SNAPSHOT=…: restore it from an etcd snapshot]
+rehearse: as-variable setup ## create a stack on simulated machines, optionally from an etcd snapshot: make rehearse STACK=homelab [SNAPSHOT=…]
 	@$(LAB) $(if $(SNAPSHOT),restore,up) "$(or $(STACK),lab)"$(if $(SNAPSHOT), "$(SNAPSHOT)")$(if $(IDENTITY), --identity "$(IDENTITY)")
 
 .PHONY: lab-shell

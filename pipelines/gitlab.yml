@@ -1,4 +1,4 @@
-# Use it with `include: { local: pipelines/gitlab.yml }`, and list your stacks in .stacks. pipelines/README.md describes
+# Use it with `include: { local: pipelines/gitlab.yml }`, and list your stacks in .stacks. docs/how-to/ci.md describes
 # the variables, and how to keep a merge request from changing the jobs that get them.
 stages: [validate, preview, plan, apply, drift]
 

@@ -1,4 +1,4 @@
-# A stack that the Pulumi Kubernetes Operator (2.x) updates whenever its branch changes. See pipelines/README.md.
+# A stack that the Pulumi Kubernetes Operator (2.x) updates whenever its branch changes. See docs/how-to/ci.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata: { name: talos-stacks, namespace: pulumi }

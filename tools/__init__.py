@@ -1,4 +1,4 @@
-"""Benchmarks and release scripts. They need a checkout and are not in the wheel."""
+"""Benchmarks, generators and release scripts. They need a checkout and are not in the wheel."""
 
 from pathlib import Path
 

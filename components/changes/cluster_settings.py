@@ -37,7 +37,10 @@ def check_subnets(change: StackChange) -> Iterator[Finding]:
 
 
 def check_name(change: StackChange) -> Iterator[Finding]:
-    """Warn of what a new cluster name changes on the platform. `config_impact` reports the machine config's field."""
+    """Warn about what a new cluster name changes on the platform.
+
+    `config_impact` reports the machine config's field.
+    """
     old, new = next((node.cluster_name for node in change.state.nodes.values()), ""), change.topology.name
     if change.platform.cluster_rename and old not in ("", new):
         message = f"is not the name that this cluster was created with ({old}): {change.platform.cluster_rename}"

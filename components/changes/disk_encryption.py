@@ -15,7 +15,10 @@ _MANUAL = "docs/how-to/secrets.md#encrypt-disks"
 
 
 def check_disk_keys(change: StackChange) -> Iterator[Finding]:
-    """Talos encrypts a partition when it creates it, and does not mount one that does not match the config."""
+    """Reject encryption settings that do not match a node's existing partitions.
+
+    Talos encrypts a partition when it creates it, and does not mount one that does not match the config.
+    """
     if change.topology.rollout.apply_mode == "staged":  # The user wipes the volume before the reboot.
         return
     for old, node in change.existing_nodes:

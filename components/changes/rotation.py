@@ -24,7 +24,7 @@ _FOLLOW_UP = {
 
 
 def check_counters(change: StackChange) -> Iterator[Finding]:
-    """Reject a counter that decreases, skips a number, or increases while the cluster is only partly created."""
+    """Reject a rotation counter that decreases, skips a number, or increases while the cluster is partly created."""
     state = change.state
     for kind, secret in KINDS.items():
         desired, current = _counter(change, kind), state.started_rotations.get(kind, 0)

@@ -50,10 +50,10 @@ Credentials and secrets come from the Pulumi state, which is decrypted in memory
 Without nodes, state or credentials, you can compare two Git revisions, or two directories written by
 `render`. The causing file is not named if either directory was rendered with --no-origins."""
 _EPILOG = """examples:
-  talos-stacks diff --stack lab                              all running nodes
+  talos-stacks diff --stack lab                              # all running nodes
   talos-stacks diff --stack lab --node lab-worker-01 --output json
-  talos-stacks diff --from out/before --to out/lab           two renderings
-  talos-stacks diff --from-rev main                          main against the working tree, all stacks
+  talos-stacks diff --from out/before --to out/lab           # two renderings
+  talos-stacks diff --from-rev main                          # main against the working tree, all stacks
   talos-stacks diff --stack lab --from-rev v1 --to-rev v2
 
 exit codes:

@@ -1,7 +1,7 @@
 """`talos-stacks draw`: draw a stack's topology."""
 
 import argparse
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from talos_stacks.cli.diagram import Diagram, build_diagram
@@ -22,8 +22,7 @@ _EPILOG = """examples:
   talos-stacks draw --write"""
 _PAGE_HEADER = """# Topologies
 
-The stacks of this repository, drawn from their stack files by `make draw`.
-"""
+The stacks of this project, drawn from their stack files by `talos-stacks draw --write`."""
 
 
 def add(parsers: Parsers) -> None:
@@ -43,7 +42,9 @@ def run(options: argparse.Namespace) -> int:
             raise CliError("--write draws all stacks; omit --stack")
         path = resolve_project(options) / DOCUMENT
         path.parent.mkdir(exist_ok=True)
-        path.write_text(render_page(selected_stacks(options)), encoding="utf-8")
+        path.write_text(
+            "\n\n".join([_PAGE_HEADER, *render_sections(selected_stacks(options))]) + "\n", encoding="utf-8"
+        )
         print_result(f"wrote {path}")
         return 0
     diagrams = [_load_diagram(stack) for stack in selected_stacks(options)]
@@ -55,13 +56,11 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def render_page(stacks: Sequence[StackFile]) -> str:
-    """Return the Markdown page with the diagrams of these stacks."""
-    parts = [_PAGE_HEADER]
+def render_sections(stacks: Iterable[StackFile]) -> Iterator[str]:
+    """Yield a Markdown section with the diagram and the table of each stack."""
     for stack in stacks:
         diagram = _load_diagram(stack)
-        parts.append(f"## {stack.name}\n\n```mermaid\n{diagram.mermaid()}```\n\n```text\n{diagram.text()}```\n")
-    return "\n".join(parts)
+        yield (f"## {stack.name}\n\n```mermaid\n{diagram.mermaid()}```\n\n```text\n{diagram.text()}```")
 
 
 def _load_diagram(stack: StackFile) -> Diagram:

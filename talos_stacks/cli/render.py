@@ -47,7 +47,7 @@ Secrets appear as placeholders, such as <certs.os.key> and <secret registryPassw
 reads the real values from the Pulumi state and the stack's config. Only you can then read the files,
 and <node>/secrets.json lists the paths of the secrets."""
 _EPILOG = """examples:
-  talos-stacks render                          all stacks, into out/<stack>
+  talos-stacks render                          # all stacks, into out/<stack>
   talos-stacks render --stack lab --out /tmp/a
   talos-stacks render --stack lab --node lab-worker-01 --output json"""
 

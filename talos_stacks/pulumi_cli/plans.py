@@ -1,9 +1,4 @@
-"""The ``plan`` and ``apply`` commands: save what an update will do, then do exactly that.
-
-Normally this is Pulumi's own update plan. Pulumi rejects such a plan for a state migration, for the import of the
-machine secrets and for a rotation. The file then lists the steps of a preview instead, and ``apply`` runs the update
-only if a new preview has the same steps and the stack's files are unchanged.
-"""
+"""The ``plan`` and ``apply`` commands: save what an update will do, then do exactly that."""
 
 import argparse
 import contextlib
@@ -19,6 +14,21 @@ from talos_stacks.pulumi_cli.migrations import pending_changes
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, parse_json
 
 _STEPS_KEY = "talosStacksSteps"
+_ABOUT = {
+    "plan": "Save what the next update will do. Normally this is Pulumi's own update plan. Pulumi rejects such a plan"
+    " for a state migration, for the import of the machine secrets and for a rotation. The file then lists the steps of"
+    " a preview instead.",
+    "apply": "Run exactly the update that `plan` saved, without asking for confirmation. If the file lists the steps of"
+    " a preview, the update runs only if a new preview has the same steps and the stack's files are unchanged.",
+}
+
+
+def parser(name: str) -> argparse.ArgumentParser:
+    """Build the argument parser of ``plan`` or ``apply``."""
+    command = argparse.ArgumentParser(prog=f"talos-stacks-pulumi {name}", description=_ABOUT[name])
+    command.add_argument("--stack", required=True, help="the stack to update")
+    command.add_argument("file", type=Path, help="the plan file that `plan` writes and `apply` reads")
+    return command
 
 
 def pulumi_arguments(executable: Path, arguments: Sequence[str]) -> list[str]:
@@ -26,10 +36,7 @@ def pulumi_arguments(executable: Path, arguments: Sequence[str]) -> list[str]:
 
     Raises PulumiError if a preview fails or differs from the plan.
     """
-    parser = argparse.ArgumentParser(prog=f"talos-stacks-pulumi {arguments[0]}", description=__doc__)
-    parser.add_argument("--stack", required=True, help="the stack to update")
-    parser.add_argument("file", type=Path, help="the plan file that `plan` writes and `apply` reads")
-    options = parser.parse_args(arguments[1:])
+    options = parser(arguments[0]).parse_args(arguments[1:])
     prepare = _plan if arguments[0] == "plan" else _apply
     return [
         *prepare(PulumiStack(executable, options.stack), options.file),

@@ -187,25 +187,30 @@ def _handle_orphan(stack: PulumiStack, resource: dict[str, Any]) -> str:
     )
 
 
-def main(executable: Path, arguments: Sequence[str]) -> int:
-    """Return 0 if the stack is ready for the next update, and 1 otherwise."""
-    parser = argparse.ArgumentParser(
+def parser(default_stack: str | None) -> argparse.ArgumentParser:
+    """Build the argument parser. Without a default, --stack is required."""
+    command = argparse.ArgumentParser(
         prog="talos-stacks-pulumi recover", description=_ABOUT, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument(
+    command.add_argument(
         "--stack",
-        default=os.environ.get("PULUMI_STACK"),
-        required="PULUMI_STACK" not in os.environ,
+        default=default_stack,
+        required=default_stack is None,
         help="the stack to recover (default: $PULUMI_STACK)",
     )
-    parser.add_argument("--force", action="store_true", help="assume that a lock holder on another host is dead")
-    parser.add_argument(
+    command.add_argument("--force", action="store_true", help="assume that a lock holder on another host is dead")
+    command.add_argument(
         "--restore",
         default="",
         metavar="TIME",
         help="restore the backup with this timestamp; `yes` restores the newest if the state is unreadable",
     )
-    options = parser.parse_args(arguments)
+    return command
+
+
+def main(executable: Path, arguments: Sequence[str]) -> int:
+    """Return 0 if the stack is ready for the next update, and 1 otherwise."""
+    options = parser(os.environ.get("PULUMI_STACK")).parse_args(arguments)
     stack = PulumiStack(executable, options.stack)
     try:
         actions = recover(stack, options.force, options.restore)

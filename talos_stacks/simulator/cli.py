@@ -87,7 +87,7 @@ def parser() -> argparse.ArgumentParser:
     fault.add_argument("--clear", action="store_true", help="clear the fault")
     power = add("power", _power, "power a machine on or off, or power-cycle it without a shutdown")
     power.add_argument("machine", help=_MACHINE_HELP)
-    power.add_argument("state", choices=["on", "off", "cycle"])
+    power.add_argument("state", choices=["on", "off", "cycle"], help="the power action")
     join = add("join", _join, "reinstall a kubeadm machine and rejoin it with kubeadm join")
     join.add_argument("machine", help=_MACHINE_HELP)
     return root

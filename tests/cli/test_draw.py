@@ -1,12 +1,14 @@
-"""Topology diagrams: their content, and that the committed ones are up to date."""
+"""Topology diagrams, and the page that `draw --write` makes of them."""
 
 import json
+import re
+import shutil
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from talos_stacks.cli import draw, schema
+from talos_stacks.cli import schema
 from talos_stacks.cli.diagram import MAX_BOXES, build_diagram
 from talos_stacks.cli.main import main
 from talos_stacks.cli.stackfile import read
@@ -18,9 +20,12 @@ from tests.topology.stacks import valid
 ROOT = Path(__file__).resolve().parents[2]
 
 
-def test_committed_diagrams_match_the_stack_files() -> None:
-    current = draw.render_page([file for name in stacks(ROOT) if (file := read(name, ROOT)).has_cluster])
-    assert (ROOT / draw.DOCUMENT).read_text() == current, "docs/topologies.md is outdated; run make draw"
+def test_write_puts_every_cluster_on_one_page(tmp_path: Path) -> None:
+    for name in ("Pulumi.yaml", "Pulumi.lab.yaml", "Pulumi.homelab.yaml", "Pulumi.staging-foundation.yaml"):
+        shutil.copy(ROOT / name, tmp_path)
+    assert main(["draw", "--project", str(tmp_path), "--write"]) == 0
+    page = (tmp_path / "docs/topologies.md").read_text()
+    assert re.findall(r"^## (.*)\n\n```mermaid\n", page, re.MULTILINE) == ["homelab", "lab"]
 
 
 def test_zone_shows_its_nodes_and_the_effect_of_losing_it() -> None:

@@ -109,8 +109,3 @@ def test_stack_option_rejects_repeated_and_empty_values(
 ) -> None:
     code, out, err = run(name, *arguments)
     assert (code, out) == (1, "") and "--stack" in err and err.count("\n") == 1
-
-
-def test_every_command_has_a_section_in_the_docs() -> None:
-    parts = {line.removeprefix("## ") for line in (ROOT / "docs/commands.md").read_text().splitlines()}
-    assert set(COMMANDS) <= parts

@@ -60,8 +60,8 @@ class Project:
         settings = self._settings
         if not settings.fake_plugin and not plugins.find():
             yield (
-                "REAL_PLUGIN: the Talos provider plugin is not installed; install it (docs/how-to/install.md),"
-                " or set REAL_PLUGIN=fake"
+                "REAL_PLUGIN: the Talos provider plugin is not installed; install it"
+                " (docs/how-to/install.md#provider-plugins), or set REAL_PLUGIN=fake"
             )
         if self._stack_file.exists():
             if (addresses := addresses_of(self.cluster())) != settings.addresses:

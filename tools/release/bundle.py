@@ -36,7 +36,7 @@ def populate(root: Path, wheels: Path) -> Iterator[str]:
         if program := find(name):
             _copy(program, root / "plugins" / f"resource-{name}-v{version}" / f"pulumi-resource-{name}")
         else:
-            yield f"plugin {name} {version}: install it on this machine first (docs/how-to/install.md)"
+            yield f"plugin {name} {version}: install it on this machine first (docs/how-to/install.md#provider-plugins)"
 
 
 def bundle(wheels: Path, archive: Path) -> Iterator[str]:

@@ -34,9 +34,9 @@ _EVIDENCE = r"""
   echo "synchronized: $(timedatectl show -p NTPSynchronized --value)"
   echo 'reaches:'
   for address in "$@"; do for port in 2379 2380 6443 10250; do
-    said=$(LC_ALL=C timeout 3 bash -c "</dev/tcp/$address/$port" 2>&1) && said=open
-    case $said in open) ;; *refused*) said=refused ;; *) said=blocked ;; esac
-    echo "  '$address:$port': $said"
+    state=$(LC_ALL=C timeout 3 bash -c "</dev/tcp/$address/$port" 2>&1) && state=open
+    case $state in open) ;; *refused*) state=refused ;; *) state=blocked ;; esac
+    echo "  '$address:$port': $state"
   done; done
   if [ -e /etc/kubernetes/pki/apiserver.crt ]; then
     echo 'certificate: |'
@@ -62,8 +62,10 @@ cluster and, with --token, the bootstrap token's Secret, valid for 30 days. Noth
 Clocks, open ports and etcd v2 data can only be checked on the machines. Save this script as evidence.sh,
 run it as root, and pass its output as input files:
 {_EVIDENCE}
-On each control plane, with an address in the Talos nodes' network:  bash evidence.sh 10.0.0.31 > cp-1.yaml
-On a Linux host in that network, with all kubeadm node addresses:  bash evidence.sh 10.0.0.11 10.0.0.21 > new.yaml
+On each control plane, with an address in the Talos nodes' network:
+  bash evidence.sh 10.0.0.31 > cp-1.yaml
+On a Linux host in that network, with all kubeadm node addresses:
+  bash evidence.sh 10.0.0.11 10.0.0.21 > new.yaml
 For etcd 3.5, the latest etcdutl 3.5 must be on PATH. It works on a copy of the data."""
 _EPILOG = """examples:
   talos-stacks kubeadm preflight --kubeconfig admin.conf evidence/

@@ -24,7 +24,7 @@ placeholders for secrets.
 
 Either all charts are written or none."""
 _EPILOG = """examples:
-  talos-stacks manifests update                    all stacks
+  talos-stacks manifests update                    # all stacks
   talos-stacks manifests update --stack staging"""
 
 

@@ -31,7 +31,11 @@ columns:
 
 Below the table are the expiry dates of the CAs and stored credentials, any findings, and the changes
 that `up` still has to make. With an os:reader or os:operator talosconfig, machine configs and Kubernetes
-are not checked, which does not affect the exit code.
+are not checked, which does not affect the exit code. In JSON, `endpointAnswers` is then null and `notes`
+has the reason.
+
+If etcd runs but no member has a leader, the summary reads "etcd has lost quorum" (`quorum` is false in
+JSON). A finding names the control planes to bring back, and the command to restore etcd if they are lost.
 
 For logs, use `talosctl -n ADDRESS logs SERVICE` or `talosctl -n ADDRESS dmesg --follow`."""
 _EPILOG = """examples:

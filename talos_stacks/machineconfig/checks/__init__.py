@@ -77,14 +77,14 @@ class Check(Generic[S]):
     @property
     def summary(self) -> str:
         """A one-sentence description of the check."""
-        return _summary(self.find)
+        return docstring_summary(self.find)
 
     def findings(self, target: S) -> Iterator[Finding]:
         """Run the check and tag each finding with the check id."""
         return (finding_with_markers(replace(finding, check=self.id)) for finding in self.find(target))
 
 
-def _summary(function: Callable[..., object]) -> str:
+def docstring_summary(function: Callable[..., object]) -> str:
     """Return the first paragraph of a function's docstring, on one line."""
     return " ".join((inspect.getdoc(function) or "").partition("\n\n")[0].split())
 
@@ -213,8 +213,8 @@ CHECKS: Mapping[str, str] = {
     _MERGE_FAILED: "Reject a patch that the Talos provider cannot merge into the machine config.",
     **{check.id: check.summary for check in FINAL_CHECKS},
     **{check.id: check.summary for check in STACK_CHECKS},
-    **{check: _summary(settings) for check, settings in SETTINGS.items()},
-    talosctl.ID: _summary(talosctl.check_with_talosctl),
+    **{check: docstring_summary(settings) for check, settings in SETTINGS.items()},
+    talosctl.ID: docstring_summary(talosctl.check_with_talosctl),
 }
 """The summary of every check, by id. These are the ids that a waiver can name."""
 

@@ -1,0 +1,74 @@
+# `make docs` builds the site. `.venv/bin/mkdocs serve` previews it.
+site_name: talos-stacks
+site_dir: dist/site
+use_directory_urls: false # so that links also work without a web server
+exclude_docs: |
+  /examples/
+  /talos-stacks.1
+not_in_nav: |
+  /explanation/decisions/0*.md
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: material
+  font: false # system fonts, instead of a request to Google
+  features: [content.code.copy, navigation.sections, navigation.footer, search.highlight]
+  palette:
+    - { media: "(prefers-color-scheme: light)", scheme: default }
+    - { media: "(prefers-color-scheme: dark)", scheme: slate }
+plugins: [search]
+markdown_extensions:
+  - sane_lists
+  - tables
+  - toc: { permalink: true }
+  - pymdownx.highlight:
+      extend_pygments_lang: [{ name: console, lang: bash }] # commands have no prompt
+  - pymdownx.superfences:
+      custom_fences:
+        - { name: mermaid, class: mermaid, format: !!python/name:pymdownx.superfences.fence_code_format "" }
+
+nav:
+  - Overview: index.md
+  - Tutorial:
+      - tutorial/first-cluster.md
+  - How-to guides:
+      - how-to/install.md
+      - how-to/update.md
+      - how-to/bare-metal.md
+      - how-to/proxmox.md
+      - how-to/openstack.md
+      - how-to/scaleway.md
+      - how-to/networking.md
+      - how-to/patches.md
+      - how-to/patch-recipes.md
+      - how-to/manifests.md
+      - how-to/nodes.md
+      - how-to/upgrade.md
+      - how-to/etcd.md
+      - how-to/secrets.md
+      - how-to/migrate-from-kubeadm.md
+      - how-to/import-talos-cluster.md
+      - how-to/ci.md
+      - how-to/library.md
+      - how-to/test-on-real-machines.md
+      - how-to/troubleshooting.md
+  - Reference:
+      - reference/stack-file.md
+      - reference/example-stacks.md
+      - reference/cli.md
+      - reference/checks.md
+      - reference/changes.md
+      - reference/templates.md
+      - reference/lab.md
+      - reference/versions.md
+      - reference/performance.md
+      - reference/glossary.md
+  - Explanation:
+      - explanation/architecture.md
+      - explanation/rollouts.md
+      - explanation/security.md
+      - explanation/decisions/index.md

@@ -1,0 +1,89 @@
+"""Every link between pages, and every citation of a page in code and messages, leads to a file and a heading."""
+
+import re
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.cli.draw import DOCUMENT
+from talos_stacks.cli.main import main
+from tests.checkout import ROOT
+from tests.docs.pages import PAGES, anchors, links, repository_files
+
+CITATION = re.compile(r"(?<![\w/])docs/[\w./-]+\.(?:md|json|png)(?:#[\w-]+)?")
+TEMPLATES = "talos_stacks/cli/new/project/"
+"""The links in these files are relative to a new project."""
+SHIPPED = ("components/", "patches/", "provider/", "talos_stacks/")
+OTHER_PATHS = ("talos_stacks/file_history.json", "tests/cli/test_update.py", "tests/docs/test_links.py")
+"""Files with paths of earlier releases or made-up paths."""
+NOT_PAGES = {DOCUMENT.as_posix()}
+"""`talos-stacks draw --write` creates this file."""
+RENDERED = ("patches/manifests/argocd/redis.yaml.j2", "docs/manifests.md")
+"""This outdated citation is rendered into machine configs, so correcting it would change running clusters."""
+
+
+@pytest.fixture(scope="module")
+def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("new") / "project"
+    assert main(["new", str(folder), "--empty"]) == 0
+    return folder
+
+
+def resolves(target: str, page: Path, root: Path) -> bool:
+    """Return whether a link on a page leads to a file below ``root``, and to a heading if it has an anchor."""
+    name, _, anchor = target.partition("#")
+    path = (page.parent / name).resolve() if name else page
+    return path.is_relative_to(root.resolve()) and path.exists() and (not anchor or anchor in anchors(path))
+
+
+def broken_links(root: Path, pages: Iterable[Path]) -> list[tuple[str, str]]:
+    return [
+        (page.relative_to(root).as_posix(), target)
+        for page in pages
+        for target in links(page)
+        if not resolves(target, page, root)
+    ]
+
+
+def citations(root: Path, names: Iterable[str]) -> Iterator[tuple[str, str]]:
+    for name in names:
+        if name not in OTHER_PATHS and not name.endswith((".zip", ".png")):
+            for citation in set(CITATION.findall((root / name).read_text(errors="replace"))) - NOT_PAGES:
+                yield name, citation
+
+
+def broken_citations(cited: Iterable[tuple[str, str]], root: Path) -> list[tuple[str, str]]:
+    return [(name, citation) for name, citation in cited if not resolves(citation, root / "README.md", root)]
+
+
+def test_links_in_the_repository_resolve():
+    assert broken_links(ROOT, (ROOT / page for page in PAGES if not page.startswith(TEMPLATES))) == []
+
+
+def test_links_in_a_new_project_resolve(project: Path):
+    pages = [project / "README.md", *project.glob("p*/README.md"), *project.glob("docs/**/*.md")]
+    assert project / "docs/tutorial/first-cluster.md" in pages
+    assert broken_links(project, pages) == []
+
+
+def test_citations_in_the_repository_resolve():
+    assert broken_citations(citations(ROOT, repository_files()), ROOT) == [RENDERED]
+
+
+def test_messages_cite_only_pages_that_a_project_has(project: Path):
+    cited = list(citations(ROOT, (name for name in repository_files() if name.startswith(SHIPPED))))
+    assert ("components/changes/node_changes.py", "docs/how-to/nodes.md#retire-a-node") in cited
+    assert broken_citations(cited, project) == [RENDERED]
+
+
+def test_missing_files_and_headings_are_detected(tmp_path: Path):
+    page = tmp_path / "docs/page.md"
+    page.parent.mkdir()
+    (tmp_path / "outside.md").touch()
+    page.write_text(
+        "# 1. The `a.b` key\n\n```console\n# comment\n[x](in-code.md)\n```\n\n`[x](in-code.md)` [x](https://example.net)\n"
+        "[x](#1-the-ab-key) [`x`](page.md#comment) ![x](gone.png) [x](../outside.md)\n\n[x]: gone.md\n"
+    )
+    targets = [target for _, target in broken_links(page.parent, [page])]
+    assert targets == ["page.md#comment", "gone.png", "../outside.md", "gone.md"]

@@ -1,0 +1,73 @@
+"""The reference of all checks and validation rules, from their tables and docstrings."""
+
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+from components.changes import analysis
+from talos_stacks.machineconfig.checks import CHECKS, PATCH_CHECKS, WARNING_CHECKS, docstring_summary
+from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
+from talos_stacks.migration.kubeadm import preflight
+from talos_stacks.topology import rules
+from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.platforms.scaleway.foundation import rules as foundation
+from tools.docs.formatting import prose, sentence, table
+
+_INTRODUCTION = """# Checks
+
+All findings are reported at once, before anything changes. Errors stop an update, and warnings do not.
+
+| What is checked | When | How to accept a finding |
+| --- | --- | --- |
+| [Patches](#patches), [machine configs](#machine-configs) and [applied keys](#applied-keys) | \
+`talos-stacks check` and every preview | [Waive](../how-to/patches.md#waive-a-finding) its ID under `waivers` |
+| [The stack file](#stack-file) | `talos-stacks check` and every preview | Cannot be waived |
+| [Changes to a deployed cluster](#changes) | Every preview | Cannot be waived |
+| [A kubeadm cluster](#kubeadm-preflight) | `talos-stacks kubeadm preflight`, and before the first node is migrated | \
+Waive its ID under `kubeadm.waivers`, or with `--waive` |"""
+
+
+def blocks() -> Iterator[str]:
+    """Yield the blocks of the page."""
+    yield _INTRODUCTION
+    yield from _machine_config_checks()
+    yield from _stack_file_rules()
+    yield "## Changes"
+    yield "These rules compare the stack file with the Pulumi state. See also [Effects of changes](changes.md)."
+    yield _summaries(rule.check for rule in analysis.RULES if rule.severity is not analysis.Severity.NOTE)
+    yield "## kubeadm preflight"
+    yield "These conditions must hold before you [migrate from kubeadm](../how-to/migrate-from-kubeadm.md)."
+    rows = ((f"`{name}`", sentence(check.description)) for name, check in preflight.CHECKS.items())
+    yield table(("ID", "Condition"), rows)
+
+
+def _machine_config_checks() -> Iterator[str]:
+    patch_ids = [check.id for check in (*PATCH_CHECKS, *WARNING_CHECKS)]
+    yield "## Patches"
+    yield "These checks read each node's rendered patches."
+    yield _check_table(patch_ids)
+    yield "## Machine configs"
+    yield "These checks read the final machine configs, after the patches are merged."
+    yield _check_table(name for name in CHECKS if name not in (*patch_ids, *SETTINGS))
+    yield "## Applied keys"
+    yield "These checks fail if a patch, or a disabled built-in patch, keeps a stack file key from taking effect."
+    yield _check_table(SETTINGS)
+
+
+def _stack_file_rules() -> Iterator[str]:
+    yield "## Stack file"
+    yield "Each value must have the [type of its key](stack-file.md). These rules then compare the values."
+    yield "### All platforms"
+    yield _summaries(rule.check for rule in rules.RULES)
+    for kind, platform in PLATFORMS.items():
+        yield f"### {kind}"
+        yield _summaries(rule.check for rule in platform.rules)
+    yield "### Foundation"
+    yield _summaries(rule.check for rule in foundation.RULES)
+
+
+def _check_table(ids: Iterable[str]) -> str:
+    return table(("ID", "Check"), ((f"`{name}`", prose(CHECKS[name])) for name in ids))
+
+
+def _summaries(functions: Iterable[Callable[..., Any]]) -> str:
+    return "\n".join(f"- {prose(docstring_summary(function))}" for function in functions)

@@ -1,0 +1,86 @@
+"""Convert the help of one argparse parser to Markdown."""
+
+import argparse
+import itertools
+import re
+import textwrap
+from collections.abc import Iterator
+
+from tools.docs.formatting import code_block, prose, sentence, table
+
+_LIST_ITEM = re.compile(r"^(?=- |\d\. )", re.MULTILINE)
+_UNBREAKABLE = "\N{NO-BREAK SPACE}"
+_OBVIOUS = ("help", "project")
+"""The options that many commands share, and that the page describes once."""
+
+
+def subcommands(parser: argparse.ArgumentParser) -> dict[str, tuple[str, argparse.ArgumentParser]]:
+    """Return the summary and the parser of each subcommand by name."""
+    return {
+        choice.dest: (choice.help or "", action.choices[choice.dest])
+        for action in parser._actions
+        if isinstance(action, argparse._SubParsersAction)
+        for choice in action._choices_actions
+    }
+
+
+def help_blocks(parser: argparse.ArgumentParser) -> Iterator[str]:
+    """Yield a command's synopsis, description, arguments, examples and exit codes."""
+    yield code_block("text", _synopsis(parser))
+    yield from _text_blocks(parser.description or "")
+    arguments = [action for action in parser._actions if action.help and action.dest not in _OBVIOUS]
+    if arguments:
+        yield table(("Argument", "Description"), ((f"`{_usage(item)}`", _describe(item)) for item in arguments))
+    for section in filter(None, (parser.epilog or "").split("\n\n")):
+        title, _, body = section.partition("\n")
+        if title == "examples:":
+            yield code_block("console", textwrap.dedent(body))
+        elif title == "exit codes:":
+            codes = re.findall(r"^  (\d)  (.*(?:\n   .*)*)", body, re.MULTILINE)
+            yield table(("Exit code", "Meaning"), ((code, sentence(meaning)) for code, meaning in codes))
+        else:
+            yield prose(section)
+
+
+def _synopsis(parser: argparse.ArgumentParser) -> str:
+    """Return the usage line. That of argparse depends on the terminal's width and the Python version."""
+    actions = sorted(parser._actions, key=lambda action: not action.option_strings)
+    words = [
+        (_usage(action) if _is_required(action) else f"[{_usage(action)}]").replace(" ", _UNBREAKABLE)
+        for action in actions
+        if action.dest != "help"
+    ]
+    line = " ".join([parser.prog, *words])
+    return textwrap.fill(line, 80, subsequent_indent="    ", break_on_hyphens=False).replace(_UNBREAKABLE, " ")
+
+
+def _is_required(action: argparse.Action) -> bool:
+    return action.required and action.nargs != argparse.ZERO_OR_MORE
+
+
+def _usage(action: argparse.Action) -> str:
+    value = "" if action.nargs == 0 else str(action.metavar or action.dest.upper())
+    if action.nargs in (argparse.ZERO_OR_MORE, argparse.ONE_OR_MORE, argparse.REMAINDER):
+        value += "..."
+    return f"{', '.join(action.option_strings)} {value}".strip()
+
+
+def _describe(action: argparse.Action) -> str:
+    text = sentence((action.help or "") % vars(action))
+    choices = [str(choice) for choice in action.choices or ()]
+    if all(choice in text for choice in choices):
+        return text
+    return f"{text} One of {', '.join(f'`{choice}`' for choice in choices)}."
+
+
+def _text_blocks(text: str) -> Iterator[str]:
+    """Convert a description. Indented lines are a list or preformatted text, and all others are prose."""
+    for paragraph in filter(None, re.split(r"\n\n+", text)):
+        for is_indented, lines in itertools.groupby(paragraph.splitlines(), lambda line: line.startswith(" ")):
+            block = textwrap.dedent("\n".join(lines))
+            if not is_indented:
+                yield prose(block) if block.endswith((".", ":")) else sentence(block)
+            elif _LIST_ITEM.match(block):
+                yield "\n".join(prose(item) for item in _LIST_ITEM.split(block) if item)
+            else:
+                yield code_block("text", block)

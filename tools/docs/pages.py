@@ -1,0 +1,21 @@
+"""The table of generated pages."""
+
+from collections.abc import Callable, Iterator, Mapping
+
+from tools import ROOT
+from tools.docs import checks, cli, example_stacks, stack_file
+
+FOLDER = ROOT / "docs/reference"
+PAGES: Mapping[str, Callable[[], Iterator[str]]] = {
+    "checks.md": checks.blocks,
+    "cli.md": cli.blocks,
+    "example-stacks.md": example_stacks.blocks,
+    "stack-file.md": stack_file.blocks,
+}
+"""By file name, the function that yields a page's Markdown blocks."""
+_NOTICE = "<!-- Generated from the talos-stacks source by `make reference`. Do not edit. -->"
+
+
+def page_text(name: str) -> str:
+    """Return the current content of a page."""
+    return "\n\n".join([*PAGES[name](), _NOTICE]) + "\n"

@@ -1,0 +1,167 @@
+"""The reference of all stack file keys, from the JSON schema."""
+
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.schema import stack_schema
+from tools.docs.formatting import link_to, prose, table
+
+Schema = dict[str, Any]
+
+_INTRODUCTION = """# Stack file
+
+`Pulumi.NAME.yaml` describes one stack. Its `config` has a [cluster](#cluster) under `talos-stacks:cluster`, a Scaleway
+[foundation](#foundation) under `talos-stacks:foundation`, or both. Other keys of `config` are
+[stack secrets](../how-to/secrets.md#use-a-secret-in-a-patch).
+
+`platform`, and some node keys, depend on the platform: {platforms}.
+
+In a heading, `[]` stands for a list entry and `NAME` for a name of your choice. A required key must be set only if its
+section is. A node can also get required keys [from its role or zone](../how-to/nodes.md#add-many-similar-nodes).
+[Checks](checks.md#stack-file) lists the rules between keys.
+
+For completion and validation in an editor, keep `# yaml-language-server: $schema=docs/stack.schema.json` as the first
+line of the file."""
+_MAPPING = "mapping"
+
+
+def blocks() -> Iterator[str]:
+    """Yield the blocks of the page."""
+    definitions = stack_schema()["$defs"]
+    nodes = {kind: _node_schema(definitions, kind) for kind in PLATFORMS}
+    shared = _shared_keys(list(nodes.values()))
+    first = next(iter(PLATFORMS))
+    cluster = definitions[first]
+    # The platforms' schemas differ only in `platform` and in the node model.
+    platform = definitions["cluster"]["properties"]["platform"]
+    definitions["Platform"] = {**platform, "description": "Each kind has more keys; see its section below."}
+    definitions["Node"] = {**nodes[first], "properties": shared, "description": "The node keys of all platforms."}
+    keys = cluster["properties"]
+    keys["platform"] = {**keys["platform"], "$ref": "Platform"}
+    keys["nodes"] = {**keys["nodes"], "items": {"$ref": "Node"}}
+
+    sections = _Sections(definitions)
+    yield _INTRODUCTION.format(platforms=", ".join(link_to(kind, kind) for kind in PLATFORMS))
+    yield "## Cluster"
+    yield from sections.blocks(cluster, "", "")
+    for kind, node in nodes.items():
+        yield f"## {kind}"
+        yield from sections.section(definitions[PLATFORMS[kind].settings.__name__], "platform", kind)
+        own_keys = {key: value for key, value in node["properties"].items() if key not in shared}
+        yield from sections.section({**node, "properties": own_keys}, "nodes[]", kind)
+    yield "## Foundation"
+    yield from sections.blocks(definitions["foundation"], "", "foundation")
+
+
+def _node_schema(definitions: Schema, kind: str) -> Schema:
+    """Return a node's schema with the keys that the node needs after role and zone defaults are applied."""
+    model = PLATFORMS[kind].node
+    return {**definitions[model.__name__], "required": model.model_json_schema()["required"]}
+
+
+def _shared_keys(schemas: list[Schema]) -> Schema:
+    first, *others = (schema["properties"] for schema in schemas)
+    return {key: value for key, value in first.items() if all(other.get(key) == value for other in others)}
+
+
+class _Sections:
+    """Writes a section for each mapping with fixed keys. If several keys share one, they all link to the first."""
+
+    def __init__(self, definitions: Mapping[str, Schema]) -> None:
+        self._definitions = definitions
+        self._headings: dict[str, str] = {}
+
+    def section(self, schema: Schema, path: str, scope: str) -> Iterator[str]:
+        """Yield the heading and the blocks for a path. ``scope`` is a platform, ``foundation`` or empty."""
+        yield f"### {_heading(path, scope)}"
+        yield from self.blocks(schema, path, scope)
+
+    def blocks(self, schema: Schema, path: str, scope: str) -> Iterator[str]:
+        """Yield a mapping's description and table of keys, followed by the sections of nested mappings."""
+        nested = {}
+        for key, value in schema["properties"].items():
+            for name, suffix in _references(value):
+                if name not in self._headings:
+                    nested[name] = f"{path}.{key}{suffix}".lstrip(".")
+                    self._headings[name] = _heading(nested[name], scope)
+        yield from map(prose, filter(None, schema.get("description", "").split("\n\n")))
+        required = (*schema.get("required", ()), *schema.get("oneOf", [{}])[0].get("required", ()))
+        rows = (
+            (f"`{key}`", self._type(value), "required" if key in required else _default(value), _describe(value))
+            for key, value in schema["properties"].items()
+        )
+        yield table(("Key", "Type", "Default", "Description"), rows)
+        for name, nested_path in nested.items():
+            yield from self.section(self._definitions[name], nested_path, scope)
+
+    def _type(self, schema: Schema) -> str:
+        if "$ref" in schema:
+            return link_to(self._headings[_name(schema)], _MAPPING)
+        if "type" not in schema and "anyOf" in schema:
+            return " or ".join(self._type(option) for option in schema["anyOf"] if option.get("type") != "null")
+        if "items" in schema:
+            return f"list of {self._type(schema['items'])}"
+        if "patternProperties" in schema:
+            (value,) = schema["patternProperties"].values()
+            return f"{self._type(value)} by name"
+        return _plain_type(schema)
+
+
+def _heading(path: str, scope: str) -> str:
+    return f"`{path}` ({scope})" if scope else f"`{path}`"
+
+
+def _name(reference: Schema) -> str:
+    return str(reference["$ref"]).rpartition("/")[2]
+
+
+def _references(schema: Schema, suffix: str = "") -> Iterator[tuple[str, str]]:
+    """Yield the name of each definition that a value uses, and the path from the value to it."""
+    if "$ref" in schema:
+        yield _name(schema), suffix
+    if "items" in schema:
+        yield from _references(schema["items"], f"{suffix}[]")
+    for value in schema.get("patternProperties", {}).values():
+        yield from _references(value, f"{suffix}.NAME")
+    for option in schema.get("anyOf", ()):
+        yield from _references(option, suffix)
+
+
+def _plain_type(schema: Schema) -> str:
+    if "type" not in schema:
+        names = ("boolean" if isinstance(value, bool) else "string" for value in schema["enum"])
+        return " or ".join(dict.fromkeys(names))
+    if "maximum" in schema:
+        return f"{schema['type']}, {schema['minimum']} to {schema['maximum']}"
+    if "minimum" in schema:
+        return f"{schema['type']}, at least {schema['minimum']}"
+    return _MAPPING if schema["type"] == "object" else str(schema["type"])
+
+
+def _default(schema: Schema) -> str:
+    """Return the default, unless it is empty, or a mapping whose keys have their own defaults."""
+    default = schema.get("default")
+    return "" if default is None or default == [] or isinstance(default, dict) else _code(default)
+
+
+def _describe(schema: Schema) -> str:
+    text = prose(schema["description"])
+    if "const" in schema:
+        return f"{text} Must be {_code(schema['const'])}."
+    if values := list(_enum_values(schema)):
+        return f"{text} Values: {', '.join(map(_code, values))}."
+    if "examples" in schema and not _default(schema):
+        return f"{text} Example: {_code(schema['examples'][0])}."
+    return text
+
+
+def _enum_values(schema: Schema) -> Iterator[Any]:
+    yield from schema.get("enum", ())
+    for option in schema.get("anyOf", ()):
+        yield from _enum_values(option)
+
+
+def _code(value: Any) -> str:
+    return f"`{value if isinstance(value, str) else json.dumps(value)}`"
