@@ -108,7 +108,9 @@ class Project:
         self._stack_file.write_text(yaml.safe_dump(document, sort_keys=False))
 
     def patch_file(self, path: str) -> Path:
-        return self.root / "patches" / path
+        file = self.root / "patches" / path
+        file.parent.mkdir(parents=True, exist_ok=True)
+        return file
 
     async def up(self, *arguments: str, check: bool = True) -> Result:
         return await self.pulumi("up", "--yes", "--skip-preview", *arguments, check=check)
