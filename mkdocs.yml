@@ -17,9 +17,6 @@ theme:
   name: material
   font: false # system fonts, instead of a request to Google
   features: [content.code.copy, navigation.sections, navigation.footer, search.highlight]
-  palette:
-    - { media: "(prefers-color-scheme: light)", scheme: default }
-    - { media: "(prefers-color-scheme: dark)", scheme: slate }
 plugins: [search]
 markdown_extensions:
   - sane_lists

@@ -65,11 +65,14 @@ class Diagram:
         control_planes = [
             box.split("[", 1)[0] for zone_boxes in boxes for box in zone_boxes if box.endswith(":::controlplane")
         ]
-        lines = ["flowchart TB", *_endpoint_lines(self.api, control_planes)]
+        lines = ["flowchart LR", *_endpoint_lines(self.api, control_planes)]
         for number, (zone, zone_boxes) in enumerate(zip(self.zones, boxes, strict=True)):
-            remaining = [f"without it, {loss.left} of {loss.total} {voters} remain" for voters, loss in zone.losses]
-            label = _label(zone.name or self.topology.name, ", ".join(zone.networks), *remaining)
-            lines += [f"    subgraph zone{number}[{label}]", *(f"        {box}" for box in zone_boxes), "    end"]
+            # Mermaid hides all but the first line of a subgraph's title behind its boxes.
+            label = _label(", ".join([zone.name or self.topology.name, *zone.networks]))
+            lines += [f"    subgraph zone{number}[{label}]", *(f"        {box}" for box in zone_boxes)]
+            if remaining := [f"{loss.left} of {loss.total} {voters} remain" for voters, loss in zone.losses]:
+                lines.append(f"        loss{number}>{_label('without this zone:', *remaining)}]")
+            lines.append("    end")
         return "\n".join([*lines, *(f"    {style}" for style in _STYLES)]) + "\n"
 
     def text(self) -> str:

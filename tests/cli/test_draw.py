@@ -31,9 +31,10 @@ def test_write_puts_every_cluster_on_one_page(tmp_path: Path) -> None:
 def test_zone_shows_its_nodes_and_the_effect_of_losing_it() -> None:
     diagram = build_diagram(load(valid("three-sites")))
     lines = diagram.mermaid().splitlines()
-    zone = lines.index('    subgraph zone2["dc3<br/>without it, 2 of 3 control planes remain"]')
+    zone = lines.index('    subgraph zone2["dc3"]')
     assert lines[zone + 1].strip() == 'controlplane2x0["dc3-cp-01<br/>10.3.0.11"]:::controlplane'
-    assert lines[zone + 2] == "    end"
+    assert lines[zone + 2].strip() == 'loss2>"without this zone:<br/>2 of 3 control planes remain"]'
+    assert lines[zone + 3] == "    end"
     assert "dc3 has 1 of 3 control planes; losing it leaves 2, and quorum needs 2" in diagram.text()
 
 
