@@ -66,7 +66,8 @@ def _resolve_commit(project: Path, revision: str) -> str:
             .strip()
         )
     except CliError:
-        raise CliError(f"{revision} is not a revision of {project}") from None
+        hint = "use a commit, branch or tag of the project's Git repository"
+        raise CliError(f"{revision} is not a revision of {project}; {hint}") from None
 
 
 def _git(project: Path, *arguments: str) -> bytes:

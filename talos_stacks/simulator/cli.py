@@ -187,7 +187,7 @@ def _status(options: argparse.Namespace) -> int:
         elif reason := lifecycle.crash_reason(run):
             errors.append(f"{run} crashed: {reason}; clean up with `make lab-down STACK={run.stack}`")
     if not running and not errors:
-        _print("no lab is running; start one with `make lab`")
+        _print("no lab is running; start one with `make rehearse STACK=NAME`")
     for error in errors:
         _print(error)
     failed = bool(errors)

@@ -36,7 +36,8 @@ def call(request: str, *, at: Path | str | None = None, **arguments: Any) -> Any
                 line = reader.readline()
     except OSError as error:
         reason = error.strerror or error
-        raise ControlError(f"cannot connect to a lab at {path} ({reason}); start one with `make lab`") from error
+        hint = "start one with `make rehearse STACK=NAME`"
+        raise ControlError(f"cannot connect to a lab at {path} ({reason}); {hint}") from error
     if not line:
         raise ControlError(f"the lab stopped during the {request} request")
     response = json.loads(line)

@@ -92,7 +92,8 @@ def _create(run: Run, stack: StackFile, log: Log, snapshot: str) -> None:
     if stack.kubeadm:
         _prepare_migration(run, stack, log)
     where = "in an isolated network namespace" if isolated else "on loopback addresses"
-    log(f"==> {run} is running {where}, with {plural(len(stack.hardware()), 'machine')}")
+    machines = len(stack.hardware())
+    log(f"==> {run} is running {where}" + (f", with {plural(machines, 'machine')}" if machines else ""))
 
 
 def _prepare_migration(run: Run, stack: StackFile, log: Log) -> None:

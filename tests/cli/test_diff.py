@@ -176,6 +176,7 @@ class TestRevisions:
     def test_invalid_revision_is_rejected(self, revision: str, run: Run, repository: Path) -> None:
         code, out, err = run("diff", f"--from-rev={revision}")
         assert (code, out) == (1, "") and "is not a revision" in err
+        assert err.endswith("; use a commit, branch or tag of the project's Git repository\n")
 
     def test_stack_errors_name_their_revision(self, run: Run, repository: Path) -> None:
         (repository / "patches/all/70-own.yaml.j2").write_text("a: {{ node.ip6 }}\n")

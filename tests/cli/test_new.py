@@ -14,6 +14,7 @@ import pytest
 import yaml
 
 from talos_stacks.cli.new.files import project_files
+from talos_stacks.cli.new.questions import prompt
 from tests.cli.conftest import ROOT, Run
 from tests.pipelines.gitlab import commit, git
 
@@ -233,3 +234,10 @@ def test_interactive_user_can_correct_an_invalid_stack(tmp_path: Path) -> None:
         "interface": "eth0",
         "nameservers": ["10.0.0.1"],
     }
+
+
+def test_prompt_explains_why_it_repeats(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    monkeypatch.setattr(sys, "stdin", io.StringIO("\n10.20.0.11\n"))
+    skipped = {"platform.kind", "name", "workers", "network.nodes"}
+    assert prompt({}, skipped) == {"controlplanes": "10.20.0.11"}
+    assert capsys.readouterr().err.count("  a value is required\n") == 1

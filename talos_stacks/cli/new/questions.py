@@ -164,10 +164,10 @@ def _read_answer(question: Question, default: str) -> str:
         if not line:
             raise KeyboardInterrupt
         answer = line.strip() or default
-        if error := question.validate(answer) if answer else "":
-            sys.stderr.write(f"  {error}\n")
-        elif answer:
+        error = question.validate(answer) if answer else "a value is required"
+        if not error:
             return answer
+        sys.stderr.write(f"  {error}\n")
 
 
 def _default(question: Question, answers: Answers) -> str:

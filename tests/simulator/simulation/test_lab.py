@@ -148,6 +148,17 @@ def test_ports_in_use_are_reported_before_anything_starts(lab: Lab) -> None:
     assert not lab.run().folder.exists()
 
 
+def test_status_without_labs_names_a_target_that_projects_have(lab: Lab) -> None:
+    assert lab("status").stdout == "no lab is running; start one with `make rehearse STACK=NAME`\n"
+
+
+@needs_namespaces
+def test_start_counts_machines_only_on_bare_metal(lab: Lab) -> None:
+    assert "in an isolated network namespace, with 2 machines\n" in lab("start", "trial").stdout
+    (lab.project / "Pulumi.other.yaml").write_text((ROOT / "Pulumi.homelab.yaml").read_text())
+    assert "is running in an isolated network namespace\n" in lab("start", "other").stdout
+
+
 def test_unsupported_platform_is_rejected(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(STACK.replace("bare-metal", "vsphere"))
     result = lab("up", "trial")
@@ -382,7 +393,7 @@ def test_unset_secret_is_generated_with_a_warning(lab: Lab) -> None:
 
 
 def test_control_client_explains_a_missing_simulator(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(control.ControlError, match=r"cannot connect to a lab at .*; start one with `make lab`"):
+    with pytest.raises(control.ControlError, match=r"cannot connect to a lab at .*; start one with `make rehearse "):
         control.list_machines(at=tmp_path / "none.sock")
     monkeypatch.delenv(control.SOCKET_VARIABLE, raising=False)
     with pytest.raises(control.ControlError, match="LAB_SOCKET is not set; run this command inside a lab"):
