@@ -31,6 +31,7 @@ def lab(tmp_path_factory):
     folder = tmp_path_factory.mktemp("plans")
     rehearsal = Rehearsal(folder)
     shutil.copytree(CHECKOUT / "pipelines", rehearsal.project / "pipelines")
+    (rehearsal.project / "talos_stacks").symlink_to(CHECKOUT / "talos_stacks")
     (rehearsal.project / ".venv").symlink_to(sys.prefix)
     project = yaml.safe_load((rehearsal.project / "Pulumi.yaml").read_text())
     project["runtime"]["options"]["virtualenv"] = str(without_the_checkout(folder / "venv"))

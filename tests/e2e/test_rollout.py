@@ -46,7 +46,8 @@ def control_plane_order(entries: list[Json]) -> list[str]:
         if machine not in CONTROL_PLANES:
             continue
         if entry["event"] == "configuration":
-            assert not down, f"{machine} was changed while {down} was down"
+            # The apply after a reboot can come before the node's own etcd is back.
+            assert not down - {machine}, f"{machine} was changed while {down} was down"
             order += [machine] if machine not in order else []
         elif entry["event"] == "etcd-down":
             down.add(machine)

@@ -60,7 +60,7 @@ def _attempt(raw: Any, root: Path) -> bool:
         uses_secret = any(patch.is_secret for patch in patches)
         try:
             text = generate_configuration(generate_args(topology, node, patches, secrets))
-            _, node_warnings = validate_config(text)
+            _, node_warnings = validate_config(text, str(topology.talos_of(node)))
         except (MachineryError, ConfigRejectedError) as error:
             # A secret's value is unknown during preview, so only errors about that value may appear this late.
             if uses_secret and all(_is_about_the_secret(problem, patches) for problem in _problems(error)):

@@ -223,8 +223,8 @@ async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab
 
 async def apply(client: Client, manifest: dict[str, Any]) -> Outcome:
     """Apply one object, as the provider does."""
-    applying = Applier(client, inventoried=True)
-    return await applying.run(await applying.manifest({"99-own": [manifest]}))
+    applier = Applier(client, inventoried=True)
+    return await applier.run(await applier.resolve({"99-own": [manifest]}))
 
 
 def config_map(**data: str) -> dict[str, Any]:

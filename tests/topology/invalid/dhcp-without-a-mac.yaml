@@ -1,7 +1,7 @@
 # network.nodes[1]: fd00:1::/64 is IPv6, but only IPv4 is supported for nodes on proxmox; remove it
 # nodes[0].address: fd00:1::121 is IPv6, but only IPv4 is supported for nodes on proxmox; remove it
 # nodes[1].address: fd00:1::131 is IPv6, but only IPv4 is supported for nodes on proxmox; remove it
-# platform.dhcp: true requires a mac on every node, and it is missing on cp-01; set each node's mac to the one in its DHCP reservation
+# platform.dhcp: true requires a mac on every node, but none is set on cp-01; set each node's mac to the one in its DHCP reservation
 config:
   talos-stacks:cluster:
     name: demo

@@ -43,7 +43,7 @@ def check_dhcp_macs(topology: Topology) -> Iterator[Finding]:
     """Require a MAC address with DHCP, so that the reservation also matches a replacement VM."""
     missing = [node.name for _, node in _nodes(topology) if node.mac is None]
     if topology.platform.leases and missing:
-        message = f"requires a mac on every node, and it is missing on {join_names(missing)}"
+        message = f"requires a mac on every node, but none is set on {join_names(missing)}"
         hint = "set each node's mac to the one in its DHCP reservation"
         yield Finding.at(("platform", "dhcp"), True, message, hint)
 
