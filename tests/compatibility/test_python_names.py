@@ -10,6 +10,7 @@ import pytest
 
 from talos_stacks.deprecated import renamed
 from talos_stacks.deprecated.names import MODULES
+from tests.compatibility.library_names import library_names
 from tests.compatibility.pins import pinned
 
 pytestmark = pytest.mark.filterwarnings("ignore:.* is deprecated; use:DeprecationWarning")
@@ -29,7 +30,8 @@ def problem_with(pin):
     if not parenthesis:
         return None
     function = target.__init__ if inspect.isclass(target) else target
-    function = getattr(function, "legacy_init", function)
+    if not parameters.startswith("name,"):
+        function = getattr(function, "legacy_init", function)
     takes_self = inspect.isclass(target) or (member and inspect.isfunction(inspect.getattr_static(owner, member)))
     takes_self = takes_self or (
         member and inspect.isfunction(target) and "self" in inspect.signature(target).parameters
@@ -62,6 +64,10 @@ def python(*arguments, cwd):
 
 def test_pinned_names_exist_and_accept_their_arguments():
     assert {pin: problem for pin in sorted(pinned("python_names")) if (problem := problem_with(pin))} == {}
+
+
+def test_new_library_names_are_pinned():
+    assert set(library_names()) - pinned("python_names") == set(), "run `make golden`"
 
 
 @pytest.mark.parametrize(
