@@ -75,7 +75,7 @@ def test_new_project_is_valid_and_prints_next_steps(platform: str, tmp_path: Pat
         "mine-worker-01",
     ]
     assert os.access(project / "provider/pulumi-resource-talos-lifecycle", os.X_OK)
-    assert [path.name for path in (project / "patches").iterdir()] == ["README.md"]
+    assert {path.name for path in (project / "patches").rglob("*")} == {"README.md", "all", "controlplane", "worker"}
 
 
 def test_project_file_matches_the_checkout(run: Run, tmp_path: Path) -> None:
@@ -96,7 +96,6 @@ def test_project_without_patches_folder_supports_every_offline_command(run: Run,
     _, out, _ = run("explain", "mine-worker-01", "HostnameConfig:hostname", "--project", "mine")
     assert "patches/all/10-hostname.yaml.j2:6 (built in)" in out
     assert run("diff", "--from-rev", "HEAD", "--project", "mine")[0] == 0
-    (project / "patches/all").mkdir(parents=True)
     (project / "patches/all/31-kubeprism.yaml").write_text("machine: {features: {kubePrism: {port: 7446}}}\n")
     code, out, _ = run("diff", "--from-rev", "HEAD", "--project", "mine")
     assert code == 2 and "machine.features.kubePrism.port: 7445 -> 7446" in out
@@ -137,7 +136,6 @@ def test_requirement_points_to_the_install_source(
 
 def test_adding_a_stack_changes_no_other_file(run: Run, tmp_path: Path) -> None:
     run("new", "mine", *arguments("bare-metal"))
-    (tmp_path / "mine/patches/all").mkdir()
     (tmp_path / "mine/patches/all/70-mine.yaml").write_text("machine: {sysctls: {vm.swappiness: '1'}}\n")
     (tmp_path / "mine/README.md").write_text("ours\n")
     overrides = {"name": "second", "controlplanes": "10.30.0.111", "workers": "none", "network.vip": "10.30.0.5"}

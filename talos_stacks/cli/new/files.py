@@ -61,6 +61,8 @@ def write_project(folder: Path) -> None:
         path.write_bytes(content)
         if name in EXECUTABLES:
             path.chmod(0o755)
+    for layer in ("all", "controlplane", "worker"):  # scripts write their patches there without creating the folder
+        (folder / "patches" / layer).mkdir(exist_ok=True)
 
 
 def stack_file(cluster: Mapping[str, Any]) -> str:
