@@ -96,6 +96,7 @@ def test_project_without_patches_folder_supports_every_offline_command(run: Run,
     _, out, _ = run("explain", "mine-worker-01", "HostnameConfig:hostname", "--project", "mine")
     assert "patches/all/10-hostname.yaml.j2:6 (built in)" in out
     assert run("diff", "--from-rev", "HEAD", "--project", "mine")[0] == 0
+    (project / "patches/all").mkdir(parents=True)
     (project / "patches/all/31-kubeprism.yaml").write_text("machine: {features: {kubePrism: {port: 7446}}}\n")
     code, out, _ = run("diff", "--from-rev", "HEAD", "--project", "mine")
     assert code == 2 and "machine.features.kubePrism.port: 7445 -> 7446" in out
