@@ -56,7 +56,7 @@ def _map_to_file(expanded: NodeList, findings: Iterable[Finding]) -> tuple[Findi
         elif mapped not in reported:
             repeats[key] += 1
     return tuple(
-        replace(finding, message=f"{finding.message} (likewise for {repeats[key]} more in this range)")
+        replace(finding, message=f"{finding.message} (also for {repeats[key]} more in this range)")
         if repeats[key]
         else finding
         for finding, key in reported.items()

@@ -1,4 +1,4 @@
-# nodes[1].address: 192.168.2.0 (worker-127) is outside the node network 192.168.1.0/24 (likewise for 73 more in this range); fix the address, or add its network to network.nodes
+# nodes[1].address: 192.168.2.0 (worker-127) is outside the node network 192.168.1.0/24 (also for 73 more in this range); fix the address, or add its network to network.nodes
 # nodes[1].address: 192.168.1.255 (worker-126) is the network or broadcast address of 192.168.1.0/24; use a host address
 config:
   talos-stacks:cluster:
