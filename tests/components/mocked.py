@@ -72,7 +72,7 @@ def _run_stack(
 ) -> "Mocks":
     present = {key: part for key, part in parts.items() if part is not None}
     return run_program(
-        _assemble,
+        standard_program,
         config={f"talos-stacks:{key}": part for key, part in present.items()},
         secrets={f"talos-stacks:{key}": value for key, value in (secrets or {}).items()},
         outputs=outputs,
@@ -90,6 +90,7 @@ def run_program(
     project: str = "talos-stacks",
     stack: str = "lab",
     preview: bool = False,
+    engine: Callable[["Mocks"], "RecordingMonitor"] | None = None,
 ) -> "Mocks":
     """Run any program. The keys of ``config`` and ``secrets`` include their namespace."""
     monitor = Mocks(outputs)
@@ -98,7 +99,7 @@ def run_program(
 
     async def run() -> None:
         pulumi.runtime.set_mocks(
-            monitor, project=project, stack=stack, preview=preview, monitor=_RecordingMonitor(monitor)
+            monitor, project=project, stack=stack, preview=preview, monitor=(engine or RecordingMonitor)(monitor)
         )
         features = (f"RESOURCE_MONITOR_FEATURE_{feature}" for feature in _FEATURES)
         settings.SETTINGS.monitor_features |= {getattr(resource_pb2, name) for name in features}
@@ -119,7 +120,7 @@ def run_program(
     return monitor
 
 
-async def _assemble() -> None:
+async def standard_program() -> None:
     outputs = await assemble(pulumi.Config())
     await pulumi.Output.all(*outputs.values()).future()
 
@@ -153,7 +154,7 @@ class Mocks(mocks.Mocks):
         return {"machineConfiguration": "machine: {}", "talosConfig": "context: mocked"}, []
 
 
-class _RecordingMonitor(mocks.MockMonitor):
+class RecordingMonitor(mocks.MockMonitor):
     """Records the registration requests, because Pulumi's mocks drop the resource options."""
 
     def RegisterResource(self, request: Request) -> Any:  # noqa: N802 - the gRPC method name

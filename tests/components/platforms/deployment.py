@@ -1,0 +1,79 @@
+"""Deploy the standard program to a fake platform, with a state that lasts from one update to the next."""
+
+import copy
+import shutil
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+from pulumi.runtime._callbacks import _CallbackServicer
+
+from components.state.previous import PreviousState
+from talos_stacks.pulumi_state import resource_kind, resource_name
+from tests.components.mocked import run_program, standard_program
+from tests.components.platforms.engine import Engine, Resource, Step
+from tests.components.platforms.plugin import LocalPlugin
+from tests.components.platforms.sites import SECRETS, Site
+
+
+class Deployment:
+    """One stack on a site. The program sees its machines and disks in the state, but no configured node.
+
+    The program and its hooks raise ``pulumi.RunError``, and a provider raises ``StepError``.
+    """
+
+    def __init__(self, site: Site, name: str = "small") -> None:
+        self.site, self.name = site, name
+        self.state: dict[str, Resource] = {}
+        self.plugin = LocalPlugin(site.provider())
+
+    def copy(self, folder: Path) -> "Deployment":
+        """Return an independent copy of the stack and its site, which is cheaper than another first update."""
+        site = Site(self.site.kind, folder, *self.site.clusters)
+        shutil.copy(self.site.path, site.path)
+        site.buckets.names |= self.site.buckets.names
+        other = Deployment(site, self.name)
+        other.state = copy.deepcopy(self.state)
+        return other
+
+    def up(self, cluster: Any) -> list[Step]:
+        """Run an update without a preview, and return its steps."""
+        return self._run(cluster, self.state, preview=False)
+
+    def preview(self, cluster: Any) -> list[Step]:
+        """Return the steps that an update would take."""
+        return self._run(cluster, dict(self.state), preview=True)
+
+    def refresh(self) -> None:
+        """Update the state from the site."""
+        self._configured_engine().refresh()
+
+    def destroy(self) -> None:
+        """Delete all resources."""
+        self._configured_engine().delete_obsolete()
+
+    def resource(self, kind: str, name: str) -> Resource:
+        """Return a resource in the state by its kind, such as ``Server``, and its name."""
+        return next(item for item in self.state.values() if (resource_kind(item), resource_name(item)) == (kind, name))
+
+    def _configured_engine(self) -> Engine:
+        engine = Engine(self.site, self.plugin, self.state, preview=False)
+        engine.configure_from_state()
+        return engine
+
+    def _run(self, cluster: Any, state: dict[str, Resource], *, preview: bool) -> list[Step]:
+        engine = Engine(self.site, self.plugin, state, preview=preview)
+        with (
+            patch.object(PreviousState, "resources", list(self.state.values())),
+            patch.object(_CallbackServicer, "register_resource_hook", lambda _, hook: engine.add_hook(hook)),
+        ):
+            run_program(
+                standard_program,
+                config={"talos-stacks:cluster": cluster},
+                secrets={f"talos-stacks:{key}": value for key, value in SECRETS.items()},
+                stack=self.name,
+                preview=preview,
+                engine=engine.monitor,
+            )
+        engine.delete_obsolete()
+        return engine.steps

@@ -1,0 +1,242 @@
+"""The part of Pulumi's engine that plans and runs the steps of a platform's resources.
+
+It follows pkg/resource/deploy/step_generator.go of Pulumi 3.274.1. All other resources stay mocked, so no Talos node is
+contacted. Only the hooks of the platform's own components run, and ``protect`` is not enforced.
+"""
+
+import asyncio
+import contextlib
+import copy
+import inspect
+import re
+import threading
+from typing import Any, NamedTuple
+
+import pulumi
+from pulumi.runtime import rpc
+from pulumi.runtime.proto import provider_pb2 as proto
+from pulumi.runtime.proto import resource_pb2
+
+from talos_stacks.pulumi_state import resource_kind, resource_name
+from talos_stacks.simulator.fake_providers.values import UNKNOWN, decode, encode
+from tests.components.mocked import Mocks, RecordingMonitor, Request
+from tests.components.platforms.plugin import LocalPlugin, StepError
+from tests.components.platforms.sites import Site
+
+Resource = dict[str, Any]
+"""A resource in the format of Pulumi's state."""
+
+
+class Step(NamedTuple):
+    """A change to a platform resource. ``operation`` is create, import, update, replace or delete."""
+
+    operation: str
+    kind: str
+    name: str
+
+
+class Engine:
+    """One preview or update. ``state`` is changed in place, step by step, so it is valid after a failure too."""
+
+    def __init__(self, site: Site, plugin: LocalPlugin, state: dict[str, Resource], *, preview: bool) -> None:
+        self.steps: list[Step] = []
+        self._plugin, self._state, self._is_preview = plugin, state, preview
+        self._hook_modules = (f"components.nodes.{site.kind}", "components.nodes.imports")
+        self._hooks: dict[str, tuple[pulumi.ResourceHook, asyncio.AbstractEventLoop]] = {}
+        self._obsolete = dict(state)
+        """The resources to delete at the end: those that were replaced, or not registered."""
+        self._replaced: set[str] = set()
+        self._lock = threading.Lock()
+
+    def add_hook(self, hook: pulumi.ResourceHook) -> None:
+        """Keep a hook if the platform defines it."""
+        if getattr(hook.callback, "func", hook.callback).__module__.startswith(self._hook_modules):
+            self._hooks[hook.name] = hook, asyncio.get_running_loop()
+
+    def monitor(self, mocks: Mocks) -> RecordingMonitor:
+        """Return the resource monitor that passes the program's registrations to this engine."""
+        engine = self
+
+        class Monitor(RecordingMonitor):
+            def RegisterResource(self, request: Request) -> Any:  # noqa: N802 - the gRPC method name
+                response = super().RegisterResource(request)
+                with engine._lock:
+                    return engine._register(request, response)
+
+        return Monitor(mocks)
+
+    def configure_from_state(self) -> None:
+        """Configure the provider for an operation that does not run the program."""
+        for resource in self._state.values():
+            self._configure_if_provider(resource)
+
+    def delete_obsolete(self) -> None:
+        """Delete what the program no longer registers, dependents first."""
+        for urn, resource in reversed(self._obsolete.items()):
+            if self._is_platform_resource(resource):
+                self._delete(resource)
+                self.steps += [] if urn in self._replaced else [_step("delete", resource)]
+            if self._state.get(urn) is resource:
+                del self._state[urn]
+
+    def refresh(self) -> None:
+        """Read every platform resource."""
+        for urn, old in list(self._state.items()):
+            if self._is_platform_resource(old):
+                old_values = {"properties": encode(old["outputs"]), "inputs": encode(old["inputs"])}
+                read = self._plugin.call("Read", proto.ReadRequest(id=old["id"], urn=urn, **old_values))
+                old.pop("initErrors", None)
+                old |= {"inputs": decode(read.inputs), "outputs": decode(read.properties)}
+                if not read.id:
+                    del self._state[urn]
+
+    def _is_platform_resource(self, resource: Resource) -> bool:
+        return bool(resource["type"].startswith(f"{self._plugin.package}:"))
+
+    def _configure_if_provider(self, resource: Resource) -> None:
+        if resource["type"] == f"pulumi:providers:{self._plugin.package}":
+            self._plugin.call("Configure", proto.ConfigureRequest(args=encode(resource["inputs"])))
+
+    def _register(self, request: Request, mocked: Any) -> Any:
+        new: Resource = {
+            "urn": mocked.urn,
+            "type": request.type,
+            "id": mocked.id,
+            "inputs": decode(request.object),
+            "outputs": decode(mocked.object),
+            "retainOnDelete": request.retainOnDelete,
+            "propertyDependencies": {name: list(item.urns) for name, item in request.propertyDependencies.items()},
+        }
+        aliases = (f"{mocked.urn.rpartition('::')[0]}::{alias.spec.name}" for alias in request.aliases)
+        old = next((self._state[urn] for urn in (mocked.urn, *aliases) if urn in self._state), None)
+        if old:
+            del self._obsolete[old["urn"]]
+        self._configure_if_provider(new)
+        if not self._is_platform_resource(new):
+            self._save(new, old)
+            return mocked
+        self._deploy(request, new, old)
+        resource_id = "" if new["id"] is UNKNOWN else new["id"]
+        return resource_pb2.RegisterResourceResponse(urn=new["urn"], id=resource_id, object=encode(new["outputs"]))
+
+    def _deploy(self, request: Request, new: Resource, old: Resource | None) -> None:
+        declared = new["inputs"]
+        if old is None and request.importId:
+            read = self._plugin.call("Read", proto.ReadRequest(id=request.importId, urn=new["urn"]))
+            old = {**new, "id": read.id, "inputs": decode(read.inputs), "outputs": decode(read.properties)}
+            self._save(old, None)
+            self.steps.append(_step("import", new))
+        if old is None:
+            self.steps += [] if new["urn"] in self._replaced else [_step("create", new)]
+            self._create(request, new, None)
+            return
+        new["inputs"] = self._check(new, _ignoring(request.ignoreChanges, old["inputs"], declared))
+        diff = self._diff(old, new["inputs"])
+        forced = {*request.replaceOnChanges} & {*diff.diffs} or {*request.replace_with} & self._replaced
+        if diff.replaces or forced:
+            self._mark_replaced(old)
+            if request.deleteBeforeReplace or diff.deleteBeforeReplace:
+                self._delete_with_dependents(old)
+            # Like Pulumi, a replacement gets the ignored properties as the program declares them.
+            self._create(request, new | {"inputs": declared}, self._state.get(old["urn"]))
+            new |= self._state[new["urn"]]
+        elif diff.changes == proto.DiffResponse.DIFF_SOME or old.get("initErrors"):
+            self._update(request, new, old)
+        else:
+            new |= {"id": old["id"], "outputs": old["outputs"]}
+            self._save(new, old)
+
+    def _check(self, resource: Resource, inputs: dict[str, Any]) -> dict[str, Any]:
+        checked = self._plugin.call("Check", proto.CheckRequest(urn=resource["urn"], news=encode(inputs)))
+        if checked.failures:
+            raise StepError("; ".join(failure.reason for failure in checked.failures))
+        return decode(checked.inputs)
+
+    def _diff(self, old: Resource, inputs: dict[str, Any]) -> Any:
+        values = {"olds": encode(old["outputs"]), "old_inputs": encode(old["inputs"]), "news": encode(inputs)}
+        return self._plugin.call("Diff", proto.DiffRequest(id=old["id"], urn=old["urn"], **values))
+
+    def _create(self, request: Request, new: Resource, old: Resource | None) -> None:
+        new["inputs"] = self._check(new, new["inputs"])
+        self._run_hooks(request.hooks.before_create, new, None)
+        create = proto.CreateRequest(urn=new["urn"], properties=encode(new["inputs"]), preview=self._is_preview)
+        created = self._plugin.call("Create", create)
+        new |= {"id": created.id or UNKNOWN, "outputs": decode(created.properties)}
+        self._save(new, old)
+        if old:
+            self._obsolete[old["urn"]] = old
+        self._run_hooks(request.hooks.after_create, new, None)
+
+    def _update(self, request: Request, new: Resource, old: Resource) -> None:
+        new["id"] = old["id"]
+        self.steps.append(_step("update", new))
+        self._run_hooks(request.hooks.before_update, new, old)
+        values = {"olds": encode(old["outputs"]), "old_inputs": encode(old["inputs"]), "news": encode(new["inputs"])}
+        update = proto.UpdateRequest(id=old["id"], urn=new["urn"], preview=self._is_preview, **values)
+        new["outputs"] = decode(self._plugin.call("Update", update).properties)
+        self._save(new, old)
+        self._run_hooks(request.hooks.after_update, new, old)
+
+    def _delete_with_dependents(self, old: Resource) -> None:
+        """Delete a resource, after those that must be replaced when its outputs change."""
+        for other in list(self._state.values()):
+            inputs = {name: UNKNOWN for name, urns in other["propertyDependencies"].items() if old["urn"] in urns}
+            is_dependent = inputs and other["urn"] in self._state and self._is_platform_resource(other)
+            if is_dependent and self._diff(other, other["inputs"] | inputs).replaces:
+                self._mark_replaced(other)
+                self._delete_with_dependents(other)
+        self._delete(old)
+        del self._state[old["urn"]]
+        self._obsolete.pop(old["urn"], None)
+
+    def _delete(self, old: Resource) -> None:
+        if not self._is_preview and not old["retainOnDelete"]:
+            delete = proto.DeleteRequest(id=old["id"], urn=old["urn"], properties=encode(old["outputs"]))
+            self._plugin.call("Delete", delete)
+
+    def _mark_replaced(self, old: Resource) -> None:
+        self._replaced.add(old["urn"])
+        self.steps.append(_step("replace", old))
+
+    def _save(self, new: Resource, old: Resource | None) -> None:
+        """Store a resource after those that it depends on."""
+        self._state.pop((old or new)["urn"], None)
+        self._state[new["urn"]] = new
+
+    def _run_hooks(self, names: Any, new: Resource, old: Resource | None) -> None:
+        for hook, loop in (self._hooks[name] for name in names if name in self._hooks):
+            if not self._is_preview or (hook.opts and hook.opts.on_dry_run):
+                asyncio.run_coroutine_threadsafe(_call_hook(hook, new, old), loop).result()
+
+
+async def _call_hook(hook: pulumi.ResourceHook, new: Resource, old: Resource | None) -> None:
+    values = {
+        f"{age}_{part}": rpc.deserialize_properties(encode(resource[part]), keep_unknowns=True)
+        for age, resource in (("new", new), ("old", old))
+        for part in ("inputs", "outputs")
+        if resource
+    }
+    result = hook(pulumi.ResourceHookArgs(new["urn"], str(new["id"]), resource_name(new), new["type"], **values))
+    if inspect.isawaitable(result):
+        await result
+
+
+def _step(operation: str, resource: Resource) -> Step:
+    return Step(operation, resource_kind(resource), resource_name(resource))
+
+
+def _ignoring(paths: Any, old: dict[str, Any], new: dict[str, Any]) -> dict[str, Any]:
+    """Return the new inputs with the old value at each path, such as ``disks[0].ssd``, whose parent both have."""
+    new = copy.deepcopy(new, {id(UNKNOWN): UNKNOWN})
+    for path in paths:
+        *parents, key = (int(step) if step.isdigit() else step for step in re.findall(r"\w+", path))
+        source: Any = old
+        target: Any = new
+        with contextlib.suppress(LookupError, TypeError):
+            for step in parents:
+                source, target = source[step], target[step]
+            if isinstance(key, int) or key in source:
+                target[key] = source[key]
+            else:
+                del target[key]
+    return new

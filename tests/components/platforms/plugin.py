@@ -1,0 +1,47 @@
+"""Call a fake provider's gRPC methods in this process, which is much cheaper than serving it."""
+
+import asyncio
+import io
+from typing import Any, NoReturn
+from unittest.mock import patch
+from urllib.request import Request
+
+from talos_stacks.simulator.fake_providers.resource import Provider
+from talos_stacks.simulator.fake_providers.servicer import Servicer
+from tests.simulator.fake_providers.proxmox import CONTENT
+
+
+class StepError(Exception):
+    """A provider rejected or failed a step."""
+
+
+class LocalPlugin:
+    """A provider plugin without a process or a port. Every download gets an image from memory."""
+
+    def __init__(self, provider: Provider) -> None:
+        self.package = provider.name
+        self.warnings: list[str] = []
+        self._servicer = Servicer(provider, self._warn)
+
+    def call(self, method: str, request: Any) -> Any:
+        """Return the response of a method such as ``Diff``. Raises StepError."""
+        with patch("urllib.request.urlopen", _download):
+            return asyncio.run(getattr(self._servicer, method)(request, _Context()))
+
+    async def _warn(self, urn: str, message: str) -> None:
+        self.warnings.append(message)
+
+
+class _Context:
+    async def abort(self, code: object, message: str) -> NoReturn:
+        raise StepError(message)
+
+
+class _Response(io.BytesIO):
+    headers: dict[str, str] = {}  # noqa: RUF012 - never changed
+
+
+def _download(request: Request | str, **_: object) -> _Response:
+    url = request if isinstance(request, str) else request.full_url
+    agent = b"customization: {systemExtensions: {officialExtensions: [siderolabs/qemu-guest-agent]}}"
+    return _Response(agent if "/schematics/" in url else CONTENT["qcow2"])
