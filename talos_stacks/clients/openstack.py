@@ -1,5 +1,6 @@
 """A minimal OpenStack client: Keystone authentication and requests to the services in its catalog."""
 
+import contextlib
 import json
 import ssl
 from collections.abc import Mapping
@@ -10,10 +11,20 @@ from typing import Any
 import httpx
 
 _TIMEOUT = 20.0  # seconds, for each request
+_MAX_MESSAGE = 300  # characters
 
 
 class CloudError(Exception):
-    """A failed OpenStack request. The message contains no secrets."""
+    """A failed OpenStack request. The message contains no secrets. ``status`` is None without an error response."""
+
+    def __init__(self, message: str, status: int | None = None) -> None:
+        super().__init__(message)
+        self.status = status
+
+    @property
+    def is_permanent(self) -> bool:
+        """Whether a retry cannot help. Repeating a rejected login can also lock the account."""
+        return self.status in {HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND}
 
 
 @dataclass(frozen=True)
@@ -41,55 +52,88 @@ class Cloud:
         return cls(**json.loads(text))
 
 
+def credential_auth(credential_id: str, secret: str) -> dict[str, Any]:
+    """Return the Keystone ``auth`` object for an application credential."""
+    credential = {"id": credential_id, "secret": secret}
+    return {"identity": {"methods": ["application_credential"], "application_credential": credential}}
+
+
+def password_auth(user: str, project: str, domain: str, password: str) -> dict[str, Any]:
+    """Return the Keystone ``auth`` object for a user and a project in the same domain."""
+    identity = {"user": {"name": user, "domain": {"name": domain}, "password": password}}
+    scope = {"project": {"name": project, "domain": {"name": domain}}}
+    return {"identity": {"methods": ["password"], "password": identity}, "scope": scope}
+
+
 class Session:
-    """Holds a Keystone token and the service catalog."""
+    """Holds a Keystone token and the service catalog. Every method raises CloudError."""
 
     def __init__(self, cloud: Cloud) -> None:
         self.cloud = cloud
         self._services: dict[str, str] = {}
         self._token = ""
+        # Use the system's CAs, like the OpenStack provider. The bundle of httpx lacks the CA of a private cloud.
+        self._verify = False if cloud.insecure else ssl.create_default_context()
 
     async def call(self, service: str, method: str, path: str, body: Mapping[str, Any] | None = None) -> httpx.Response:
-        """Return a service's response, whatever its status. An expired token is renewed once. Raises CloudError.
+        """Return a service's response, whatever its status. An expired token is renewed once.
 
-        ``path`` is appended to the catalog URL, which includes an API version only for ``compute``.
+        ``path`` is appended to the catalog URL, which includes an API version only for ``compute`` and block storage.
         """
         for _ in range(2):
             if not self._token:
-                await self._log_in()
+                await self.log_in()
             if service not in self._services:
-                raise CloudError(f"OpenStack has no {service} service in the region {self.cloud.region}")
+                message = f"OpenStack has no {service} service in the region {self.cloud.region}"
+                raise CloudError(message, HTTPStatus.NOT_FOUND)
             response = await self._request(method, self._services[service] + path, body, {"X-Auth-Token": self._token})
             if response.status_code != HTTPStatus.UNAUTHORIZED:
                 break
             self._token = ""
         return response
 
-    async def _log_in(self) -> None:
+    async def get(self, service: str, path: str, what: str) -> dict[str, Any]:
+        """Read a resource or a list. ``what`` is the action, for the error message."""
+        return _require_object(await self.call(service, "GET", path), what)
+
+    async def server(self, server_id: str) -> dict[str, Any] | None:
+        """Return a server, or None if the project has none with this ID. Nova hides the servers of other projects."""
+        response = await self.call("compute", "GET", f"/servers/{server_id}")
+        if response.status_code == HTTPStatus.NOT_FOUND:
+            return None
+        return dict(_require_object(response, "show the server")["server"])
+
+    async def log_in(self) -> dict[str, Any]:
+        """Get a new token, and return Keystone's description of it: its project, roles and catalog."""
         url = self.cloud.auth_url.rstrip("/").removesuffix("/v3")
-        response = require_success(
-            await self._request("POST", f"{url}/v3/auth/tokens", {"auth": self.cloud.auth}, {}), "log in"
-        )
+        response = await self._request("POST", f"{url}/v3/auth/tokens", {"auth": self.cloud.auth}, {})
+        description = _require_object(response, "log in").get("token")
+        if not isinstance(description, dict) or "X-Subject-Token" not in response.headers:
+            raise CloudError(f"OpenStack failed to log in: {url} is not an identity service")
         public_in_region = ("public", self.cloud.region)
         self._services = {
             service["type"]: endpoint["url"].rstrip("/").removesuffix("/v2.0")
-            for service in response.json()["token"].get("catalog") or ()
+            for service in description.get("catalog") or ()
             for endpoint in service["endpoints"]
             if (endpoint["interface"], endpoint["region_id"]) == public_in_region
         }
         self._token = response.headers["X-Subject-Token"]
+        return description
 
     async def _request(
         self, method: str, url: str, body: Mapping[str, Any] | None, headers: Mapping[str, str]
     ) -> httpx.Response:
-        # Use the system's CAs, like the OpenStack provider. The bundle of httpx lacks the CA of a private cloud.
-        verify = False if self.cloud.insecure else ssl.create_default_context()
-        async with httpx.AsyncClient(verify=verify, timeout=_TIMEOUT) as client:
+        async with httpx.AsyncClient(verify=self._verify, timeout=_TIMEOUT) as client:
             try:
                 return await client.request(method, url, json=body, headers=dict(headers))
             except httpx.HTTPError as error:
                 host = httpx.URL(url).host
                 raise CloudError(f"OpenStack at {host}: {str(error) or type(error).__name__}") from None
+
+
+def server_fault(server: Mapping[str, Any]) -> str:
+    """Return Nova's reason for a server's ERROR status, or an empty string."""
+    return _one_line((server.get("fault") or {}).get("message") or "")
 
 
 def require_success(response: httpx.Response, what: str) -> httpx.Response:
@@ -98,7 +142,20 @@ def require_success(response: httpx.Response, what: str) -> httpx.Response:
         return response
     try:
         body = response.json()
-        message = body.get("faultstring") or next(iter(body.values()))["message"]
+        # Octavia has two formats of its own. The other services wrap the message in an object named after the error.
+        message = body.get("faultstring") or body.get("description") or next(iter(body.values()))["message"]
     except (ValueError, LookupError, TypeError, AttributeError, StopIteration):
         message = f"status {response.status_code}"
-    raise CloudError(f"OpenStack failed to {what}: {' '.join(str(message).split())[:200]}")
+    raise CloudError(f"OpenStack failed to {what}: {_one_line(message)}", response.status_code)
+
+
+def _require_object(response: httpx.Response, what: str) -> dict[str, Any]:
+    require_success(response, what)
+    with contextlib.suppress(ValueError):
+        if isinstance(body := response.json(), dict):
+            return body
+    raise CloudError(f"OpenStack failed to {what}: the response is not a JSON object")
+
+
+def _one_line(message: object) -> str:
+    return " ".join(str(message).split())[:_MAX_MESSAGE]

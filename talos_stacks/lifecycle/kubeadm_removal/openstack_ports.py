@@ -1,6 +1,6 @@
 """Release the Neutron port and the load balancer pool member of a kubeadm server, for its successor."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from http import HTTPStatus
 from typing import Any
@@ -11,8 +11,11 @@ from talos_stacks.clients.talos.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import Machine
 
-_ALREADY_DONE = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
-"""Statuses of a deletion that has finished or is in progress. The next poll shows which."""
+_ACCESS_HINT = "check that the stack's OpenStack credentials allow this"
+_HINTS: Mapping[int | None, str] = {
+    HTTPStatus.NOT_FOUND: "check `platform.loadBalancerPool` and `platform.region` in the stack file",
+    HTTPStatus.CONFLICT: "the load balancer is busy; see `openstack loadbalancer list`",
+}
 
 
 class ServerNetwork:
@@ -58,27 +61,45 @@ class ServerNetwork:
         if not matches or (reused_port and not matches[0]["device_id"]):
             return None
         port, server = matches[0]["id"], matches[0]["device_id"]
-        if server and server == self._server:
-            detach, delete = ("compute", f"/servers/{server}/os-interface/{port}"), ("network", f"/v2.0/ports/{port}")
-            await self._delete(*(detach if reused_port else delete), "release the port")
-        command = f"openstack server remove port {server} {port}" if reused_port else f"openstack port delete {port}"
-        return Unmet(f"port {port} has the address", f"free it with `{command}`")
+        command = f"openstack server remove port {server} {port}" if server else f"openstack port delete {port}"
+        hint = f"free it with `{command}`"
+        if self._server and server in {self._server, ""}:
+            try:
+                await (self._detach(port) if reused_port else self._delete_port(port, is_attached=bool(server)))
+            except CloudError as error:
+                unblock = "unlock or unshelve the server if necessary, or " if server else ""
+                return Unmet(str(error), unblock + hint, final=error.is_permanent)
+        return Unmet(f"port {port} has the address", hint)
+
+    async def _delete_port(self, port: str, *, is_attached: bool) -> None:
+        """Delete a port, or detach it if Neutron's policy protects it.
+
+        Nova deletes a detached port that it created. The next poll deletes any other.
+        """
+        try:
+            await self._delete("network", f"/v2.0/ports/{port}", "delete the port")
+        except CloudError as error:
+            if not is_attached or error.status != HTTPStatus.FORBIDDEN:
+                raise
+            await self._detach(port)
+
+    async def _detach(self, port: str) -> None:
+        await self._delete("compute", f"/servers/{self._server}/os-interface/{port}", "detach the port")
 
     async def _poll(self, step: Callable[[], Awaitable[Unmet | None]], what: str) -> None:
         async def probe() -> Unmet | None:
             try:
                 unmet = await step()
             except CloudError as error:
-                unmet = Unmet(str(error), "check that the stack's OpenStack credentials allow this")
+                unmet = Unmet(str(error), _HINTS.get(error.status, _ACCESS_HINT), final=error.is_permanent)
             return unmet and replace(unmet, waiting_for=what)
 
         await poll_until(self._machine, probe, self._wait_options)
 
     async def _list(self, service: str, path: str, name: str) -> list[dict[str, Any]]:
-        response = await self._session.call(service, "GET", path)
-        return list(require_success(response, f"list {name}").json()[name])
+        return list((await self._session.get(service, path, f"list {name}"))[name])
 
     async def _delete(self, service: str, path: str, what: str) -> None:
         response = await self._session.call(service, "DELETE", path)
-        if response.status_code not in _ALREADY_DONE:
+        if response.status_code != HTTPStatus.NOT_FOUND:
             require_success(response, what)

@@ -3,14 +3,24 @@
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.clients.openstack import CloudError, Session, require_success
+from talos_stacks.clients.openstack import CloudError, Session, require_success, server_fault
 from talos_stacks.lifecycle.errors import OperationError
 
 _OFF = frozenset({"SHUTOFF", "SHELVED", "SHELVED_OFFLOADED", "SOFT_DELETED", "DELETED"})
 
 
+class UnknownServerError(CloudError):
+    """OpenStack shows no server for the machine. It may be deleted or belong to another project, so it may be on."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, HTTPStatus.NOT_FOUND)
+
+
 class Server:
-    """An OpenStack server by ID. It must have the expected address, which guards against a wrong ID."""
+    """An OpenStack server by ID. It must have the expected address, which guards against a wrong ID.
+
+    Methods raise CloudError, UnknownServerError and OperationError.
+    """
 
     def __init__(self, session: Session, server_id: str, address: str) -> None:
         self._session = session
@@ -18,34 +28,32 @@ class Server:
         self._address = address
 
     async def running_evidence(self) -> str:
-        """Describe the server's status; empty if it is off or deleted. Raises CloudError and OperationError."""
+        """Describe the server's status; empty if it is off."""
         server = await self._get()
-        return "" if server is None or server["status"] in _OFF else f"the server is {server['status']}"
+        if server["status"] in _OFF:
+            return ""
+        fault = server_fault(server)
+        return f"the server is {server['status']}" + (f" ({fault})" if fault else "")
 
     async def stop(self) -> None:
-        """Request a shutdown unless the server is off, without waiting for it. Raises CloudError and OperationError."""
+        """Request a shutdown unless the server is off or stopping, without waiting for it."""
         server = await self._get()
-        if server is None:
-            region = self._session.cloud.region
-            raise CloudError(f"OpenStack has no server {self._id} in the region {region}")
-        if server["status"] in _OFF:
-            return
-        path = f"/servers/{self._id}/action"
-        response = await self._session.call("compute", "POST", path, {"os-stop": None})
-        if response.status_code != HTTPStatus.CONFLICT:  # already stopping, or busy with another task
+        if server["status"] not in _OFF and server.get("OS-EXT-STS:task_state") != "powering-off":
+            response = await self._session.call("compute", "POST", f"/servers/{self._id}/action", {"os-stop": None})
             require_success(response, "stop the server")
 
-    async def _get(self) -> dict[str, Any] | None:
-        """Return the server, or None if it does not exist."""
-        response = await self._session.call("compute", "GET", f"/servers/{self._id}")
-        if response.status_code == HTTPStatus.NOT_FOUND:
-            return None
-        server: dict[str, Any] = require_success(response, "show the server").json()["server"]
+    async def _get(self) -> dict[str, Any]:
+        server = await self._session.server(self._id)
+        if server is None:
+            region = self._session.cloud.region
+            raise UnknownServerError(f"OpenStack has no server {self._id} in the region {region} for this project")
         addresses = [str(entry["addr"]) for network in server["addresses"].values() for entry in network]
-        if self._address not in addresses and server["status"] not in _OFF:
-            actual = ", ".join(addresses) or "no address"
-            raise OperationError(
-                f"server {self._id} has {actual}, not {self._address}: it is a different machine and was not touched;"
-                " correct kubeadm.nodes in the stack file"
-            )
-        return server
+        is_off = server["status"] in _OFF
+        if self._address in addresses or (is_off and not addresses):  # The removal detaches the port.
+            return server
+        mismatch = f"server {self._id} has {', '.join(addresses) or 'no address'}, not {self._address}"
+        if is_off:
+            raise UnknownServerError(mismatch)
+        raise OperationError(
+            f"{mismatch}: it is a different machine and was not touched; correct kubeadm.nodes in the stack file"
+        )

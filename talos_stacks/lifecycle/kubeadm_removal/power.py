@@ -5,7 +5,7 @@ import asyncio
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
-from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server
+from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server, UnknownServerError
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.ports import KUBERNETES_API_PORT
@@ -16,7 +16,9 @@ _MANUAL_HINT = (
     "power it off (`sudo poweroff`), after removing a control plane from any load balancer, and do not start it"
     " again: etcd would reject it"
 )
-_CLOUD_HINT = "check `openstack server show {}`, or stop the server in OpenStack"
+_CLOUD_HINT = "check `openstack server show {}`; unlock, unpause or resume the server, or stop it in OpenStack"
+_LOGIN_HINT = "check the stack's OpenStack credentials, `platform.authUrl` and `platform.region`"
+_UNKNOWN_HINT = "correct `server` in kubeadm.nodes, or use credentials of the project that owns the server"
 
 
 class Power:
@@ -35,14 +37,21 @@ class Power:
         """Whether any of its ports has ever accepted a connection from here."""
 
     async def wait_for_cloud(self) -> None:
-        """Wait until OpenStack responds. Raises NotReady, or OperationError if the server is a different machine."""
+        """Wait until OpenStack shows the server, or the machine is off without one.
+
+        Raises NotReady, or OperationError if the server is a different machine.
+        """
 
         async def probe() -> Unmet | None:
             try:
                 if self._server:
                     await self._server.running_evidence()
+            except UnknownServerError as error:
+                # The Node of a deleted server stays ready for a minute, so only an open port is conclusive.
+                if evidence := await self.running_evidence():
+                    return Unmet(f"{error}, but {evidence}", _UNKNOWN_HINT, "its server", final=self.was_on)
             except CloudError as error:
-                return Unmet(str(error), self._hint, "OpenStack to respond")
+                return Unmet(str(error), _LOGIN_HINT, "OpenStack to respond", final=error.is_permanent)
             return None
 
         await poll_until(self._machine, probe, self._wait_options)
@@ -60,6 +69,8 @@ class Power:
         if self._server:
             try:
                 return await self._server.running_evidence()
+            except UnknownServerError:
+                pass  # This proves nothing, so decide as for a machine without a server.
             except CloudError as error:
                 return str(error)
         node = None if self.was_on else await self._node.read()
@@ -74,8 +85,10 @@ class Power:
             if self._server:
                 try:
                     await self._server.stop()
+                except UnknownServerError:
+                    pass  # It was deleted meanwhile, which the evidence has to confirm.
                 except CloudError as error:
-                    return Unmet(str(error), self._hint, "the server to stop")
+                    return Unmet(str(error), self._hint, "the server to stop", final=error.is_permanent)
             evidence = await self.running_evidence()
             return Unmet(evidence, self._hint, "the machine to be powered off") if evidence else None
 

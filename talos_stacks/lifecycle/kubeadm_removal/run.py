@@ -97,7 +97,7 @@ class _Removal:
                 return Unmet("no control plane returned it", _QUORUM_HINT, "the etcd member list")
             evidence = await self._power.running_evidence()
             if evidence and self._removal.is_control_plane and not self._power.was_on:
-                hint = "make its ports reachable from here; if it is off, Kubernetes notices within a minute"
+                hint = "resume it, or make its ports reachable; if it is off, Kubernetes notices within a minute"
                 return Unmet(f"none of its ports is open, but {evidence}", hint, "the machine to respond or to be off")
             return KubeadmObservation(bool(evidence), *membership, node=await self._node.read() is not None)
 

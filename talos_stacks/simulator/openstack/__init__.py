@@ -2,4 +2,5 @@
 
 They can show and stop servers, detach and delete ports, and remove load balancer members. Other requests are
 forbidden. They share one inventory with the fake provider in ``fake_providers/openstack``.
+``tests/contract/openstack`` compares their responses with recordings of the real services.
 """

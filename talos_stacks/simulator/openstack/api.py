@@ -16,20 +16,17 @@ from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
 from talos_stacks.simulator.openstack.compute import Compute, Machine
-from talos_stacks.simulator.openstack.networking import (
-    Service,
-    Transaction,
-    error_response,
-    handle_load_balancer,
-    handle_network,
-)
+from talos_stacks.simulator.openstack.networking import Service, Transaction, handle_load_balancer, handle_network
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile
 
 _VERSIONS = {"compute": "/v2.1"}
 """The version suffix of a service's URL in the catalog."""
 _USER_FIELDS = {"name", "domain", "password"}
-_UNAUTHORIZED = "The request you have made requires authentication."
+_UNAUTHORIZED = Response.of(
+    {"error": {"code": 401, "title": "Unauthorized", "message": "The request you have made requires authentication."}},
+    HTTPStatus.UNAUTHORIZED,
+)
 
 
 class Api:
@@ -44,13 +41,13 @@ class Api:
         if (request.method, request.path) == ("POST", "/v3/auth/tokens"):
             return self._log_in(request)
         if request.headers.get("x-auth-token") not in self._tokens:
-            return error_response(HTTPStatus.UNAUTHORIZED, "error", _UNAUTHORIZED)
+            return _UNAUTHORIZED
         kind, _, path = request.path.removeprefix("/").partition("/")
         return self._services[kind](request.method, path, json.loads(request.body or b"null"))
 
     def _log_in(self, request: Request) -> Response:
         if not _is_complete(json.loads(request.body).get("auth") or {}):
-            return error_response(HTTPStatus.UNAUTHORIZED, "error", _UNAUTHORIZED)
+            return _UNAUTHORIZED
         self._tokens.add(token := secrets.token_urlsafe())
         endpoint = {"interface": "public", "region": self._region, "region_id": self._region}
         catalog = [

@@ -1,12 +1,12 @@
 """The compute service (Nova): show and stop servers, and detach their ports."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from http import HTTPStatus
 from typing import Any, Protocol
 
 from talos_stacks.simulator.machine.http import Response
-from talos_stacks.simulator.openstack.networking import Transaction, error_response, forbidden, mark_deleted
+from talos_stacks.simulator.openstack.networking import Transaction, mark_deleted
 
 
 class Machine(Protocol):
@@ -38,42 +38,75 @@ class Compute:
         server_id, _, action = path.removeprefix("v2.1/servers/").partition("/")
         machine = self._servers.get(server_id)
         if machine is None:
-            return error_response(HTTPStatus.NOT_FOUND, "itemNotFound", f"Instance {server_id} could not be found.")
+            return _error(HTTPStatus.NOT_FOUND, "itemNotFound", f"Instance {server_id} could not be found.")
         if (method, action) == ("GET", ""):
             return Response.of({"server": self._describe(server_id, machine)})
         if (method, action, body) == ("POST", "action", {"os-stop": None}):
             return self._stop_server(server_id, machine)
         if method == "DELETE" and action.startswith("os-interface/"):
             return self._detach_port(server_id, machine, action.removeprefix("os-interface/"))
-        return forbidden()
+        return _error(HTTPStatus.FORBIDDEN, "forbidden", "Policy doesn't allow this to be performed.")
 
     def _describe(self, server_id: str, machine: Machine) -> dict[str, Any]:
         with self._change() as inventory:
+            state = _vm_state(inventory[server_id], machine)
             addresses = [
                 {"addr": address, "version": 6 if ":" in address else 4, "OS-EXT-IPS:type": "fixed"}
                 for port in inventory[server_id]["uses"]
                 for address in (inventory[port]["address"], inventory[port].get("second"))
                 if address
             ]
-        status = "SHUTOFF" if machine.describe()["stage"] == "off" else "ACTIVE"
-        return {"id": server_id, "name": machine.name, "status": status, "addresses": {"private": addresses}}
+        return {
+            "id": server_id,
+            "name": machine.name,
+            "status": "SHUTOFF" if state == "stopped" else state.upper(),
+            "addresses": {"private": addresses} if addresses else {},
+            "OS-EXT-STS:vm_state": state,
+            "OS-EXT-STS:task_state": "powering-off" if self._is_stopping(server_id) else None,
+        }
+
+    def _is_stopping(self, server_id: str) -> bool:
+        return server_id in self._stopping and not self._stopping[server_id].done()
+
+    def _conflict(self, server_id: str, machine: Machine, action: str, states: Collection[str]) -> Response | None:
+        """Reject an action on a locked or busy server, or outside ``states`` (recordings stop-*, detach-*)."""
+        with self._change() as inventory:
+            is_locked, state = inventory[server_id].get("locked"), _vm_state(inventory[server_id], machine)
+        if is_locked:
+            message = f"Instance {server_id} is locked"
+        elif state not in states:
+            message = f"Cannot '{action}' instance {server_id} while it is in vm_state {state}"
+        elif self._is_stopping(server_id):
+            message = f"Cannot '{action}' instance {server_id} while it is in task_state powering-off"
+        else:
+            return None
+        return _error(HTTPStatus.CONFLICT, "conflictingRequest", message)
 
     def _stop_server(self, server_id: str, machine: Machine) -> Response:
-        pending = self._stopping.get(server_id)
-        if machine.describe()["stage"] == "off" or (pending and not pending.done()):
-            message = f"Cannot 'stop' instance {server_id} while it is in this state"
-            return error_response(HTTPStatus.CONFLICT, "conflictingRequest", message)
+        if conflict := self._conflict(server_id, machine, "stop", {"active"}):
+            return conflict
         machine.record("server-stopped", server=server_id)
         self._stopping[server_id] = asyncio.ensure_future(self._stop(machine.name))
         return Response(HTTPStatus.ACCEPTED)
 
     def _detach_port(self, server_id: str, machine: Machine, port: str) -> Response:
         """Detach a port. One that was created with the server is deleted; any other stays and keeps its address."""
+        if conflict := self._conflict(server_id, machine, "detach_interface", {"active", "paused", "stopped"}):
+            return conflict
         with self._change() as inventory:
             if port not in inventory[server_id]["uses"]:
-                return error_response(HTTPStatus.NOT_FOUND, "itemNotFound", f"No interface with port {port} was found.")
+                return _error(HTTPStatus.NOT_FOUND, "itemNotFound", f"No interface with port {port} was found.")
             inventory[server_id]["uses"].remove(port)
             if inventory[port].get("made_with") == server_id:
                 mark_deleted(inventory, port)
         machine.record("port-detached", port=port)
         return Response(HTTPStatus.ACCEPTED)
+
+
+def _vm_state(server: Mapping[str, Any], machine: Machine) -> str:
+    """Return the state that the inventory sets, such as ``paused``, or else the machine's power state."""
+    return str(server.get("vm_state") or ("stopped" if machine.describe()["stage"] == "off" else "active"))
+
+
+def _error(status: HTTPStatus, kind: str, message: str) -> Response:
+    return Response.of({kind: {"code": int(status), "message": message}}, status)

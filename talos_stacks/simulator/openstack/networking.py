@@ -17,18 +17,8 @@ Service = Callable[[str, str, Any], Response]
 """Handles a method, a path and a body. The path starts with the API version and may have a query."""
 
 
-def error_response(status: HTTPStatus, kind: str, message: str) -> Response:
-    """Return an error in the format that most OpenStack services use."""
-    return Response.of({kind: {"code": int(status), "message": message}}, status)
-
-
-def forbidden() -> Response:
-    """Reject a request that the program should never send."""
-    return error_response(HTTPStatus.FORBIDDEN, "forbidden", "Policy doesn't allow this to be performed.")
-
-
 def handle_network(change: Transaction, method: str, path: str, _: Any) -> Response:
-    """List ports by id or address, or delete a port, even an attached one."""
+    """List ports by id or address, or delete a port."""
     url = urlsplit(path)
     with change() as inventory:
         if (method, url.path) == ("GET", "v2.0/ports"):
@@ -41,7 +31,13 @@ def handle_network(change: Transaction, method: str, path: str, _: Any) -> Respo
             return Response.of(
                 {"ports": [{"id": port, "device_id": _attached_server(port, inventory)} for port in ports]}
             )
-        return _delete(method, url.path.removeprefix("v2.0/ports/"), "port", inventory)
+        port = url.path.removeprefix("v2.0/ports/")
+        # The default policy keeps a member from deleting a server's port (recording delete-port-made-by-nova).
+        if method != "DELETE" or inventory.get(port, {}).get("kind") != "port" or _attached_server(port, inventory):
+            error = {"type": "PolicyNotAuthorized", "message": "rule:delete_port is disallowed by policy", "detail": ""}
+            return Response.of({"NeutronError": error}, HTTPStatus.FORBIDDEN)
+        mark_deleted(inventory, port)
+        return Response(HTTPStatus.NO_CONTENT)
 
 
 def handle_load_balancer(change: Transaction, method: str, path: str, _: Any) -> Response:
@@ -49,15 +45,18 @@ def handle_load_balancer(change: Transaction, method: str, path: str, _: Any) ->
     url = urlsplit(path)
     pool, _, member = url.path.removeprefix("v2.0/lbaas/pools/").partition("/members")
     with change() as inventory:
+        if inventory.get(pool, {}).get("kind") != "pool":
+            error = {"code": 404, "title": "Bad Request", "description": f"Pool {pool} not found."}
+            return Response.of(error, HTTPStatus.NOT_FOUND)
         if (method, member) == ("GET", ""):
-            address = dict(parse_qsl(url.query))["address"]
-            members = [
-                resource_id
-                for resource_id, entry in inventory.items()
-                if entry["kind"] == "member" and entry["member"][:2] == [pool, address]
-            ]
-            return Response.of({"members": [{"id": resource_id, "address": address} for resource_id in members]})
-        return _delete(method, member.removeprefix("/"), "member", inventory)
+            return _list_members(inventory, pool, dict(parse_qsl(url.query))["address"])
+        entry = inventory.get(member.removeprefix("/"), {})
+        if method != "DELETE" or entry.get("kind") != "member":
+            return _octavia_error(HTTPStatus.FORBIDDEN, "Policy does not allow this request to be performed.")
+        if "pending_lists" in entry:
+            return _octavia_error(HTTPStatus.CONFLICT, f"Pool {pool} is immutable and cannot be updated.")
+        entry["pending_lists"] = 1
+        return Response(HTTPStatus.NO_CONTENT)
 
 
 def mark_deleted(inventory: Inventory, resource_id: str) -> None:
@@ -67,11 +66,25 @@ def mark_deleted(inventory: Inventory, resource_id: str) -> None:
         entry["uses"] = [used for used in entry["uses"] if used != resource_id]
 
 
-def _delete(method: str, resource_id: str, kind: str, inventory: Inventory) -> Response:
-    if method != "DELETE" or inventory.get(resource_id, {}).get("kind") != kind:
-        return forbidden()
-    mark_deleted(inventory, resource_id)
-    return Response(HTTPStatus.NO_CONTENT)
+def _list_members(inventory: Inventory, pool: str, address: str) -> Response:
+    """List the members with an address. Deletion is asynchronous, so one more list has it (recording leave-pool)."""
+    members = []
+    for resource_id, entry in list(inventory.items()):
+        if entry["kind"] != "member" or entry["member"][:2] != [pool, address]:
+            continue
+        if entry.get("pending_lists") == 0:
+            mark_deleted(inventory, resource_id)
+            continue
+        status = "ACTIVE"
+        if "pending_lists" in entry:
+            entry["pending_lists"] -= 1
+            status = "PENDING_DELETE"
+        members.append({"id": resource_id, "address": address, "provisioning_status": status})
+    return Response.of({"members": members})
+
+
+def _octavia_error(status: HTTPStatus, message: str) -> Response:
+    return Response.of({"faultcode": "Client", "faultstring": message, "debuginfo": None}, status)
 
 
 def _matching_filters(resource_id: str, port: Mapping[str, Any]) -> set[tuple[str, str]]:

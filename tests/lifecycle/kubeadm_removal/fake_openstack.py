@@ -22,6 +22,7 @@ Stop = Callable[[str], Awaitable[object]]
 def server_resources(server: str, port: str, address: str, *, made_with: str = "") -> Inventory:
     """Return a server with its port and its load balancer pool member."""
     return {
+        POOL: {"kind": "pool", "name": "pool", "uses": []},
         server: {"kind": "server", "name": "old", "uses": [port]},
         port: {"kind": "port", "name": "old", "address": address, "uses": [SUBNET], "made_with": made_with},
         f"{server}-member": {"kind": "member", "name": "old", "uses": [POOL], "member": [POOL, address, 6443]},

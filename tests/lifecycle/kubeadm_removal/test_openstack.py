@@ -2,6 +2,7 @@
 
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -11,6 +12,7 @@ from talos_stacks.clients.talos.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server
+from talos_stacks.lifecycle.kubeadm_removal.power import Power
 from talos_stacks.lifecycle.node.spec import Machine
 from tests.clients.talos.test_conditions import ONE_POLL
 from tests.lifecycle.kubeadm_removal.fake_openstack import POOL, SUBNET, cloud, server_resources
@@ -51,6 +53,14 @@ def network_of(config: str, server: str = ID, backoff: Backoff | None = None) ->
     )
 
 
+def power_of(config: str, server: str, monkeypatch: pytest.MonkeyPatch, *, is_listening: bool, is_ready: bool) -> Power:
+    """Return the power state of a machine whose ports and Node are as given."""
+    monkeypatch.setattr(f"{Power.__module__}._is_port_open", AsyncMock(return_value=is_listening))
+    node = Mock(read=AsyncMock(return_value=Mock(ready=is_ready)))
+    removal = Mock(machine=Machine("master-1", ADDRESS), server=server)
+    return Power(removal, node, WaitOptions(timeout=60, backoff=ONE_POLL), Session(Cloud.of(config)))
+
+
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
@@ -79,6 +89,43 @@ async def test_server_with_another_address_is_not_stopped(folder: Path) -> None:
         with pytest.raises(CloudError, match=r"OpenStack has no server 0{32} in the region RegionOne"):
             await server_of(config, "0" * 32).stop()
     assert old.stage == "running"
+
+
+@pytest.mark.parametrize(
+    ("server", "is_listening", "is_ready", "expected"),
+    [
+        ("unknown", True, True, "no server unknown .*, but etcd accepts connections; correct `server`"),
+        ("unknown", False, True, "no server unknown .*, but Kubernetes reports its Node as ready"),
+        ("stopped", True, True, r"server stopped has 10\.0\.0\.99, not 10\.0\.0\.11, but etcd accepts"),
+    ],
+)
+async def test_unknown_server_does_not_count_as_powered_off(
+    folder: Path, monkeypatch: pytest.MonkeyPatch, server: str, is_listening: bool, is_ready: bool, expected: str
+) -> None:
+    other = OldMachine()
+    other.stage = "off"
+    things = server_resources("stopped", PORT, "10.0.0.99")
+    async with cloud(folder, {"stopped": other}, other.stop, things) as (config, _):
+        power = power_of(config, server, monkeypatch, is_listening=is_listening, is_ready=is_ready)
+        assert await power.running_evidence()
+        with pytest.raises(NotReady, match=expected):
+            await power.wait_for_cloud()
+
+
+async def test_deleted_server_of_a_dead_machine_is_off(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async with cloud(folder, {}, OldMachine().stop) as (config, _):
+        power = power_of(config, ID, monkeypatch, is_listening=False, is_ready=False)
+        await power.wait_for_cloud()
+        await power.power_off()
+        assert await power.running_evidence() == ""
+
+
+async def test_locked_server_is_reported_with_novas_reason(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    old, things = OldMachine(), server_resources(ID, PORT, ADDRESS)
+    things[ID]["locked"] = True
+    async with cloud(folder, {ID: old}, old.stop, things) as (config, _):
+        with pytest.raises(NotReady, match=f"Instance {ID} is locked; .*unlock"):
+            await power_of(config, ID, monkeypatch, is_listening=True, is_ready=True).power_off()
 
 
 async def test_openstack_errors_do_not_show_the_secret(folder: Path) -> None:
@@ -113,7 +160,31 @@ async def test_port_is_deleted_to_free_its_address(folder: Path) -> None:
         await network_of(config).free_address()
         await network_of(config).free_address()
     assert things[PORT]["kind"] == "nothing" and things["other"]["kind"] == "port", "other subnets are not touched"
-    assert [request.path for request in requests if request.method == "DELETE"] == [f"/network/v2.0/ports/{PORT}"]
+    delete, detach = f"/network/v2.0/ports/{PORT}", f"/compute/v2.1/servers/{ID}/os-interface/{PORT}"
+    assert [request.path for request in requests if request.method == "DELETE"] == [delete, detach, delete]
+
+
+async def test_nova_deletes_the_port_that_it_created(folder: Path) -> None:
+    old, things = OldMachine(), server_resources(ID, PORT, ADDRESS, made_with=ID)
+    async with cloud(folder, {ID: old}, old.stop, things, subnet=SUBNET) as (config, _):
+        await network_of(config).free_address()
+    assert things[PORT]["kind"] == "nothing"
+
+
+async def test_port_detached_by_an_interrupted_run_is_deleted(folder: Path) -> None:
+    old, things = OldMachine(), server_resources(ID, PORT, ADDRESS)
+    things[ID]["uses"] = []
+    async with cloud(folder, {ID: old}, old.stop, things, subnet=SUBNET) as (config, _):
+        await network_of(config).free_address()
+    assert things[PORT]["kind"] == "nothing"
+
+
+async def test_port_of_another_server_is_not_touched(folder: Path) -> None:
+    old, things = OldMachine(), server_resources("other", PORT, ADDRESS)
+    async with cloud(folder, {ID: old}, old.stop, things, subnet=SUBNET) as (config, requests):
+        with pytest.raises(NotReady, match=f"`openstack server remove port other {PORT}`"):
+            await network_of(config, ID, ONE_POLL).free_address()
+    assert not [request for request in requests if request.method == "DELETE"]
 
 
 async def test_reused_port_is_detached_not_deleted(folder: Path) -> None:
@@ -139,7 +210,7 @@ async def test_operator_must_free_the_port_without_a_server_id(folder: Path) -> 
     old, things = OldMachine(), server_resources(ID, PORT, ADDRESS)
     async with cloud(folder, {ID: old}, old.stop, things, subnet=SUBNET) as (config, _):
         with pytest.raises(
-            NotReady, match=rf"address to be free; .*port {PORT} has the address; .*port delete {PORT}`"
+            NotReady, match=rf"address to be free; .*port {PORT} has the address; .*remove port {ID} {PORT}`"
         ):
             await network_of(config, "", ONE_POLL).free_address()
     async with cloud(folder, {ID: old}, old.stop, things, ports={ADDRESS: PORT}) as (config, requests):

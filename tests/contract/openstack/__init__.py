@@ -1,0 +1,1 @@
+"""Contract tests against recordings of real OpenStack services."""
