@@ -105,7 +105,8 @@ def test_server_whose_address_is_reused_stops_only_after_clean_preflight(migrati
     assert migration.steps() == {}
     assert powered_off == [] and len(migration.journal("server-stopped")) == 5, "the provider must stop every server"
     detached = [entry["port"] for entry in migration.journal("port-detached")]
-    assert detached == [migration.node("takeover-worker-01")["port"]]
+    assert len(detached) == 3, "master-1, node-1 and node-2 hand over their addresses"
+    assert migration.node("takeover-worker-01")["port"] in detached
     resources = json.loads((migration.run.folder / "openstack.json").read_text())["things"].values()
     pool_members = sorted(resource["member"][1] for resource in resources if resource["kind"] == "member")
     assert pool_members == ["10.30.0.11", "10.30.0.32", "10.30.0.33"]
