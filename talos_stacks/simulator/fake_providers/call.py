@@ -5,10 +5,25 @@ import traceback
 from typing import Any, NoReturn
 
 import grpc
+from google.protobuf.struct_pb2 import Struct
+from pulumi.runtime.proto import provider_pb2, status_pb2
 
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 
 Context = grpc.aio.ServicerContext[Any, Any]
+
+
+class InitError(ProviderError):
+    """A failure after which Pulumi stores the resource's ``outputs``, with the message in ``initErrors``.
+
+    The source is ``initializationError`` in pulumi-terraform-bridge, pkg/tfbridge/provider.go.
+    """
+
+    def __init__(self, message: str, resource_id: str, outputs: Struct) -> None:
+        super().__init__(message)
+        self.status = status_pb2.Status(code=grpc.StatusCode.UNKNOWN.value[0], message=message)
+        detail = provider_pb2.ErrorResourceInitFailed(id=resource_id, properties=outputs, reasons=[message])
+        self.status.details.add().Pack(detail)
 
 
 class Call:
@@ -30,6 +45,8 @@ class Call:
             self._running.discard(self._task)
         if isinstance(error, asyncio.CancelledError):
             await self._abort(grpc.StatusCode.CANCELLED, "the update was interrupted")
+        if isinstance(error, InitError):
+            self._context.set_trailing_metadata((("grpc-status-details-bin", error.status.SerializeToString()),))
         if isinstance(error, ProviderError):
             await self._abort(grpc.StatusCode.UNKNOWN, str(error))
         if isinstance(error, Exception) and not isinstance(error, grpc.aio.AbortError):

@@ -6,6 +6,7 @@ would have, with ``UNKNOWN`` for computed values. Preview, diff, create and upda
 
 import contextvars
 from collections.abc import Awaitable, Callable, Mapping
+from types import MappingProxyType
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.schema import Failure, Property, ResourceSchema
@@ -14,6 +15,14 @@ from talos_stacks.simulator.fake_providers.values import Properties, Value
 
 class ProviderError(Exception):
     """A provider call failed. The message is shown to the user and must not contain a secret."""
+
+
+class PartialCreateError(ProviderError):
+    """A create failed after the platform had assigned an id, so Pulumi stores the resource with ``state``."""
+
+    def __init__(self, message: str, resource_id: str, state: Properties) -> None:
+        super().__init__(message)
+        self.resource_id, self.state = resource_id, state
 
 
 Warn = Callable[[str], Awaitable[None]]
@@ -38,6 +47,11 @@ class Resource:
     schema: ResourceSchema
     #: The properties whose change replaces the resource.
     replaced_by: frozenset[str] = frozenset()
+    #: Whether a failed update returns the planned values as outputs. Resources that are written with Terraform's
+    #: plugin SDK do, unless they call ``ResourceData.Partial``.
+    stores_failed_plan = False
+    #: The inputs that the provider fills in. The bridge prefers their previous values, and an import omits them.
+    defaults: Mapping[str, Value] = MappingProxyType({})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Validate inputs that match the schema. Raise ProviderError where the real provider fails the whole call."""
@@ -72,12 +86,13 @@ class Resource:
 
 
 class Provider:
-    """A provider package: its configuration and resource types. Functions are not simulated."""
+    """A provider package: its configuration, resource types and functions."""
 
     name: str
     version: str
     configuration: Mapping[str, Property]
     resources: Mapping[str, Resource]
+    functions: Mapping[str, Callable[[Properties], Properties]] = MappingProxyType({})
 
     def check_configuration(self, config: Properties) -> list[Failure]:
         """Validate a configuration that matches the schema."""

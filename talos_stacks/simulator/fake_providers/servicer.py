@@ -13,15 +13,24 @@ from google.protobuf.struct_pb2 import Struct
 from pulumi.runtime.proto import plugin_pb2, provider_pb2_grpc
 from pulumi.runtime.proto import provider_pb2 as proto
 
-from talos_stacks.simulator.fake_providers.call import Call, Context, urn_name, urn_type
+from talos_stacks.simulator.fake_providers.call import Call, Context, InitError, urn_name, urn_type
 from talos_stacks.simulator.fake_providers.configuration import plain_configuration
 from talos_stacks.simulator.fake_providers.difference import changed_properties, diff_response
-from talos_stacks.simulator.fake_providers.resource import Provider, ProviderError, Resource, warn_with
+from talos_stacks.simulator.fake_providers.resource import (
+    PartialCreateError,
+    Provider,
+    ProviderError,
+    Resource,
+    warn_with,
+)
 from talos_stacks.simulator.fake_providers.schema import Failure, check_properties, mark_secrets
-from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, decode, encode, without_nulls
+from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, decode, encode, has_unknown, without_nulls
 
 Log = Callable[[str, str], Awaitable[None]]
 META = '{"schema_version":"1"}'
+_ACTUAL = "__actual"
+"""After a failed update, the output with the values that the platform still has. It stands in for the platform's API,
+from which a real provider reads them in a refresh and at the end of each update."""
 
 
 class Servicer(provider_pb2_grpc.ResourceProviderServicer):
@@ -52,7 +61,9 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         """Check a resource's inputs."""
         async with self._call(context):
             resource = self._resource(request.urn)
-            inputs = without_nulls(decode(request.news))
+            previous = decode(request.olds)
+            defaults = {name: previous.get(name, value) for name, value in resource.defaults.items()}
+            inputs = defaults | without_nulls(decode(request.news))
             failures = check_properties(resource.schema.inputs, inputs)
             if not failures:
                 failures = resource.check(urn_name(request.urn), inputs)
@@ -78,7 +89,11 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             planned = await resource.plan(None, inputs)
             if request.preview:
                 return proto.CreateResponse(properties=_outputs(resource, {**planned, "id": UNKNOWN}))
-            resource_id, state = await resource.create(planned, inputs)
+            try:
+                resource_id, state = await resource.create(planned, inputs)
+            except PartialCreateError as error:
+                outputs = _partial_outputs(resource, error.resource_id, error.state)
+                raise InitError(f"creating {request.urn}: {error}", error.resource_id, outputs) from error
             state = {**state, "id": state.get("id", resource_id), "__meta": META}
             return proto.CreateResponse(id=resource_id, properties=_outputs(resource, state))
 
@@ -89,11 +104,15 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             resource_id, before = request.id, _state(request.properties)
             state: Properties | None
             if before:
-                state = await resource.read(resource_id, before)
+                state = await resource.read(resource_id, _actual_state(request.properties))
                 inputs = _refreshed_inputs(decode(request.inputs), before, state or {})
             else:
                 resource_id, state = await resource.import_resource(resource_id)
-                inputs = {name: state[name] for name in resource.schema.inputs if state.get(name) is not None}
+                inputs = {
+                    name: state[name]
+                    for name in resource.schema.inputs
+                    if state.get(name) not in (None, resource.defaults.get(name))
+                }
             if state is None:
                 return proto.ReadResponse()
             state = {**state, "id": resource_id, "__meta": META}
@@ -110,7 +129,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             state, inputs = _state(request.olds), without_nulls(decode(request.news))
             planned = await resource.plan(state, inputs)
             if not request.preview:
-                planned = await resource.update(request.id, state, planned, inputs)
+                planned = await _update(resource, request, planned, inputs)
             planned = {**planned, "id": planned.get("id", request.id), "__meta": META}
             return proto.UpdateResponse(properties=_outputs(resource, planned))
 
@@ -121,9 +140,14 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             return empty_pb2.Empty()
 
     async def Invoke(self, request: proto.InvokeRequest, context: Context) -> proto.InvokeResponse:  # noqa: N802
-        """Reject all functions, since the program computes what it needs itself."""
+        """Call a function."""
         async with self._call(context):
-            raise ProviderError(f"{request.tok} is not simulated")
+            if request.tok not in self._provider.functions:
+                raise ProviderError(f"{request.tok} is not simulated")
+            result = self._provider.functions[request.tok](without_nulls(decode(request.args)))
+            response = proto.InvokeResponse()
+            getattr(response, "return").CopyFrom(encode(result))
+            return response
 
     async def CheckConfig(self, request: proto.CheckRequest, context: Context) -> proto.CheckResponse:  # noqa: N802
         """Check the provider's own configuration."""
@@ -173,7 +197,35 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
 
 def _state(struct: Struct) -> Properties:
-    return {name: value for name, value in decode(struct).items() if name != "__meta"}
+    return {name: value for name, value in decode(struct).items() if name not in ("__meta", _ACTUAL)}
+
+
+def _actual_state(struct: Struct) -> Properties:
+    """Return the state without the values that a failed update left in it."""
+    return decode(struct).get(_ACTUAL) or _state(struct)
+
+
+async def _update(
+    resource: Resource, request: proto.UpdateRequest, planned: Properties, inputs: Properties
+) -> Properties:
+    """Apply what differs from the stored outputs. A change that failed before is not among it."""
+    stored, actual = _state(request.olds), _actual_state(request.olds)
+    skipped = set(changed_properties(actual, stored)) - set(changed_properties(stored, planned))
+    sent = {name: value for name, value in planned.items() if name not in skipped}
+    sent |= {name: actual[name] for name in skipped if name in actual}
+    try:
+        return await resource.update(request.id, actual, sent, inputs)
+    except ProviderError as error:
+        if not resource.stores_failed_plan:
+            raise
+        remembered = {_ACTUAL: mark_secrets(resource.schema.outputs, actual)}
+        outputs = _partial_outputs(resource, request.id, planned | remembered)
+        raise InitError(f"updating {request.urn}: {error}", request.id, outputs) from error
+
+
+def _partial_outputs(resource: Resource, resource_id: str, state: Properties) -> Struct:
+    known = {name: value for name, value in state.items() if not has_unknown(value)}
+    return _outputs(resource, {**known, "id": resource_id, "__meta": META})
 
 
 def _refreshed_inputs(inputs: Properties, before: Properties, now: Properties) -> Properties:

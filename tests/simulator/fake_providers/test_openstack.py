@@ -4,7 +4,9 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
+import grpc
 import pytest
+from pulumi.runtime.proto import provider_pb2, status_pb2
 
 from talos_stacks.simulator.fake_providers.openstack import existing
 from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS, Cloud
@@ -135,7 +137,7 @@ async def test_port_address_must_be_free_and_in_the_subnet(openstack: Plugin, ad
     assert error in await error_of(openstack.create(PORT, port(address)))
 
 
-async def test_host_and_server_quotas_are_enforced(
+async def test_server_over_the_quota_is_refused(
     openstack: Plugin, factory: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv(LIMITS, "hosts=1,server=2")
@@ -144,10 +146,47 @@ async def test_host_and_server_quotas_are_enforced(
     inputs = [await server(openstack, factory, f"10.20.0.1{number}") for number in range(1, 4)]
     anti_affinity: dict[str, Any] = {"schedulerHints": [{"group": strict}]}
     await openstack.create(SERVER, inputs[0] | anti_affinity)
-    assert "no valid host was found" in await error_of(openstack.create(SERVER, inputs[1] | anti_affinity))
     await openstack.create(SERVER, inputs[1] | {"schedulerHints": [{"group": soft}]})
     error = await error_of(openstack.create(SERVER, inputs[2]))
     assert error == "quota exceeded for server: requested 1, but already used 2 of 2"
+
+
+async def partial_state(call: Any) -> tuple[str, dict[str, Any], str]:
+    """Return the id, the outputs and the reason that a failed call leaves in the state."""
+    with pytest.raises(grpc.aio.AioRpcError) as caught:
+        await call
+    status = status_pb2.Status.FromString(caught.value.trailing_metadata()["grpc-status-details-bin"])
+    detail = provider_pb2.ErrorResourceInitFailed.FromString(status.details[0].value)
+    return detail.id, decode(detail.properties), detail.reasons[0]
+
+
+@pytest.mark.parametrize("limits", ["hosts=1", "recheck=1"])
+async def test_server_that_nova_cannot_build_stays_in_error(
+    openstack: Plugin, machines: FakeMachines, factory: str, monkeypatch: pytest.MonkeyPatch, limits: str
+) -> None:
+    monkeypatch.setenv(LIMITS, limits)
+    group, _ = await openstack.create(GROUP, {"name": "cp", "policies": "anti-affinity"})
+    first, second = [await server(openstack, factory, f"10.20.0.1{n}", schedulerHints=[{"group": group}]) for n in "12"]
+    await openstack.create(SERVER, first)
+    resource_id, state, reason = await partial_state(openstack.create(SERVER, second))
+    assert reason.startswith("creating urn:") and "unexpected state 'ERROR'" in reason and len(machines.calls) == 1
+    refreshed = decode((await openstack.read(SERVER, resource_id, state, second)).properties)
+    assert (refreshed["powerState"], refreshed["networks"]) == ("error", [])
+    resize = openstack.update(SERVER, resource_id, state, second | {"flavorName": "m1.small"})
+    assert "while it is in vm_state error" in await error_of(resize)
+    monkeypatch.delenv(LIMITS)
+    await openstack.delete(SERVER, resource_id, state)
+    await openstack.create(SERVER, second)
+
+
+async def test_failed_update_stores_values_that_were_never_applied(openstack: Plugin, factory: str) -> None:
+    inputs = await server(openstack, factory)
+    resource_id, state = await openstack.create(SERVER, inputs)
+    wrong = inputs | {"flavorName": "unknown"}
+    _, state, reason = await partial_state(openstack.update(SERVER, resource_id, state, wrong))
+    assert reason.startswith("updating urn:") and list((await openstack.diff(SERVER, state, wrong)).diffs) == []
+    assert decode((await openstack.read(SERVER, resource_id, state, inputs)).properties)["flavorName"] == "m1.large"
+    assert (await openstack.update(SERVER, resource_id, state, wrong))["flavorName"] == "m1.large"
 
 
 async def test_user_data_limit_applies_after_base64_encoding(openstack: Plugin) -> None:
@@ -174,7 +213,7 @@ async def test_volume_attaches_once_and_can_only_grow(openstack: Plugin, factory
     )
     assert (await openstack.update(VOLUME, volume, state, inputs | {"size": 200}))["size"] == 200
     error = await error_of(openstack.update(VOLUME, volume, state, inputs | {"size": 50}))
-    assert error == "new size for extend must be greater than current size (200 GiB)"
+    assert error.endswith("new size for extend must be greater than current size (200 GiB)")
 
 
 @pytest.mark.parametrize(

@@ -1,11 +1,11 @@
 """The OpenStack resources that exist before any update.
 
-They are the networks, ports and groups that the stack file refers to by id, and the servers of a kubeadm cluster with
+They are the networks, ports, groups and zones that the stack file refers to, and the servers of a kubeadm cluster with
 their ports and pool memberships.
 """
 
 import uuid
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from talos_stacks.ports import KUBERNETES_API_PORT
@@ -28,7 +28,7 @@ def from_cluster(cluster: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
         if resource_id
     }
     resources: dict[Any, dict[str, Any]] = {
-        network.get("id"): {"kind": "network", "name": "network"},
+        network.get("id"): {"kind": "network", "name": "network", "port_security": network.get("portSecurity", True)},
         **{
             resource_id: {"kind": "subnet", "name": "subnet", "cidr": cidr, "routed": True, "uses": [network.get("id")]}
             for resource_id, cidr in subnets.items()
@@ -44,6 +44,7 @@ def from_cluster(cluster: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
         },
         **{group: {"kind": "security group", "name": group} for group in platform.get("securityGroups") or ()},
     }
+    resources |= {f"zone {zone}": {"kind": "zone", "name": zone} for zone in _zones(cluster)}
     for node in cluster.get("nodes") or ():
         port = {"kind": "port", "name": node.get("name"), **_address_attributes(node.get("address"))}
         resources[node.get("port")] = {**port, "uses": [*subnets]}
@@ -79,6 +80,15 @@ def _server(node: Mapping[str, Any], reused_port: str | None, subnet: str | None
         }
         resources[_derived_id(server, "member")] = member
     return resources
+
+
+def _zones(section: Any) -> Iterator[str]:
+    """Yield each ``availabilityZone`` in a part of the stack file, at any depth."""
+    if isinstance(section, Mapping):
+        yield from filter(None, [section.get("availabilityZone")])
+        section = list(section.values())
+    for item in section if isinstance(section, list) else ():
+        yield from _zones(item)
 
 
 def _address_attributes(addresses: Any) -> dict[str, Any]:

@@ -44,11 +44,14 @@ class Subnet(CloudResource):
     )
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Reject a CIDR that overlaps another subnet, and invalid allocation pools."""
+        """Reject a CIDR that overlaps another subnet, name servers of the other family, and invalid pools."""
         cidr, gateway = ipaddress.ip_network(planned["cidr"]), planned.get("gatewayIp")
         version = get(planned, "ipVersion", default=4)
         if cidr.version != version:
             raise ProviderError(f"invalid input for cidr: '{cidr}' does not match the ip_version '{version}'")
+        for server in planned.get("dnsNameservers") or ():  # recorded from Neutron 29
+            if ipaddress.ip_address(server).version != version:
+                raise ProviderError(f"dns_nameserver '{server}' does not match the ip_version '{version}'.")
         for other in dependents(inventory, planned["networkId"], self.kind):
             if other is not inventory.get(resource_id) and cidr.overlaps(ipaddress.ip_network(other["cidr"])):
                 raise ProviderError(f"requested subnet with cidr {cidr} overlaps with another subnet")

@@ -68,6 +68,7 @@ class Port(CloudResource):
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Allocate the addresses."""
+        _check_port_security(planned, inventory[planned["networkId"]])
         attributes: dict[str, Any] = {}
         for attribute, fixed in zip(("address", "second"), planned["fixedIps"], strict=False):
             if planned["networkId"] not in inventory[fixed["subnetId"]]["uses"]:
@@ -91,6 +92,29 @@ class PortSecGroupAssociate(CloudResource):
         ("securityGroupIds.*", "security group"),
     )
     replaced_by = frozenset({"portId", "region"})
+
+    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
+        """Reject a port without port security."""
+        _check_port_security(planned, network_of(planned["portId"], inventory))
+        return {}
+
+
+def network_of(port: str, inventory: Inventory) -> dict[str, Any]:
+    """Return a port's network."""
+    subnet = next(inventory[used] for used in inventory[port]["uses"] if inventory[used]["kind"] == "subnet")
+    return inventory[subnet["uses"][0]]
+
+
+def _check_port_security(port: Properties, network: dict[str, Any]) -> None:
+    """Reject security groups and address pairs without port security, as Neutron's ML2 plugin does."""
+    if network.get("port_security", True):
+        return
+    if port.get("securityGroupIds"):
+        raise ProviderError(
+            "Port security must be enabled and port must have an IP address in order to use security groups."
+        )
+    if port.get("allowedAddressPairs"):
+        raise ProviderError("Port Security must be enabled in order to have allowed address pairs on a port.")
 
 
 def mac(resource_id: str) -> str:

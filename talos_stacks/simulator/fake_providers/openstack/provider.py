@@ -4,6 +4,7 @@ from talos_stacks.simulator.fake_providers.cloud_provider import CloudProvider
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.openstack import balancer, image, network, package, port, server, volume
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
+from talos_stacks.simulator.fake_providers.openstack.functions import functions
 
 KINDS = (
     *(network.Network, network.Subnet, network.Router, network.RouterInterface, network.FloatingIpAssociate),
@@ -23,4 +24,6 @@ class Openstack(CloudProvider):
 
     def __init__(self, cloud: Cloud | None = None) -> None:
         """``cloud`` defaults to the running lab's."""
-        super().__init__(cloud or Cloud(SimulatorClient()), KINDS)
+        cloud = cloud or Cloud(SimulatorClient())
+        super().__init__(cloud, KINDS)
+        self.functions = functions(cloud)
