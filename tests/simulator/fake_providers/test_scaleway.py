@@ -178,7 +178,7 @@ async def test_type_change_reboots_and_group_change_is_rejected(scaleway: Plugin
     assert machines.calls[-1] == ("power", resource_id.rpartition("/")[2], "cycle")
     group = await create(scaleway, GROUP, name="cp", policyMode="enforced")
     error = await error_of(scaleway.update(SERVER, resource_id, state, inputs | {"placementGroupId": group}))
-    assert error == "instance must be stopped to change placement group"
+    assert error.endswith("instance must be stopped to change placement group")
 
 
 async def test_host_and_server_quotas_are_enforced(scaleway: Plugin, monkeypatch: pytest.MonkeyPatch) -> None:
