@@ -232,7 +232,11 @@ class BringUp(pulumi.ComponentResource):
             # The relay must time out first, because its error names what it was waiting for.
             timeouts=machine.BootstrapTimeoutsArgs(create=f"{2 * timeout + 60}s"),
             opts=self._talos_options(
-                depends_on=[self._registry.applies[node.name]],
+                # The relay waits for every control plane, which is in vain if one's machine cannot be created.
+                depends_on=[
+                    self._registry.applies[node.name],
+                    *(self._registry.memberships[peer.name] for peer in self._args.topology.controlplanes),
+                ],
                 # Never bootstrap again, even if a later topology has a different first control plane.
                 ignore_changes=["node", "endpoint", "clientConfiguration", "timeouts"],
             ),

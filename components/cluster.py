@@ -3,15 +3,18 @@
 import asyncio
 import os
 from collections.abc import Mapping, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, TypedDict
 
 import pulumi
 
 from talos_stacks.deprecated.signatures import legacy_signature
+from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
+from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.migration.secrets_source import SecretsSource
+from talos_stacks.pulumi_state import machines_by_node
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.state_check import ONLY_STATE, RESULT_PREFIX
 
@@ -26,7 +29,7 @@ from .nodes import PLATFORMS
 from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, ProvisionedNode, cloud_settings
 from .nodes.disks import check_disk_sizes
 from .nodes.imports import ResourceImporter, prepend_hook
-from .nodes.reboots import RebootWarnings
+from .nodes.reboots import RebootWarnings, powers_off
 from .plan import Plan, check_changes, validation_error
 from .providers import talos_provider
 from .recovery import Recovery
@@ -34,13 +37,16 @@ from .registry import current_program
 from .resources.node import LifecycleProvider
 from .rollout.dependencies import MachineOrder
 from .rollout.hooks import Rollout
+from .rollout.machine_change import PowerBehavior
 from .rollout.migration_order import MigrationOrder
 from .sdk_patches import run_blocking
 from .secrets_rotation import SecretsRotation, is_rotation_due
 from .state.cert_renewal import CertRenewal
 from .state.deployed import DeployedState
 from .state.endpoint_migration import EndpointMigration
+from .state.failed_creates import replace_failed_creates
 from .state.previous import PreviousState
+from .state.protected_machines import keep_unchanged, protected_retiring_nodes
 
 
 class NodeInfo(TypedDict):
@@ -156,6 +162,8 @@ class Cluster(pulumi.ComponentResource):
         await self._bring_up.urn.future()
         if self._renewal.has_renewed:
             pulumi.log.info("renewing a client certificate in the state: less than a third of its lifetime is left")
+        self._machines = machines_by_node(self._previous.resources)
+        self._record.machines = set(self._machines)
         check_changes(
             StackChange(self._record, self._plan, self._platform_module.WORDS, self._plan.secrets_source),
             check_disk_sizes(self._platform_module, self._plan.topology, self._previous.resources),
@@ -166,7 +174,12 @@ class Cluster(pulumi.ComponentResource):
         recovery = Recovery.from_topology(self._plan.topology, self._plan.config)
         if recovery and not self._record.is_bootstrapped:
             await recovery.check()
+        # A protection that comes from the user's own options stays, and so blocks the retirement.
+        protected = [] if self._protect else protected_retiring_nodes(self._plan.topology, self._previous.resources)
         self._create_shared_resources()
+        self._create_platform(protected)
+        for node in protected:
+            self._unprotect(node)
         move = self._plan.topology.move
         self._migration = MigrationOrder(self._plan.topology, move) if move else None
         machines, configurations = {}, {}
@@ -201,6 +214,8 @@ class Cluster(pulumi.ComponentResource):
                 ],
             )
         )
+        if self._machines and self._record.is_bootstrapped and not pulumi.runtime.is_dry_run():
+            self._bring_up.kubeconfig.apply(lambda _: self._rollout.remove_leftover_cordons())
         self._set_outputs()
 
     def _set_outputs(self) -> None:
@@ -236,25 +251,36 @@ class Cluster(pulumi.ComponentResource):
             with_kubeadm_access=topology.move is not None,
             cloud=cloud_settings(self._platform_module, topology, plan.config),
         )
-        self._rollout = Rollout(topology, self._schematic_ids, self._secrets.credentials, self._leaving, self._record)
-        self._reboots = RebootWarnings(topology, self._platform_module.WORDS.reboots)
-        self._machine_gates = prepend_hook(self._reboots.hook, self._rollout.machine_gates)
-        self._machine_order = MachineOrder(
-            topology, self._rollout, self._record.nodes if self._platform_module.WORDS.reboots else ()
+        words = self._platform_module.WORDS
+        failed = {name for name, machine in self._machines.items() if machine.get("initErrors")}
+        power = PowerBehavior(partial(powers_off, causes=words.reboots, failed=failed), words.starts_stopped_machines)
+        self._rollout = Rollout(
+            topology, self._schematic_ids, self._secrets.credentials, self._leaving, self._record, power=power
         )
-        self._images = BootImages("boot-images", BootImagesArgs(plan.schematics.values()), with_talos)
+        self._reboots = RebootWarnings(topology, words.reboots)
+        self._machine_gates = prepend_hook(self._reboots.hook, self._rollout.machine_gates)
+        self._machine_order = MachineOrder(topology, self._rollout, self._record.nodes if words.reboots else ())
+        self._blank_machines = blank_machines(topology, self._record.configured)
+
+    def _create_platform(self, retiring: Sequence[Node]) -> None:
+        """Register the boot images and the platform's shared resources, also for these retiring nodes."""
+        plan, topology = self._plan, self._plan.topology
+        schematics = {**plan.schematics, **{node.name: Schematic.of(topology.image_of(node)) for node in retiring}}
+        with_talos = pulumi.ResourceOptions(parent=self, provider=self._talos_provider)
+        self._images = BootImages("boot-images", BootImagesArgs(schematics.values()), with_talos)
         self._adoption = ResourceImporter(self._previous.resources)
+        failed_creates = replace_failed_creates(self._previous.resources, [node.name for node in retiring])
         self._platform = self._platform_module.Platform(
             topology.platform.kind,
             PlatformArgs(
-                topology,
-                self._schematic_ids,
+                topology.model_copy(update={"nodes": (*topology.nodes, *retiring)}) if retiring else topology,
+                {name: schematic.id for name, schematic in schematics.items()},
                 self._images.registered,
                 plan.config,
                 self._previous.resources,
                 self._network,
             ),
-            child,
+            pulumi.ResourceOptions(parent=self, transformations=[failed_creates]),
         )
 
     def _create_rotation(self, initial_secrets: MachineSecrets) -> SecretsRotation:
@@ -271,7 +297,8 @@ class Cluster(pulumi.ComponentResource):
         return [*retiring, *(node for node in kubeadm_nodes if node.name not in record.removed_kubeadm_nodes)]
 
     def _provision(self, node: Node) -> ProvisionedNode:
-        protected = node.is_controlplane and node.name not in self._record.memberships
+        is_blank = node.name in self._blank_machines
+        protected = node.is_controlplane and not is_blank and node.name not in self._record.memberships
         args = NodeArgs(
             self._plan.topology,
             node,
@@ -281,11 +308,25 @@ class Cluster(pulumi.ComponentResource):
             self._adoption,
             (self._talos_provider, self._lifecycle_provider),
             self._migration.machine_dependencies(node) if self._migration else (),
+            blank_machine=self._machines.get(node.name, {}) if is_blank else {},
         )
         options = pulumi.ResourceOptions(
             parent=self._platform, depends_on=self._machine_order.machine_dependencies(node)
         )
         return self._platform_module.Node(node.name, args, options).provisioned
+
+    def _unprotect(self, node: Node) -> None:
+        """Register a retiring node's machine once more, which is the only way to lift its protection."""
+        pulumi.log.warn(
+            f"{node.name}: its VM is protected in the state, so this update only lifts the protection; run `up` once"
+            " more to delete the VM"
+        )
+        providers = (self._talos_provider, self._lifecycle_provider)
+        args = NodeArgs(
+            self._plan.topology, node, self._platform, False, pulumi.ResourceHookBinding(), self._adoption, providers
+        )
+        options = pulumi.ResourceOptions(parent=self._platform, transformations=[keep_unchanged])
+        self._platform_module.Node(node.name, args, options)
 
     def _machine_config(self, node: Node) -> MachineConfig:
         args = MachineConfigArgs(self._plan.topology, node, self._secrets.bundle, self._plan.filled_patches(node))

@@ -4,6 +4,7 @@ The same format appears in ``pulumi stack export`` and in the state that Pulumi 
 """
 
 import json
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
@@ -12,6 +13,9 @@ SIGNATURE_KEY = "4dabf18193072939515e22adb298388d"
 
 Resource = Mapping[str, Any]
 """One entry of the state's ``resources`` list."""
+
+_MACHINE_URN = re.compile(r"talos-stacks:[\w-]+:Node\$[^$]+:(?:Instance|Server|VmLegacy)::")
+_CREATION_ERROR = re.compile(r"creating urn:\S+: (?:1 error occurred:\s+\* )?(.*)", re.DOTALL)
 
 
 def urn_name(urn: str) -> str:
@@ -51,3 +55,29 @@ def reveal(value: Any) -> Any:
     if isinstance(value, dict):
         return {key: reveal(item) for key, item in value.items()}
     return [reveal(item) for item in value] if isinstance(value, list) else value
+
+
+def machines_by_node(resources: Iterable[Resource]) -> dict[str, Resource]:
+    """Return the VM of each node that has one. A VM that an interrupted replacement has deleted does not count."""
+    return {
+        resource_name(resource): resource
+        for resource in resources
+        if _MACHINE_URN.search(resource["urn"])
+        and not resource.get("delete")
+        and not resource.get("pendingReplacement")
+    }
+
+
+def is_part_of_node(resource: Resource, name: str) -> bool:
+    """Return whether a resource is the VM of the named node, or belongs to that VM like a port or a volume."""
+    return str(resource.get("parent", "")).endswith(f":Node::{name}")
+
+
+def creation_error(resource: Resource) -> str:
+    """Return the provider's error, on one line, if the resource exists but its creation failed.
+
+    A failed update leaves ``initErrors`` too. Pulumi's Terraform bridge starts each error with the operation
+    (pkg/tfbridge/provider.go). A refresh removes the errors.
+    """
+    matches = (_CREATION_ERROR.match(error) for error in resource.get("initErrors") or ())
+    return " ".join(word for match in matches if match for word in match[1].split())

@@ -103,7 +103,11 @@ def describe_removals(change: StackChange) -> Iterator[str]:
         steps = describe_removal_steps(topology, voters=len(topology.controlplanes) if old.is_controlplane else None)
         yield f"{_label(old)} is removed at the end of the update: {steps}{change.platform.after_removal}"
     for node in topology.retiring:
-        if node.name not in state.nodes.keys() | state.memberships:
+        if node.name in state.nodes.keys() | state.memberships:
+            continue
+        if node.name in state.machines:
+            yield f"{node.name} is not in the cluster, but still has a VM: keep its entry until that is deleted"
+        else:
             yield f"{node.name} is retired: you can delete its entry"
 
 

@@ -26,7 +26,9 @@ class PlatformMessages:
     cluster_rename: str = ""
     """What a new cluster name changes on the platform."""
     reboots: Mapping[str, str] = field(default_factory=dict)
-    """The stack file key for each machine property whose change needs a reboot."""
+    """The stack file key for each machine property whose change needs a reboot. The node is drained for these."""
+    starts_stopped_machines: bool = False
+    """Whether the provider ends an update by starting a machine that is off, so that Talos may be shut down first."""
 
 
 @dataclass(frozen=True)
@@ -63,7 +65,7 @@ class NodeArgs:
     platform: Any
     """The ``Platform`` component of the same module."""
     protected: bool
-    """Whether to protect the machine, because no Membership would remove it from the cluster before its deletion."""
+    """Whether to protect the machine, because it may be an etcd member and has no Membership to remove it."""
     hooks: pulumi.ResourceHookBinding
     """The hooks for the resource whose update reboots the machine. That resource must have the node's name."""
     importer: ResourceImporter
@@ -73,6 +75,8 @@ class NodeArgs:
     machine, so the machine must depend on their providers."""
     kubeadm_removals: Sequence[pulumi.Input[pulumi.Resource]] = ()
     """The removals of kubeadm nodes that must finish to free the machine's address."""
+    blank_machine: Mapping[str, Any] = field(default_factory=dict)
+    """The machine's entry in the state, if the stack has created it and never configured it. It holds no data."""
 
 
 @dataclass(frozen=True)

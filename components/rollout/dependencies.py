@@ -6,6 +6,7 @@ steps, and enough of them would leave none for the nodes they wait for. See ADR 
 
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import takewhile
 
 import pulumi
 
@@ -21,22 +22,34 @@ Dependencies = pulumi.Input[Sequence[pulumi.Resource]]
 
 
 class MachineOrder:
-    """Registers the machines of unhealthy workers before those of healthy ones. More memory may be what they need."""
+    """Registers the machines of workers after those of the control planes, and unhealthy workers before healthy ones.
+
+    A healthy worker also waits for the control planes' upgrades and configs. An unhealthy one does not: more memory may
+    be what it needs, and an upgrade does not start without it.
+    """
 
     def __init__(self, topology: Topology, rollout: Rollout, existing: Collection[str]) -> None:
         """``existing`` names the nodes whose machines the platform has already created, and may change."""
         self._workers = {node.name: node for node in topology.workers if node.name in existing}
+        # In a kubeadm migration, the last control plane joins after the workers, so it cannot go before them.
+        early = takewhile(lambda node: node.is_controlplane, topology.move.order) if topology.move else topology.nodes
+        self._control_planes = [node.name for node in early if node.is_controlplane and node.name in existing]
         self._registry = rollout.registry
         # The gates have their own survey. They need the health of the workers after the control planes have changed.
         self._survey = HealthSurvey(rollout.probe, self._workers.values())
 
     def machine_dependencies(self, node: Node) -> Dependencies:
-        """Return an empty list, which for a healthy worker resolves only after the unhealthy ones have changed."""
+        """Return an empty list, which for a worker resolves only after the nodes before it have changed."""
         if pulumi.runtime.is_dry_run() or node.name not in self._workers:
             return []
         return pulumi.Output.from_input(self._wait_for_predecessors(node))
 
     async def _wait_for_predecessors(self, node: Node) -> Sequence[pulumi.Resource]:
+        await _wait_for(
+            resource for name in self._control_planes for resource in self._registry.machines[name].resources
+        )
+        if self._registry.wait_for_control_planes and not await self._survey.is_unhealthy(node):
+            await self._registry.wait_for_control_planes()
         if names := frozenset[str]().union(*await self._survey.predecessors_of(node)):
             urns = (resource.urn.future() for name in names for resource in self._registry.machines[name].resources)
             # A head start is enough. They may be stuck in a drain that needs this worker's change.
@@ -57,14 +70,14 @@ class NodeOrder:
         self._state = state
         self._upgrade_window = asyncio.Semaphore(2 * plan.topology.rollout.workers_at_once)
         self._kubernetes_changes = Once(self._compare_kubernetes_images)
+        self._registry.wait_for_control_planes = self._wait_for_last_steps
 
     def release_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:
         """Return the dependencies of a Release. A worker's waits for the control planes' steps before Kubernetes."""
 
         async def resolve() -> Sequence[pulumi.Resource]:
             if await self._follows_control_planes(node):
-                last_steps = self._registry.releases if await self._kubernetes_changes() else self._registry.applies
-                await self._wait_for_control_planes(last_steps)
+                last_steps = await self._wait_for_last_steps()
                 await self._queue_for_upgrade(node, static, until=last_steps[node.name])
             return list(static)
 
@@ -93,6 +106,12 @@ class NodeOrder:
             return False
         etcd_exists = await self._rollout.etcd_exists()
         return self._state.is_bootstrapped if etcd_exists is None else etcd_exists
+
+    async def _wait_for_last_steps(self) -> Mapping[str, pulumi.Resource]:
+        """Wait for the control planes' last steps before Kubernetes changes, and return those steps of all nodes."""
+        last_steps = self._registry.releases if await self._kubernetes_changes() else self._registry.applies
+        await self._wait_for_control_planes(last_steps)
+        return last_steps
 
     async def _wait_for_control_planes(self, resources: Mapping[str, pulumi.Resource]) -> None:
         await _wait_for(resources[node.name] for node in self._plan.topology.controlplanes if node.name in resources)

@@ -2,7 +2,7 @@
 
 import contextlib
 import math
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 
 import pulumi
 
@@ -32,8 +32,14 @@ class HealthProbe:
         leaving: Sequence[Node | KubeadmNode],
         credentials: GetCredentials,
         wait_options: WaitOptions,
+        *,
+        without_etcd: Collection[str] = (),
     ) -> None:
-        """``leaving`` are control planes that are still etcd members, but are removed in this update."""
+        """``leaving`` are control planes that are still etcd members, but are removed in this update.
+
+        ``without_etcd`` names nodes that count as having no etcd if they do not respond.
+        """
+        self._without_etcd = without_etcd
         self._topology = topology
         self._leaving = leaving
         self._members = (*topology.controlplanes, *leaving)
@@ -44,7 +50,10 @@ class HealthProbe:
     async def etcd_exists(self) -> bool | None:
         """Return whether any control plane runs etcd, or None if none does and some did not respond."""
         wait_options = WaitOptions(timeout=min(_ETCD_QUERY_TIMEOUT, self._wait_options.timeout))
-        return (await etcd.existence(self._members, await self._credentials(), wait_options=wait_options)).exists
+        existence = await etcd.existence(
+            self._members, await self._credentials(), wait_options=wait_options, without_etcd=self._without_etcd
+        )
+        return existence.exists
 
     async def is_configured(self, node: Node) -> bool:
         """Return whether the node accepts this cluster's credentials right now."""

@@ -14,6 +14,7 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.polling import WaitOptions, label, report_heartbeats
+from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -22,6 +23,7 @@ from .config_apply import ConfigApplySteps
 from .dead_member import remove_dead_member
 from .extension_config import configure_extensions
 from .health import HealthProbe
+from .machine_change import MachineChangeSteps, PowerBehavior
 from .migration_gates import MigrationGates
 from .once import Once
 from .registry import NodeRegistry
@@ -47,6 +49,7 @@ class Rollout:
         state: DeployedState | None = None,
         *,
         probe: HealthProbe | None = None,
+        power: PowerBehavior | None = None,
     ) -> None:
         """Set up the rollout of one update.
 
@@ -57,11 +60,20 @@ class Rollout:
             leaving: Control planes that this update removes. They count as etcd members until then, unless dead.
             state: The deployed state, which is empty for a new cluster.
             probe: The source of node health. By default, the nodes are queried.
+            power: When the platform powers a machine off. By default, it never does.
         """
         self._topology, self._state, self._credentials_output = topology, state or DeployedState(), credentials
         self._wait_options = wait_options = WaitOptions(timeout=topology.rollout.timeout, report=pulumi.log.info)
         self.registry = NodeRegistry()
-        self.probe = probe or HealthProbe(topology, leaving, self._credentials, wait_options)
+        self._blank_machines = blank_machines(topology, self._state.configured)
+        is_half_created = self._state.memberships and not self._state.is_bootstrapped
+        self.probe = probe or HealthProbe(
+            topology,
+            leaving,
+            self._credentials,
+            wait_options,
+            without_etcd=self._blank_machines if is_half_created else (),
+        )
         # In a kubeadm migration, a node that has yet to join is not unhealthy: it cannot start any earlier.
         present = (node for node in topology.nodes if not topology.move or node.name in self._state.joined)
         self._survey = HealthSurvey(self.probe, present)
@@ -70,6 +82,8 @@ class Rollout:
         self._apply = ConfigApplySteps(
             topology, members, self._state.nodes, self.probe, self._credentials, wait_options
         )
+        self._machine = MachineChangeSteps(topology, members, power or PowerBehavior(), self._credentials, wait_options)
+        self._accepts_outage = len(members) == 1 or (len(members) == 2 and topology.rollout.accept_quorum_loss)
         self._preflight = UpgradePreflight(topology, members, schematics, self._credentials, wait_options)
         self._migration = MigrationGates(
             topology, members, self._credentials, wait_options, self._state.removed_kubeadm_nodes
@@ -87,7 +101,7 @@ class Rollout:
         return pulumi.ResourceHookBinding(
             before_update=[pulumi.ResourceHook("a machine may change", self._before_machine_change)],
             after_update=[pulumi.ResourceHook("a machine is back", self._after_change)],
-            on_error=[pulumi.ErrorHook("a machine failed", self._on_error)],
+            on_error=[pulumi.ErrorHook("a machine failed", self._on_machine_error)],
         )
 
     def configuration_gates(self, report_impact: pulumi.ResourceHook) -> pulumi.ResourceHookBinding:
@@ -139,12 +153,28 @@ class Rollout:
         """Wait for the nodes that go before this one, as its gate will, but without occupying a Pulumi step."""
         await self._scheduler.wait_for_predecessors(node, await self._preflight.interrupted() if is_upgrade else ())
 
+    async def remove_leftover_cordons(self) -> None:
+        """Uncordon the nodes that an earlier update left drained. Call this once every node has finished."""
+        await self._machine.remove_leftover_cordons()
+
     async def _before_machine_change(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
-        if await self.etcd_exists() is not False:
-            await self._dead_member_removed()
-            await self._scheduler.acquire(node, check_quorum=self._lock_quorum)
+        is_blank = node.name in self._blank_machines and not await self.probe.is_configured(node)
+        if not is_blank and await self.etcd_exists() is not False:
+            try:
+                await self._acquire_for_machine_change(args, node)
+            except BaseException:
+                await self._end_provider_step(node)
+                raise
         self._start_heartbeat(node)
+
+    async def _acquire_for_machine_change(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
+        if node.is_controlplane and self._accepts_outage and not await self.probe.is_configured(node):
+            # A failed change may have left it off. Etcd then has no quorum to check until this change starts it.
+            await self._machine.prepare(args, node)
+            return
+        await self._dead_member_removed()
+        await self._scheduler.acquire(node, partial(self._machine.prepare, args), check_quorum=self._lock_quorum)
 
     async def _before_upgrade(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
@@ -187,18 +217,33 @@ class Rollout:
         node, is_healthy = self._topology.node(args.name), False
         await self._end_provider_step(node)
         try:
-            ready = self._apply.must_become_ready(node)
+            ready = self._apply.must_become_ready(node) or self._machine.must_become_ready(node)
             await self._scheduler.release_when_healthy(node, ready=ready, reconfigured=reconfigured)
             is_healthy = True
         finally:
-            await self._apply.uncordon(node, wait=is_healthy)
+            await self._uncordon(node, wait=is_healthy)
+
+    async def _on_machine_error(self, args: pulumi.ErrorHookArgs) -> bool:
+        if args.failed_operation == "update":
+            self._machine.warn_if_left_off(self._topology.node(args.name))
+            return await self._on_error(args)
+        if args.failed_operation == "create":
+            pulumi.log.warn(
+                f"{args.name}: its machine could not be created; remove the cause and run `up` again, which replaces"
+                " what is left of it (docs/how-to/nodes.md#if-a-machine-cannot-be-created)"
+            )
+        return False
 
     async def _on_error(self, args: pulumi.ErrorHookArgs) -> bool:
         node = self._topology.node(args.name)
         await self._end_provider_step(node)
         self._scheduler.release(node, failed=True)
-        await self._apply.uncordon(node, wait=False)
+        await self._uncordon(node, wait=False)
         return False  # Do not retry.
+
+    async def _uncordon(self, node: Node, *, wait: bool) -> None:
+        await self._apply.uncordon(node, wait=wait)
+        await self._machine.uncordon(node, wait=wait)
 
     async def _prepare_join(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
         if self._topology.move:

@@ -137,6 +137,10 @@ class DeployedState:
     """The image of each Kubernetes component on each node."""
     memberships: set[str] = field(default_factory=set)
     """The nodes with a Membership, which are drained and reset when they are removed."""
+    replaced_nodes: set[str] = field(default_factory=set)
+    """The nodes whose old machine has left the cluster in a replacement that then failed or was interrupted."""
+    machines: set[str] = field(default_factory=set)
+    """The nodes that have a VM. ``Cluster`` fills this in, because the VMs are not children of ``BringUp``."""
     reset_nodes: set[str] = field(default_factory=set)
     """The nodes that a refresh found reset or reverted to kubeadm. They rejoin as new machines."""
     removed_kubeadm_nodes: set[str] = field(default_factory=set)
@@ -185,6 +189,7 @@ class DeployedState:
                 case "Membership" | "Departure" as kind:
                     if kind == "Membership":
                         self.memberships.add(name)
+                        self.replaced_nodes |= {name} if resource.get("pendingReplacement") else set()
                         self.reset_nodes |= {name} if outputs.get("stage") else set()
                     elif not outputs.get(BACK):
                         self.removed_kubeadm_nodes.add(name)
@@ -224,6 +229,11 @@ class DeployedState:
     def joined(self) -> frozenset[str]:
         """The nodes that are configured, and that no refresh found reset."""
         return frozenset(self.nodes.keys() - self.reset_nodes)
+
+    @property
+    def configured(self) -> frozenset[str]:
+        """The nodes whose current machine has got a config."""
+        return frozenset(self.nodes.keys() - self.replaced_nodes)
 
     def kubernetes_images_of(self, name: str) -> dict[str, str]:
         """Return the image of each Kubernetes component on a node. It is empty for a new node."""

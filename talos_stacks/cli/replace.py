@@ -2,11 +2,11 @@
 
 import argparse
 
-from talos_stacks.cli import pulumi
+from talos_stacks.cli import backend, pulumi, state
 from talos_stacks.cli.confirm import add_yes_option
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
-from talos_stacks.cli.state import replacement_urns
+from talos_stacks.cli.stackfile import StackFile
 
 _ABOUT = """Replace a node's machine in one `pulumi up`, which shows a preview and asks for confirmation. The
 node keeps its name and address.
@@ -14,7 +14,8 @@ node keeps its name and address.
 The old machine leaves the cluster first: it is drained, leaves etcd if it is a control plane and the
 others keep quorum, and is reset. Its Kubernetes Node is deleted. A dead machine is removed through
 the other nodes. A VM is then deleted and recreated. On bare metal, the same or another machine must
-wait in maintenance mode at the node's address, and is then configured.
+wait in maintenance mode at the node's address, and is then configured. A VM whose creation
+failed is only deleted and recreated.
 
 After an interruption, run the same command again to resume."""
 _EPILOG = """examples:
@@ -33,11 +34,23 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Run `pulumi up --replace` on the machine's resources, or on its Membership if it has none."""
     stack = selected_stack(options)
-    urns = replacement_urns(stack)
+    resources = backend.resources(stack)
+    urns = state.replacement_urns(resources)
     if options.node not in urns:
         hint = f"available nodes: {', '.join(sorted(urns))}" if urns else f"run `make up STACK={stack.name}` first"
         raise CliError(f"node {options.node} is not in the state of {stack.name}; {hint}")
     replace_flags = [word for urn in urns[options.node] for word in ("--replace", urn)]
     pulumi.migrate_state(stack)
-    pulumi.run(stack, "up", *replace_flags, *(["--yes", "--skip-preview", "--non-interactive"] if options.yes else []))
+    yes_flags = ["--yes", "--skip-preview", "--non-interactive"] if options.yes else []
+    environment = {} if state.is_bootstrapped(resources) else _before_bootstrap(stack, resources)
+    pulumi.run(stack, "up", *replace_flags, *yes_flags, environment=environment)
     return 0
+
+
+def _before_bootstrap(stack: StackFile, resources: backend.Resources) -> dict[str, str]:
+    """Return the environment that keeps the removal from waiting for the etcd of a VM that never booted."""
+    from talos_stacks.cli.cluster_context import load_topology  # these are slow to import, and rarely needed
+    from talos_stacks.lifecycle.node.blank_machines import blank_machines
+    from talos_stacks.lifecycle.node_removal.run import WITHOUT_ETCD
+
+    return {WITHOUT_ETCD: " ".join(blank_machines(load_topology(stack), state.configured_nodes(resources)))}

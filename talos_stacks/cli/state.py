@@ -20,10 +20,12 @@ from talos_stacks.machinery import Bundle, ConfigError
 from talos_stacks.machinery.identity import certificate_expiry, issue_identity
 from talos_stacks.machinery.secrets import from_properties, normalize_keys
 from talos_stacks.pulumi_cli.stack import MEMBERSHIP_TYPE
-from talos_stacks.pulumi_state import of_type, resource_name, reveal
+from talos_stacks.pulumi_state import creation_error, machines_by_node, of_type, resource_name, reveal
 
 _SECRETS = "talos:machine/secrets:Secrets"
 _APPLIED = "talos:machine/configurationApply:ConfigurationApply"
+_BOOTSTRAP = "talos:machine/bootstrap:Bootstrap"
+_BRING_UP = "talos-stacks:index:BringUp"
 _ROTATED = "talos-lifecycle:index:RotatedSecrets"
 _ROTATION = "talos-lifecycle:index:Rotation"
 _FOUNDATION, _NETWORK = "talos-stacks:scaleway:Foundation$", "$scaleway:network/"
@@ -53,6 +55,8 @@ class State:
     """The rotations that have not reached all nodes: `talos`, `kubernetes` or `token`."""
     candidate_credentials: tuple[Credentials, ...] = field(default=(), repr=False)
     """During a Talos CA rotation, the credentials that nodes may accept, the older first."""
+    machines: Mapping[str, str] = field(default_factory=dict)
+    """The nodes that have a VM, each with the provider's error if the creation of that VM failed."""
 
 
 def read(stack: StackFile) -> State:
@@ -91,6 +95,7 @@ def from_resources(stack: StackFile, resources: backend.Resources, config: Mappi
             stored.crt,
             rotated.in_progress,
             rotated.candidate_credentials,
+            {name: creation_error(machine) for name, machine in machines_by_node(resources).items()},
         )
     except (ConfigError, KeyError, TypeError, ValueError, binascii.Error):
         raise CliError(f"the machine secrets in the state of {stack.name} cannot be read") from None
@@ -127,13 +132,27 @@ def _kubeadm_access(bundle: Bundle) -> KubeadmCredentials:
     return KubeadmCredentials.of(*(pem.encode() for pair in (bundle.etcd, bundle.k8s) for pem in (pair.crt, pair.key)))
 
 
-def replacement_urns(stack: StackFile) -> dict[str, list[str]]:
-    """Return, by node, the URNs to replace: the machine's resources, or its Membership if it has none."""
-    return {
+def replacement_urns(resources: backend.Resources) -> dict[str, list[str]]:
+    """Return, by node, the URNs to replace: the machine's resources, or its Membership if it has none.
+
+    A VM whose creation failed has no Membership.
+    """
+    return {name: [machine["urn"]] for name, machine in machines_by_node(resources).items()} | {
         resource_name(resource): resource.get("replaceWith") or [resource["urn"]]
-        for resource in of_type(backend.resources(stack), MEMBERSHIP_TYPE)
+        for resource in of_type(resources, MEMBERSHIP_TYPE)
         if not resource.get("delete")
     }
+
+
+def is_bootstrapped(resources: backend.Resources) -> bool:
+    """Return whether the state records that the cluster has etcd."""
+    resources = _cluster_resources(resources)
+    return any(of_type(resources, _BOOTSTRAP)) or "bootstrap" in _outputs(resources, _BRING_UP)
+
+
+def configured_nodes(resources: backend.Resources) -> set[str]:
+    """Return the names of the nodes that have a machine config in the state."""
+    return {resource_name(resource) for resource in of_type(_cluster_resources(resources), _APPLIED)}
 
 
 def protected_urns(stack: StackFile) -> list[str]:

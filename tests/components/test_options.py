@@ -153,13 +153,9 @@ def test_resources_exist_once_per_node_or_cluster(resources: Requests, topology:
     )
 
 
-def test_only_secrets_kubeconfig_and_control_plane_machines_are_protected(
-    resources: Requests, topology: Topology
-) -> None:
-    kind = MACHINES.get(topology.platform.kind, "").rpartition(":")[2]
-    control_planes = {(kind, node.name) for node in topology.controlplanes if kind}
+def test_only_secrets_and_kubeconfig_of_new_cluster_are_protected(resources: Requests) -> None:
     protected = {key for key, request in resources.items() if request.protect}
-    assert protected == {("Secrets", "machine-secrets"), ("Kubeconfig", "kubeconfig"), *control_planes}
+    assert protected == {("Secrets", "machine-secrets"), ("Kubeconfig", "kubeconfig")}
 
 
 def test_no_resource_has_a_name_alias(resources: Requests) -> None:
@@ -256,7 +252,7 @@ def test_vm_depends_on_providers_of_its_dependents(resources: Requests) -> None:
         ("Manifests", "before_update", ["what becomes of manifests"]),
         ("Instance", "before_update", ["what reboots a machine", "a machine may change"]),
         ("Instance", "after_update", ["a machine is back"]),
-        ("Instance", "on_error", ["a machine failed"]),
+        ("Instance", "on_error", ["a server is in error", "a machine failed"]),
         ("Kubeconfig", "before_create", ["the cluster is healthy"]),
     ],
 )
@@ -271,10 +267,16 @@ def test_no_other_resource_has_hooks(resources: Requests) -> None:
     assert with_hooks <= {*machine, "Manifests", "Kubeconfig"}
 
 
-def test_bootstrap_waits_only_for_its_own_node(resources: Requests, topology: Topology) -> None:
+def test_bootstrap_waits_only_for_its_own_node_config(resources: Requests, topology: Topology) -> None:
     (bootstrap,) = of_kind(resources, "Bootstrap").values()
     applied = {urn for urn in urn_suffixes(bootstrap.dependencies) if "ConfigurationApply" in urn}
     assert applied == {f"talos:machine/configurationApply:ConfigurationApply::{topology.bootstrap.name}"}
+
+
+def test_bootstrap_starts_only_once_all_control_plane_machines_exist(resources: Requests, topology: Topology) -> None:
+    (bootstrap,) = of_kind(resources, "Bootstrap").values()
+    members = {urn.rpartition("::")[2] for urn in urn_suffixes(bootstrap.dependencies) if "Membership" in urn}
+    assert members == {node.name for node in topology.controlplanes}
 
 
 def test_manifests_wait_for_control_planes_but_not_workers(resources: Requests, topology: Topology) -> None:

@@ -104,7 +104,7 @@ def test_resources_have_the_same_hooks_on_every_platform(kind: str) -> None:
     for key in common:
         assert (actual[key].hooks, actual[key].protect) == (baseline[key].hooks, baseline[key].protect), key
     machines = {name: request.protect for (_, name), request in actual.items() if hook_names(request) >= MACHINE_GATES}
-    assert machines == ({} if kind in WITHOUT_VMS else {CONTROL_PLANE: True, WORKER: False})
+    assert machines == ({} if kind in WITHOUT_VMS else dict.fromkeys(NODES, False))
 
 
 def deploy_with_cni_chart(rehearsal: Rehearsal, kind: str) -> None:

@@ -1,5 +1,6 @@
 """One OpenStack server with its port, volumes and load balancer membership."""
 
+import copy
 from collections.abc import Iterator, Mapping
 
 import pulumi
@@ -79,7 +80,11 @@ class Node(NodeComponent):
         ).id
 
     def _server(self, port: pulumi.Input[str]) -> compute.Instance:
-        adoption, gates = self._args.importer, self._args.hooks
+        adoption, gates = self._args.importer, copy.copy(self._args.hooks)
+        gates.on_error = [self._platform.fault_hook, *(gates.on_error or ())]
+        # A refresh erases the record of a failed creation. New user data is then the way to ask for a new server.
+        blank = self._args.blank_machine
+        retry = f"\n# replaces {blank['id']}" if blank.get("outputs", {}).get("powerState") == "error" else ""
         if self._node.adopt:
             gates = adoption.hooks(self._name, self._args.topology.place_of(self._node), _SERVER_KEYS, {"name"}, gates)
         boot, image = self._settings.boot_volume_of(self._node), self._platform.image(self._node).id
@@ -105,10 +110,10 @@ class Node(NodeComponent):
             # The config drive holds the address. Talos reads the drive only if it also has user data. Otherwise Talos
             # queries the metadata service, which a server without an address cannot reach.
             config_drive=True,
-            user_data=_EMPTY_USER_DATA,
+            user_data=_EMPTY_USER_DATA + retry,
             opts=self._options(
                 adoption.options("Instance", self._name, self._node.adopt, _UNREADABLE_INPUTS),
-                ignore_changes=["imageId", "blockDevices[0].uuid", "schedulerHints", "userData"],
+                ignore_changes=["imageId", "blockDevices[0].uuid", "schedulerHints", *([] if retry else ["userData"])],
                 hooks=gates,
                 protect=self._args.protected or None,  # None inherits the option
                 delete_before_replace=True,

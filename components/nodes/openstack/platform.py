@@ -10,6 +10,7 @@ from talos_stacks.topology import Node, Topology
 
 from ..base import PlatformArgs
 from .api_endpoint import create_api_endpoint
+from .fault import fault_hook
 from .network import get_or_create_network
 from .provider import provider, settings_of
 from .security import create_security_groups
@@ -33,6 +34,7 @@ class Platform(pulumi.ComponentResource):
         self.security_groups = create_security_groups(topology, child)
         self.server_groups = _server_groups(topology, child)
         self.api_endpoint = create_api_endpoint(topology, self.network, child)
+        self.fault_hook = fault_hook(topology, args.config)
         self._images: dict[str, images.Image] = {}
         for node in topology.nodes:
             self.image(node)

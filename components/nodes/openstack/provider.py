@@ -75,8 +75,13 @@ def cloud(topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | Non
     """Return the secret connection settings for stopping kubeadm servers, or None without a kubeadm cluster."""
     if topology.kubeadm is None:
         return None
+    return config.require_secret(SECRET).apply(lambda secret: connection(topology, secret))
+
+
+def connection(topology: Topology, secret: str) -> str:
+    """Return the settings of this project's own OpenStack client as JSON, which includes the secret."""
     settings = settings_of(topology)
-    connection = {
+    fields = {
         "auth_url": settings.auth_url,
         "region": settings.region,
         "insecure": settings.insecure,
@@ -84,11 +89,7 @@ def cloud(topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | Non
         "ports": {str(node.address): port for node in topology.nodes if (port := server_of(node).port)},
         "pool": settings.load_balancer_pool or "",
     }
-
-    def to_json(secret: str) -> str:
-        return json.dumps({**connection, "auth": _auth(settings, secret)})
-
-    return config.require_secret(SECRET).apply(to_json)
+    return json.dumps({**fields, "auth": _auth(settings, secret)})
 
 
 def _auth(settings: OpenStackSettings, secret: str) -> Mapping[str, object]:

@@ -21,4 +21,5 @@ WORDS = PlatformMessages(
         "memory": "memory",
         "tpmState": "tpm",
     },
+    starts_stopped_machines=True,
 )

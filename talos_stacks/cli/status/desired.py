@@ -64,6 +64,19 @@ class DesiredState:
         return [name for name in self._deployed if name in retiring]
 
     @property
+    def leftover_machines(self) -> list[str]:
+        """The nodes that have a VM in the state, but are neither in the cluster nor meant to join it."""
+        named = {node.name for node in self.topology.nodes}
+        machines = self.state.machines if self.state else ()
+        return [name for name in machines if name not in named and name not in self._deployed]
+
+    @property
+    def failed_machines(self) -> dict[str, str]:
+        """The provider's error for each node whose VM exists although its creation failed."""
+        machines = self.state.machines if self.state else {}
+        return {node.name: error for node in self.topology.nodes if (error := machines.get(node.name))}
+
+    @property
     def unlisted_nodes(self) -> list[str]:
         """The nodes in the state that are not in the stack file."""
         named = {node.name for node in self.topology.nodes}

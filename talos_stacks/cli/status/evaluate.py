@@ -77,6 +77,7 @@ def _pending_changes(desired: DesiredState, observed: ClusterObservation) -> Ite
         if actions:
             yield f"{node.name}: {', '.join(actions)}"
     yield from (f"{name}: remove it from the cluster" for name in leaving)
+    yield from (f"{name}: delete its VM" for name in desired.leftover_machines)
     yield from _pending_migrations(desired.topology, observed)
 
 
@@ -129,6 +130,8 @@ def _file_findings(desired: DesiredState) -> Iterator[str]:
         yield f"the files have errors, so changes are unknown: {desired.error_summary}; see `talos-stacks check`"
     for name in desired.unlisted_nodes:
         yield f"{name} is in the state but not in the stack file; run a preview for the fix"
+    for name, error in desired.failed_machines.items():
+        yield f"{name}: the creation of its VM failed, so `up` replaces it: {error}"
 
 
 def _node_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:

@@ -1,7 +1,7 @@
 """Query the control planes about etcd: whether it has been bootstrapped, and who its members are."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
@@ -34,12 +34,17 @@ class Existence:
 
 
 async def existence(
-    control_planes: Sequence[Machine], credentials: Credentials, *, wait_options: WaitOptions
+    control_planes: Sequence[Machine],
+    credentials: Credentials,
+    *,
+    wait_options: WaitOptions,
+    without_etcd: Collection[str] = (),
 ) -> Existence:
     """Poll until one control plane has etcd, all are known to have none, or the timeout expires.
 
     A node has no etcd if it is in maintenance mode, or if it has no etcd data and is waiting, or has given up waiting,
-    to be bootstrapped or to join. The state of a node that is unreachable, returns an error or is booting is unknown.
+    to be bootstrapped or to join. The state of a node that is unreachable, returns an error or is booting is unknown,
+    unless ``without_etcd`` names it.
     """
     async with wait_options.client_pool(credentials) as client_pool:
         pending = {asyncio.create_task(_detect_etcd(client_pool, node, wait_options)): node for node in control_planes}
@@ -51,7 +56,8 @@ async def existence(
                     unknown.append(result)
                 elif result:
                     return Existence(where=result)
-            return Existence(unknown=tuple(unknown))
+            ignored = {label(node) for node in control_planes if node.name in without_etcd}
+            return Existence(unknown=tuple(error for error in unknown if error.node not in ignored))
         finally:
             for task in pending:
                 task.cancel()

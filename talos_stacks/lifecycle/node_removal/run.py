@@ -22,6 +22,8 @@ from talos_stacks.lifecycle.node_removal.steps import RemovalObservation, Remova
 
 DESTROY = "TALOS_STACKS_DESTROY"
 """The environment variable that is set when the whole cluster is destroyed, which skips drains and quorum checks."""
+WITHOUT_ETCD = "TALOS_STACKS_WITHOUT_ETCD"
+"""The environment variable that names, separated by spaces, the blank machines of a cluster without a bootstrap."""
 _DEAD_AFTER = 30.0
 """Seconds without a response after which a machine counts as dead, if its Node is not ready either."""
 _QUICK_PROBE = WaitOptions(timeout=5)
@@ -60,7 +62,9 @@ async def _has_no_etcd(membership: Membership, credentials: Credentials) -> bool
     """Return whether all control planes report that they have no etcd, which means that there is no cluster."""
     candidates = dict.fromkeys((*membership.control_planes, membership.machine))
     control_planes = [node for node in candidates if membership.is_control_plane or node != membership.machine]
-    return (await etcd.existence(control_planes, credentials, wait_options=_QUICK_PROBE)).exists is False
+    without_etcd = os.environ.get(WITHOUT_ETCD, "").split()
+    existence = await etcd.existence(control_planes, credentials, wait_options=_QUICK_PROBE, without_etcd=without_etcd)
+    return existence.exists is False
 
 
 class _Removal:

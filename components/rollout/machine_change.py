@@ -1,0 +1,87 @@
+"""The steps that run before and after a platform's provider changes a node's machine."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+
+import pulumi
+
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.lifecycle.node.spec import Machine, Outage
+from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.topology import KubeadmNode, Node, Topology
+
+from .health import QUICK_PROBE, GetCredentials
+
+
+@dataclass(frozen=True)
+class PowerBehavior:
+    """How a platform's provider treats the power of a machine in an update."""
+
+    powers_off: Callable[[pulumi.ResourceHookArgs], bool] = lambda _: False
+    """Returns whether an update powers the machine off."""
+    starts_stopped_machines: bool = False
+    """Whether an update ends by starting a machine that is off. Only then may Talos be shut down first."""
+
+
+class MachineChangeSteps:
+    """Drains and shuts down a node before its platform powers the machine off, and uncordons it afterwards."""
+
+    def __init__(
+        self,
+        topology: Topology,
+        control_planes: Sequence[Node | KubeadmNode],
+        power: PowerBehavior,
+        credentials: GetCredentials,
+        wait_options: WaitOptions,
+    ) -> None:
+        """``control_planes`` includes those that are leaving."""
+        self._topology = topology
+        self._control_planes = control_planes
+        self._power = power
+        self._credentials = credentials
+        self._wait_options = wait_options
+        self._was_ready: dict[str, bool] = {}
+        """For each node that `prepare` has made ready for a power-off, whether it was ready before."""
+
+    async def prepare(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
+        """Drain the node and shut it down, as far as the update needs and the provider allows."""
+        from talos_stacks.lifecycle.node.power_off import prepare_power_off  # not needed in a preview
+
+        if self._power.powers_off(args):
+            self._was_ready[node.name] = await prepare_power_off(
+                self._outage(node),
+                await self._credentials(),
+                self._wait_options.report,
+                shut_down=self._power.starts_stopped_machines,
+            )
+
+    def must_become_ready(self, node: Node) -> bool:
+        """Return whether the node was ready when it was drained."""
+        return self._was_ready.get(node.name, False)
+
+    def warn_if_left_off(self, node: Node) -> None:
+        """After the provider has failed, warn that nothing has started the machine again."""
+        if node.name in self._was_ready and self._power.starts_stopped_machines:
+            pulumi.log.warn(f"{node.name}: was shut down for this change, and stays off until an update of it succeeds")
+
+    async def uncordon(self, node: Node, *, wait: bool) -> None:
+        """Remove the cordon of this or an interrupted change. ``wait`` gives the Kubernetes API the full timeout."""
+        from talos_stacks.lifecycle.node.staged_config import uncordon_node
+
+        if self._was_ready.pop(node.name, None) is None:
+            return
+        wait_options = self._wait_options if wait else replace(self._wait_options, timeout=QUICK_PROBE.timeout)
+        if not await uncordon_node(self._outage(node), await self._credentials(), wait_options):
+            pulumi.log.warn(f"{node.name}: may still be cordoned; the next successful update uncordons it")
+
+    async def remove_leftover_cordons(self) -> None:
+        """Uncordon the nodes whose change was interrupted and then reverted, or was recorded while they were down."""
+        from talos_stacks.lifecycle.node.leftover_cordons import remove_leftover_cordons
+
+        addresses = {str(node.address) for node in self._topology.nodes}
+        control_planes = [Machine.of(node) for node in self._control_planes]
+        await remove_leftover_cordons(addresses, control_planes, await self._credentials(), self._wait_options.report)
+
+    def _outage(self, node: Node) -> Outage:
+        fields = task_fields(self._topology, node, self._control_planes)
+        return Outage(**fields, accept_quorum_loss=self._topology.rollout.accept_quorum_loss)
