@@ -37,6 +37,8 @@ class Compute:
         """Show a server, stop it, or detach its port."""
         server_id, _, action = path.removeprefix("v2.1/servers/").partition("/")
         machine = self._servers.get(server_id)
+        if (method, action) == ("GET", "") and (failed := self._describe_failed(server_id)):
+            return Response.of({"server": failed})
         if machine is None:
             return _error(HTTPStatus.NOT_FOUND, "itemNotFound", f"Instance {server_id} could not be found.")
         if (method, action) == ("GET", ""):
@@ -46,6 +48,15 @@ class Compute:
         if method == "DELETE" and action.startswith("os-interface/"):
             return self._detach_port(server_id, machine, action.removeprefix("os-interface/"))
         return _error(HTTPStatus.FORBIDDEN, "forbidden", "Policy doesn't allow this to be performed.")
+
+    def _describe_failed(self, server_id: str) -> dict[str, Any] | None:
+        """Describe a server that could not be built, as recorded from Nova 34. Return None for any other."""
+        with self._change() as inventory:
+            server = inventory.get(server_id, {})
+        if "fault" not in server:
+            return None
+        fault = {"code": HTTPStatus.INTERNAL_SERVER_ERROR, "message": server["fault"]}
+        return {"id": server_id, "name": server["name"], "status": "ERROR", "addresses": {}, "fault": fault}
 
     def _describe(self, server_id: str, machine: Machine) -> dict[str, Any]:
         with self._change() as inventory:
