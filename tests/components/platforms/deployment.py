@@ -2,6 +2,7 @@
 
 import copy
 import shutil
+from collections.abc import Collection
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -36,13 +37,13 @@ class Deployment:
         other.state = copy.deepcopy(self.state)
         return other
 
-    def up(self, cluster: Any) -> list[Step]:
-        """Run an update without a preview, and return its steps."""
-        return self._run(cluster, self.state, preview=False)
+    def up(self, cluster: Any, replace: Collection[str] = ()) -> list[Step]:
+        """Run an update without a preview, and return its steps. ``replace`` has the URNs to replace."""
+        return self._run(cluster, self.state, replace, preview=False)
 
-    def preview(self, cluster: Any) -> list[Step]:
+    def preview(self, cluster: Any, replace: Collection[str] = ()) -> list[Step]:
         """Return the steps that an update would take."""
-        return self._run(cluster, dict(self.state), preview=True)
+        return self._run(cluster, dict(self.state), replace, preview=True)
 
     def refresh(self) -> None:
         """Update the state from the site."""
@@ -61,8 +62,8 @@ class Deployment:
         engine.configure_from_state()
         return engine
 
-    def _run(self, cluster: Any, state: dict[str, Resource], *, preview: bool) -> list[Step]:
-        engine = Engine(self.site, self.plugin, state, preview=preview)
+    def _run(self, cluster: Any, state: dict[str, Resource], replace: Collection[str], *, preview: bool) -> list[Step]:
+        engine = Engine(self.site, self.plugin, state, preview=preview, replace=replace)
         with (
             patch.object(PreviousState, "resources", list(self.state.values())),
             patch.object(_CallbackServicer, "register_resource_hook", lambda _, hook: engine.add_hook(hook)),

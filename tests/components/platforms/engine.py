@@ -10,9 +10,11 @@ import copy
 import inspect
 import re
 import threading
+from collections.abc import Collection
 from typing import Any, NamedTuple
 
 import pulumi
+from google.protobuf.struct_pb2 import Struct
 from pulumi.runtime import rpc
 from pulumi.runtime.proto import provider_pb2 as proto
 from pulumi.runtime.proto import resource_pb2
@@ -38,7 +40,17 @@ class Step(NamedTuple):
 class Engine:
     """One preview or update. ``state`` is changed in place, step by step, so it is valid after a failure too."""
 
-    def __init__(self, site: Site, plugin: LocalPlugin, state: dict[str, Resource], *, preview: bool) -> None:
+    def __init__(
+        self,
+        site: Site,
+        plugin: LocalPlugin,
+        state: dict[str, Resource],
+        *,
+        preview: bool,
+        replace: Collection[str] = (),
+    ) -> None:
+        """``replace`` has the URNs that ``pulumi up --replace`` names."""
+        self._targets = replace
         self.steps: list[Step] = []
         self._plugin, self._state, self._is_preview = plugin, state, preview
         self._hook_modules = (f"components.nodes.{site.kind}", "components.nodes.imports")
@@ -62,6 +74,12 @@ class Engine:
                 response = super().RegisterResource(request)
                 with engine._lock:
                     return engine._register(request, response)
+
+            def Invoke(self, request: Any) -> Any:  # noqa: N802 - the gRPC method name
+                if not request.tok.startswith(f"{engine._plugin.package}:"):
+                    return super().Invoke(request)  # type: ignore[no-untyped-call]
+                with engine._lock:
+                    return engine._invoke(request)
 
         return Monitor(mocks)
 
@@ -97,6 +115,13 @@ class Engine:
         if resource["type"] == f"pulumi:providers:{self._plugin.package}":
             self._plugin.call("Configure", proto.ConfigureRequest(args=encode(resource["inputs"])))
 
+    def _invoke(self, request: Any) -> Any:
+        try:
+            result = self._plugin.call("Invoke", proto.InvokeRequest(tok=request.tok, args=request.args))
+        except StepError as error:
+            return resource_pb2.ResourceInvokeResponse(failures=[proto.CheckFailure(reason=str(error))])
+        return resource_pb2.ResourceInvokeResponse(**{"return": getattr(result, "return")})
+
     def _register(self, request: Request, mocked: Any) -> Any:
         new: Resource = {
             "urn": mocked.urn,
@@ -105,6 +130,8 @@ class Engine:
             "inputs": decode(request.object),
             "outputs": decode(mocked.object),
             "retainOnDelete": request.retainOnDelete,
+            "replacementTrigger": decode(Struct(fields={"value": request.replacement_trigger}))["value"],
+            "dependencies": list(request.dependencies),
             "propertyDependencies": {name: list(item.urns) for name, item in request.propertyDependencies.items()},
         }
         aliases = (f"{mocked.urn.rpartition('::')[0]}::{alias.spec.name}" for alias in request.aliases)
@@ -130,10 +157,13 @@ class Engine:
             self.steps += [] if new["urn"] in self._replaced else [_step("create", new)]
             self._create(request, new, None)
             return
-        new["inputs"] = self._check(new, _ignoring(request.ignoreChanges, old["inputs"], declared))
+        new["inputs"] = self._check(new, _ignoring(request.ignoreChanges, old["inputs"], declared), old)
         diff = self._diff(old, new["inputs"])
-        forced = {*request.replaceOnChanges} & {*diff.diffs} or {*request.replace_with} & self._replaced
-        if diff.replaces or forced:
+        changed = {*diff.diffs, *(["#initerror"] if old.get("initErrors") else [])}
+        triggers = old.get("replacementTrigger"), new["replacementTrigger"]
+        is_triggered = None not in triggers and triggers[0] != triggers[1]
+        forced = {*request.replaceOnChanges} & changed or {*request.replace_with} & self._replaced
+        if diff.replaces or forced or is_triggered or new["urn"] in self._targets:
             self._mark_replaced(old)
             if request.deleteBeforeReplace or diff.deleteBeforeReplace:
                 self._delete_with_dependents(old)
@@ -146,8 +176,9 @@ class Engine:
             new |= {"id": old["id"], "outputs": old["outputs"]}
             self._save(new, old)
 
-    def _check(self, resource: Resource, inputs: dict[str, Any]) -> dict[str, Any]:
-        checked = self._plugin.call("Check", proto.CheckRequest(urn=resource["urn"], news=encode(inputs)))
+    def _check(self, resource: Resource, inputs: dict[str, Any], old: Resource | None = None) -> dict[str, Any]:
+        values = {"olds": encode(old["inputs"] if old else {}), "news": encode(inputs)}
+        checked = self._plugin.call("Check", proto.CheckRequest(urn=resource["urn"], **values))
         if checked.failures:
             raise StepError("; ".join(failure.reason for failure in checked.failures))
         return decode(checked.inputs)
@@ -160,7 +191,7 @@ class Engine:
         new["inputs"] = self._check(new, new["inputs"])
         self._run_hooks(request.hooks.before_create, new, None)
         create = proto.CreateRequest(urn=new["urn"], properties=encode(new["inputs"]), preview=self._is_preview)
-        created = self._plugin.call("Create", create)
+        created = self._apply("Create", create, new, old)
         new |= {"id": created.id or UNKNOWN, "outputs": decode(created.properties)}
         self._save(new, old)
         if old:
@@ -173,9 +204,19 @@ class Engine:
         self._run_hooks(request.hooks.before_update, new, old)
         values = {"olds": encode(old["outputs"]), "old_inputs": encode(old["inputs"]), "news": encode(new["inputs"])}
         update = proto.UpdateRequest(id=old["id"], urn=new["urn"], preview=self._is_preview, **values)
-        new["outputs"] = decode(self._plugin.call("Update", update).properties)
+        new["outputs"] = decode(self._apply("Update", update, new | {"inputs": old["inputs"]}, old).properties)
         self._save(new, old)
         self._run_hooks(request.hooks.after_update, new, old)
+
+    def _apply(self, method: str, request: Any, failed: Resource, old: Resource | None) -> Any:
+        """Create or update a resource. A partial failure stores ``failed`` with the provider's outputs and reasons."""
+        try:
+            return self._plugin.call(method, request)
+        except StepError as error:
+            if partial := error.partial:
+                values = {"id": partial.id, "outputs": decode(partial.properties), "initErrors": list(partial.reasons)}
+                self._save(failed | values, old)
+            raise
 
     def _delete_with_dependents(self, old: Resource) -> None:
         """Delete a resource, after those that must be replaced when its outputs change."""

@@ -6,13 +6,20 @@ from typing import Any, NoReturn
 from unittest.mock import patch
 from urllib.request import Request
 
+from pulumi.runtime.proto.provider_pb2 import ErrorResourceInitFailed
+from pulumi.runtime.proto.status_pb2 import Status
+
 from talos_stacks.simulator.fake_providers.resource import Provider
 from talos_stacks.simulator.fake_providers.servicer import Servicer
 from tests.simulator.fake_providers.proxmox import CONTENT
 
 
 class StepError(Exception):
-    """A provider rejected or failed a step."""
+    """A provider rejected or failed a step. After a partial failure, ``partial`` has what Pulumi stores."""
+
+    def __init__(self, message: str, partial: ErrorResourceInitFailed | None = None) -> None:
+        super().__init__(message)
+        self.partial = partial
 
 
 class LocalPlugin:
@@ -33,8 +40,14 @@ class LocalPlugin:
 
 
 class _Context:
+    _partial: ErrorResourceInitFailed | None = None
+
+    def set_trailing_metadata(self, metadata: Any) -> None:
+        self._partial = ErrorResourceInitFailed()
+        Status.FromString(dict(metadata)["grpc-status-details-bin"]).details[0].Unpack(self._partial)
+
     async def abort(self, code: object, message: str) -> NoReturn:
-        raise StepError(message)
+        raise StepError(message, self._partial)
 
 
 class _Response(io.BytesIO):
