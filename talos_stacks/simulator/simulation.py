@@ -76,7 +76,6 @@ async def _start_kubeadm_cluster(simulator: "Simulator", stack: StackFile, setti
     from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
     from talos_stacks.simulator.kubeadm.reading import read_cluster_spec
     from talos_stacks.simulator.kubeadm.site import KubeadmEnvironment
-    from talos_stacks.simulator.openstack.api import serve
     from talos_stacks.simulator.tools.kubernetes import version_in
 
     spec = read_cluster_spec(stack, version_in(Path(settings["kubernetes"])), settings["kubeadm"])
@@ -86,7 +85,6 @@ async def _start_kubeadm_cluster(simulator: "Simulator", stack: StackFile, setti
     simulator.kubeadm = KubeadmCluster(site, vip, names)
     await simulator.kubeadm.start()
     simulator.kubeadm.export_credentials(simulator.run.folder / "kubeadm")
-    await serve(simulator.run, stack, simulator.kubeadm, partial(simulator.power, state="off"))
 
 
 async def _run_simulator(run: Run, stack: StackFile, settings: dict[str, Any]) -> None:
@@ -117,6 +115,10 @@ async def _run_simulator(run: Run, stack: StackFile, settings: dict[str, Any]) -
         server = await listen(simulator, run.socket)
         if stack.kubeadm:
             await _start_kubeadm_cluster(simulator, stack, settings)
+        if stack.identity_service and (stack.kubeadm or settings["sealed"]):
+            from talos_stacks.simulator.openstack import api
+
+            await api.serve(run, stack, simulator.kubeadm, partial(simulator.power, state="off"))
         for hardware in stack.hardware():
             await simulator.add_bare_metal(hardware)
         run.save(ready=True)

@@ -6,19 +6,21 @@ import ssl
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from http import HTTPStatus
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.openstack import existing
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
 from talos_stacks.simulator.fake_providers.store import Store
-from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
 from talos_stacks.simulator.openstack.compute import Compute, Machine
 from talos_stacks.simulator.openstack.networking import Service, Transaction, handle_load_balancer, handle_network
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile
+
+if TYPE_CHECKING:
+    from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
 
 _VERSIONS = {"compute": "/v2.1"}
 """The version suffix of a service's URL in the catalog."""
@@ -69,12 +71,12 @@ def build_services(
     }
 
 
-async def serve(run: Run, stack: StackFile, cluster: KubeadmCluster, stop: Callable[[str], Awaitable[object]]) -> None:
-    """Listen at the stack's ``authUrl``, if it has one."""
-    if not stack.identity_service:
-        return
+async def serve(
+    run: Run, stack: StackFile, cluster: "KubeadmCluster | None", stop: Callable[[str], Awaitable[object]]
+) -> None:
+    """Listen at the stack's ``authUrl``. ``cluster`` has the servers that a migration stops."""
     ids = {str(node["server"]): f"kubeadm-{node['name']}" for node in stack.kubeadm if node.get("server")}
-    servers = {server: machine for server, uuid in ids.items() if (machine := cluster.find(uuid))}
+    servers = {server: machine for server, uuid in ids.items() if cluster and (machine := cluster.find(uuid))}
     store = Store("openstack", ("things",), run.folder / "openstack.json")
     change = Cloud(SimulatorClient(), store, lambda: existing.from_cluster(stack.cluster)).transaction
     url = urlsplit(stack.identity_service)
