@@ -28,4 +28,5 @@ spec:
   resyncFrequencySeconds: 3600
   workspaceTemplate:
     spec:
-      image: pulumi/pulumi-python-3.13:3.274.1
+      # The operator runs the pod as user 1000, for which only the nonroot image has an account and a home.
+      image: pulumi/pulumi:3.274.1-nonroot

@@ -17,7 +17,11 @@ RUN plugin() { pulumi plugin install resource "$1" "$(/program/bin/pip show "$2"
  && plugin scaleway pulumiverse-scaleway "--server github://api.github.com/pulumiverse" \
  && chmod -R a+rwX /pulumi
 
-ENV PATH=/program/bin:$PATH
+# Pulumi looks up the user for state locks. With `docker run --user`, there is no account, and it reads USER and HOME.
+RUN groupadd --gid 65532 talos-stacks \
+ && useradd --uid 65532 --gid 65532 --no-log-init --create-home talos-stacks \
+ && chmod 1777 /home/talos-stacks
+ENV USER=talos-stacks HOME=/home/talos-stacks PATH=/program/bin:$PATH
 WORKDIR /project
 USER 65532:65532
 ENTRYPOINT ["talos-stacks"]

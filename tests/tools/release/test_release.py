@@ -65,8 +65,17 @@ def test_release_requires_changelog_section(copy: Path) -> None:
 def test_image_has_pinned_pulumi_version_and_all_plugins() -> None:
     text = (ROOT / "tools/release/Dockerfile").read_text()
     operator = (ROOT / "pipelines/operator.yaml").read_text()
-    assert re.findall(r"pulumi/pulumi-python-\S+:(\S+)$", f"{text}\n{operator}", re.M) == [PULUMI.version] * 2
+    assert re.findall(r"pulumi/pulumi\S*:([\d.]+)\S*$", f"{text}\n{operator}", re.M) == [PULUMI.version] * 2
     assert dict(re.findall(r"&& plugin (\S+) (\S+)", text)) == PACKAGES
+
+
+def test_image_and_operator_run_as_users_with_an_account() -> None:
+    """Pulumi looks up the user for state locks and for its home folder."""
+    text = (ROOT / "tools/release/Dockerfile").read_text()
+    (user_id,) = re.findall(r"^USER (\d+)", text, re.M)
+    (name,) = re.findall(rf"useradd --uid {user_id} .*--create-home (\S+)", text)
+    assert f"ENV USER={name} HOME=/home/{name} " in text, "for `docker run --user`"
+    assert re.search(r"image: pulumi/pulumi:\S+-nonroot$", (ROOT / "pipelines/operator.yaml").read_text(), re.M)
 
 
 def test_image_does_not_copy_checkout_into_layer() -> None:
