@@ -4,9 +4,11 @@ import json
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
+from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.preview import json_format, markdown
 from talos_stacks.cli.preview.changes import Preview, ValueChange, VersionChange, build_preview
 from talos_stacks.cli.preview.pulumi_preview import PulumiPreview, Step, run_preview
@@ -19,6 +21,9 @@ from tests.compatibility.pins import assert_pinned_keys
 RECORDED = Path(__file__).with_name("drift.json")
 """A shortened `pulumi preview --refresh --json` from the lab, after manual changes: lab-worker-02 got another kubelet
 and another Talos version, and lab-worker-01 was reset."""
+DIAGNOSTICS = json.loads(Path(__file__).with_name("preview_diagnostics.json").read_text())
+"""By platform, the diagnostics of a first preview in the lab, as Pulumi prints them in text and with `--json`. The
+program also logged a note, and printed a line to each stream."""
 EDITED = ("disableManifestsDirectory: true", "disableManifestsDirectory: false")
 NO_STEPS = PulumiPreview((), (), ())
 
@@ -77,6 +82,39 @@ def test_severity_prefix_is_printed_once(checkout, tmp_path, monkeypatch):
     use_fake_pulumi(tmp_path / "preview.json", tmp_path, monkeypatch)
     summary = Preview.of("lab", run_preview(read("lab", checkout)))
     assert list(lines(summary)) == ["error: a message", "warning: a message"]
+
+
+@pytest.mark.parametrize("kind", DIAGNOSTICS)
+@pytest.mark.parametrize("output", ["text", "json", "markdown"])
+def test_every_message_of_pulumi_preview_is_shown(kind, output, checkout, tmp_path, monkeypatch, run):
+    (tmp_path / "preview.json").write_text(json.dumps({"diagnostics": DIAGNOSTICS[kind]["diagnostics"]}))
+    use_fake_pulumi(tmp_path / "preview.json", tmp_path, monkeypatch)
+    monkeypatch.setattr("talos_stacks.cli.state.read", Mock(side_effect=CliError("not deployed")))
+    _, shown, _ = run("preview", "--stack", "lab", "--output", output)
+    if output == "json":
+        shown = "\n".join([*json.loads(shown)["warnings"], *json.loads(shown)["notes"]])
+    messages = [line.strip().removeprefix("warning: ") for line in DIAGNOSTICS[kind]["text"] if line.startswith("    ")]
+    assert "a note of the program" in messages and [message for message in messages if message not in shown] == []
+
+
+def test_same_message_of_two_resources_names_both(checkout, tmp_path, monkeypatch):
+    urns = (f"urn:pulumi:lab::talos-stacks::openstack:compute/instance:Instance::{name}" for name in ("w1", "w2"))
+    diagnostics = [{"urn": urn, "severity": "warning", "message": "warning: deprecated\n"} for urn in urns]
+    (tmp_path / "preview.json").write_text(json.dumps({"diagnostics": diagnostics}))
+    use_fake_pulumi(tmp_path / "preview.json", tmp_path, monkeypatch)
+    assert run_preview(read("lab", checkout)).warnings == ("Instance w1: deprecated", "Instance w2: deprecated")
+
+
+@pytest.mark.parametrize(
+    ("stderr", "errors"), [("error: locked", ("locked",)), ("", ("`pulumi preview` exited with code 255",))]
+)
+def test_messages_and_failure_outside_the_json_are_kept(stderr, errors, checkout, tmp_path, monkeypatch):
+    (tmp_path / "preview.json").write_text("{}")
+    use_fake_pulumi(tmp_path / "preview.json", tmp_path, monkeypatch)
+    with (tmp_path / "pulumi").open("a") as script:
+        script.write(f"printf 'warning: two\\nlines\\n{stderr}' >&2; exit 255\n")
+    digest = run_preview(read("lab", checkout))
+    assert (digest.warnings, digest.errors) == (("two\nlines",), errors)
 
 
 def test_manual_edit_is_reported_although_pulumi_sees_no_change(nodes: FakeNodes) -> None:

@@ -19,7 +19,8 @@ from talos_stacks.cli.terminal import print_json, print_result
 _FORMATTERS = {"text": text.lines, "markdown": markdown.lines}
 _ABOUT = """Run `pulumi preview` and summarize it in rollout order: which nodes get a new Talos or Kubernetes version,
 which join or leave, and which machine config values change, each with its file, line and effect on a
-running node. Secrets are hidden as in `diff`. This needs the Pulumi state and its passphrase or key.
+running node. Pulumi's errors, warnings and notes are included. Secrets are hidden as in `diff`. This needs
+the Pulumi state and its passphrase or key.
 
 --refresh also reports drift. The next `up` reverts changed versions, reset nodes and changed Kubernetes
 objects. It leaves a manually edited machine config alone until the files change it. Unreachable nodes

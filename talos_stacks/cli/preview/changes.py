@@ -68,6 +68,7 @@ class Preview:
     """Whether the stack's or Talos's manifests will be applied to the running cluster again."""
     resources: tuple[Step, ...] = ()
     workers_at_once: int = field(default=1)
+    notes: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, stack: str, digest: PulumiPreview) -> Self:
@@ -91,6 +92,7 @@ class Preview:
             tuple(step.name for step in applies if step.op == "delete"),
             manifests=any(step.kind == _MANIFESTS for step in digest.steps),
             resources=tuple(step for step in digest.steps if step.package not in _NODE_PACKAGES),
+            notes=digest.notes,
         )
 
     @property

@@ -11,6 +11,7 @@ def to_json(summary: Preview) -> dict[str, Any]:
         "stack": summary.stack,
         "refused": list(summary.errors),
         "warnings": list(summary.warnings),
+        "notes": list(summary.notes),
         "resources": [
             {"op": step.op, "kind": step.kind, "name": step.name, "because": list(step.diff_reasons)}
             for step in summary.resources

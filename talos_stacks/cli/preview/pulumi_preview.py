@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -17,6 +17,8 @@ _NO_CHANGE_OPS = frozenset({"same", "read", "refresh"})
 _EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: 1$", re.I)
 """The error that the language host adds after the program has reported its own."""
 _COLOR_CODE = re.compile(r"<\{%[^%]*%\}>|\x1b\[[0-9;]*m")
+_CLI_DIAGNOSTIC = re.compile(r"^(warning|error): .*?(?=^(?:warning|error): |\Z)", re.M | re.S)
+_STACK_TYPE = "pulumi:pulumi:Stack"
 
 
 @dataclass(frozen=True)
@@ -42,6 +44,8 @@ class PulumiPreview:
     steps: tuple[Step, ...]
     warnings: tuple[str, ...]
     errors: tuple[str, ...]
+    notes: tuple[str, ...] = ()
+    """Informational messages, and what the program and the providers have printed."""
 
 
 def run_preview(stack: StackFile, *options: str) -> PulumiPreview:
@@ -55,18 +59,37 @@ def run_preview(stack: StackFile, *options: str) -> PulumiPreview:
         raise CliError("\n".join([f"`pulumi preview` exited with code {result.returncode}", *lines[-5:]])) from None
     # A resource that drifted has two steps: the refresh, then the fix. Keep the last.
     steps = {step["urn"]: step for step in preview.get("steps") or ()}.values()
-    warnings, errors = (_messages(preview.get("diagnostics") or (), severity) for severity in ("warning", "error"))
+    diagnostics = [*(preview.get("diagnostics") or ()), *_cli_diagnostics(result.stderr)]
+    errors = _messages(diagnostics, "error")
+    if result.returncode and not errors:
+        errors = (f"`pulumi preview` exited with code {result.returncode}",)
     return PulumiPreview(
         tuple(_parse_step(step) for step in steps if step["op"] not in _NO_CHANGE_OPS),
-        warnings,
+        _messages(diagnostics, "warning"),
         tuple(message for message in errors if not _EXIT_CODE_ERROR.search(message)) or errors,
+        _messages(diagnostics, "info", "info#err"),
     )
 
 
-def _messages(diagnostics: Iterable[Mapping[str, str]], severity: str) -> tuple[str, ...]:
-    """Return the distinct messages of one severity, without the prefix that Pulumi adds to them."""
-    messages = (_COLOR_CODE.sub("", entry["message"]) for entry in diagnostics if entry["severity"] == severity)
-    return tuple(dict.fromkeys(message.strip().removeprefix(f"{severity}: ") for message in messages))
+def _cli_diagnostics(stderr: str) -> Iterator[Mapping[str, str]]:
+    """Yield the warnings and errors that the Pulumi CLI prints itself, which are not part of the JSON."""
+    for match in _CLI_DIAGNOSTIC.finditer(_COLOR_CODE.sub("", stderr)):
+        yield {"severity": match[1], "message": match[0]}
+
+
+def _messages(diagnostics: Iterable[Mapping[str, str]], *severities: str) -> tuple[str, ...]:
+    """Return the distinct messages of some severities."""
+    messages = (_message(entry) for entry in diagnostics if entry["severity"] in severities)
+    return tuple(dict.fromkeys(filter(None, messages)))
+
+
+def _message(diagnostic: Mapping[str, str]) -> str:
+    """Return a message without Pulumi's severity prefix, after the resource that Pulumi lists it under."""
+    message = _COLOR_CODE.sub("", diagnostic["message"]).strip().removeprefix(f"{diagnostic['severity']}: ")
+    urn = diagnostic.get("urn")
+    if not message or not urn or urn_type(urn) == _STACK_TYPE or urn_name(urn) in message:
+        return message
+    return f"{urn_type(urn).rpartition(':')[2]} {urn_name(urn)}: {message}"
 
 
 def _parse_step(step: Mapping[str, Any]) -> Step:

@@ -10,7 +10,7 @@ _DRIFT_HINT = "add the edit to a patch, or revert it with `talosctl edit machine
 
 
 def lines(preview: Preview) -> Iterator[str]:
-    """Yield the errors, the warnings, and the changes in rollout order."""
+    """Yield the errors, the warnings, the changes in rollout order, and the notes."""
     for error in preview.errors:
         yield f"{colorize('error:', 'red')} {error}"
     for warning in preview.warnings:
@@ -18,6 +18,8 @@ def lines(preview: Preview) -> Iterator[str]:
     for number, (title, rows) in enumerate(sections(preview), 1):
         yield colorize(f"{number}. {title}", "bold")
         yield from (f"   {_format_config_change(row) if isinstance(row, ValueChange) else row}" for row in rows)
+    for note in preview.notes:
+        yield f"{colorize('note:', 'bold')} {note}"
     if not (preview.errors or preview.has_changes):
         yield f"no changes in {preview.stack}"
 
