@@ -26,7 +26,7 @@ from .images import BootImages, BootImagesArgs
 from .machine_config import MachineConfig, MachineConfigArgs
 from .machine_secrets import MachineSecrets, MachineSecretsArgs, check_importable
 from .nodes import PLATFORMS
-from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, ProvisionedNode, cloud_settings
+from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, ProvisionedNode, cloud_settings, platform_errors
 from .nodes.disks import check_disk_sizes
 from .nodes.imports import ResourceImporter, prepend_hook
 from .nodes.reboots import RebootWarnings, powers_off
@@ -45,6 +45,7 @@ from .state.cert_renewal import CertRenewal
 from .state.deployed import DeployedState
 from .state.endpoint_migration import EndpointMigration
 from .state.failed_creates import replace_failed_creates
+from .state.failed_updates import require_refresh_after_failure
 from .state.previous import PreviousState
 from .state.protected_machines import keep_unchanged, protected_retiring_nodes
 
@@ -162,11 +163,15 @@ class Cluster(pulumi.ComponentResource):
         await self._bring_up.urn.future()
         if self._renewal.has_renewed:
             pulumi.log.info("renewing a client certificate in the state: less than a third of its lifetime is left")
+        require_refresh_after_failure(self._previous.resources)
         self._machines = machines_by_node(self._previous.resources)
         self._record.machines = set(self._machines)
         check_changes(
             StackChange(self._record, self._plan, self._platform_module.WORDS, self._plan.secrets_source),
-            check_disk_sizes(self._platform_module, self._plan.topology, self._previous.resources),
+            [
+                *check_disk_sizes(self._platform_module, self._plan.topology, self._previous.resources),
+                *platform_errors(self._platform_module, self._plan.topology, self._previous.resources),
+            ],
         )
         source = self._secrets_to_import
         if source and not self._record.is_bootstrapped and (errors := check_importable(source)):

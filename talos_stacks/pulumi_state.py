@@ -15,7 +15,7 @@ Resource = Mapping[str, Any]
 """One entry of the state's ``resources`` list."""
 
 _MACHINE_URN = re.compile(r"talos-stacks:[\w-]+:Node\$[^$]+:(?:Instance|Server|VmLegacy)::")
-_CREATION_ERROR = re.compile(r"creating urn:\S+: (?:1 error occurred:\s+\* )?(.*)", re.DOTALL)
+_INIT_ERROR = re.compile(r"(creating|updating) urn:\S+: (?:1 error occurred:\s+\* )?(.*)", re.DOTALL)
 
 
 def urn_name(urn: str) -> str:
@@ -74,10 +74,19 @@ def is_part_of_node(resource: Resource, name: str) -> bool:
 
 
 def creation_error(resource: Resource) -> str:
-    """Return the provider's error, on one line, if the resource exists but its creation failed.
+    """Return the provider's error, on one line, if the resource exists but its creation failed."""
+    return _init_error(resource, "creating")
 
-    A failed update leaves ``initErrors`` too. Pulumi's Terraform bridge starts each error with the operation
-    (pkg/tfbridge/provider.go). A refresh removes the errors.
+
+def update_error(resource: Resource) -> str:
+    """Return the provider's error, on one line, if the resource's outputs are those that a failed update planned."""
+    return _init_error(resource, "updating")
+
+
+def _init_error(resource: Resource, operation: str) -> str:
+    """Return the ``initErrors`` of one operation, which a refresh removes.
+
+    Pulumi's Terraform bridge starts each error with the operation (pkg/tfbridge/provider.go).
     """
-    matches = (_CREATION_ERROR.match(error) for error in resource.get("initErrors") or ())
-    return " ".join(word for match in matches if match for word in match[1].split())
+    matches = (_INIT_ERROR.match(error) for error in resource.get("initErrors") or ())
+    return " ".join(word for match in matches if match and match[1] == operation for word in match[2].split())

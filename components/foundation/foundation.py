@@ -18,6 +18,9 @@ from ..nodes.scaleway.provider import Locality, ScalewayLifecycleProvider, provi
 from ..plan import default_config, validation_error
 from ..registry import current_program
 from ..resources.node import PACKAGE
+from ..sdk_patches import run_blocking
+from ..state.failed_updates import require_refresh_after_failure
+from ..state.previous import PreviousState
 from .database import Database, DatabaseArgs
 
 
@@ -55,7 +58,11 @@ class Foundation(pulumi.ComponentResource):
         config: pulumi.Config | None = None,
     ) -> None:
         """Create the foundation. ``config`` holds the Scaleway keys; its default is that of ``ClusterArgs``."""
-        super().__init__("talos-stacks:scaleway:Foundation", name, None, opts)
+        previous = PreviousState()
+        reader = pulumi.ResourceOptions(state_migrations=[previous.read_during(lambda _: None)])
+        super().__init__("talos-stacks:scaleway:Foundation", name, None, pulumi.ResourceOptions.merge(opts, reader))
+        run_blocking(self.urn.future())
+        require_refresh_after_failure(previous.resources)
         self._settings, self._locality = wanted, Locality(wanted.project, wanted.region, wanted.zone)
         config = config or default_config()
         self._keys = ScalewayLifecycleProvider("keys", self._locality, config, pulumi.ResourceOptions(parent=self))

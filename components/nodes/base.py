@@ -6,7 +6,7 @@ from typing import Any, Protocol, runtime_checkable
 
 import pulumi
 
-from talos_stacks.findings import Path
+from talos_stacks.findings import Finding, Path
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 
@@ -171,6 +171,21 @@ class StopsMachines(Protocol):
 
     def cloud(self, topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
         """Return the cloud connection settings for the talos-lifecycle provider, or None if it needs none."""
+
+
+@runtime_checkable
+class ChecksChanges(Protocol):
+    """A platform module with its own rules for changes to deployed machines."""
+
+    def check_changes(self, topology: Topology, state: Sequence[Mapping[str, Any]]) -> Iterable[Finding]:
+        """Return an error for each change that the resources in the Pulumi state cannot take."""
+
+
+def platform_errors(
+    module: PlatformModule, topology: Topology, state: Sequence[Mapping[str, Any]]
+) -> Iterable[Finding]:
+    """Return the errors from the platform's own rules for changes, if it has any."""
+    return module.check_changes(topology, state) if isinstance(module, ChecksChanges) else ()
 
 
 def cloud_settings(module: PlatformModule, topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:

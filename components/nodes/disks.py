@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from talos_stacks.findings import Finding
-from talos_stacks.pulumi_state import resource_kind, resource_name
+from talos_stacks.pulumi_state import resource_kind, resource_name, update_error
 from talos_stacks.topology import Topology
 
 from .base import PlatformModule
@@ -14,7 +14,7 @@ def check_disk_sizes(
     module: PlatformModule, topology: Topology, state: Sequence[Mapping[str, Any]]
 ) -> Iterator[Finding]:
     """Yield an error for each disk that is smaller in the stack file than in the Pulumi state."""
-    outputs = {(resource_kind(resource), resource_name(resource)): resource.get("outputs") or {} for resource in state}
+    outputs = {(resource_kind(resource), resource_name(resource)): _applied(resource) for resource in state}
     for node in topology.nodes:
         for disk in module.disks(topology, node, lambda kind, name: outputs.get((kind, name), {})):
             if disk.current_size and disk.desired_size < disk.current_size:
@@ -26,3 +26,8 @@ def check_disk_sizes(
                     " disk never reached that size; for a"
                     " smaller disk, retire the node and add it again (docs/how-to/nodes.md#retire-a-node)",
                 )
+
+
+def _applied(resource: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a resource's outputs. After a failed update, only its inputs have the sizes from before."""
+    return {**(resource.get("outputs") or {}), **(resource["inputs"] if update_error(resource) else {})}

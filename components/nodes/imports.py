@@ -87,8 +87,10 @@ def check_unchanged(
     name: str, location: Path, args: pulumi.ResourceHookArgs, keys: Mapping[str, Path], harmless: Collection[str]
 ) -> Iterator[Finding]:
     """Yield an error for each change to an imported resource. ``ResourceImporter.hooks`` describes the arguments."""
+    # Imported inputs lack the provider's defaults, which the new inputs and the outputs both have.
+    differs_from_outputs = {path for path, _, _ in diff_inputs(args.old_outputs, args.new_inputs)}
     for path, old_value, new_value in diff_inputs(args.old_inputs, args.new_inputs):
-        if path[0] not in harmless:
+        if path[0] not in harmless and path in differs_from_outputs:
             key = _stack_file_key(".".join(path), keys)
             base = () if key[:1] == ("platform",) else location
             input_name = f" for {'.'.join(path)}" if key in {("adopt",), ("image",)} else ""
@@ -100,9 +102,7 @@ def check_unchanged(
 
 def prepend_hook(hook: pulumi.ResourceHook, hooks: pulumi.ResourceHookBinding) -> pulumi.ResourceHookBinding:
     """Return a machine's hooks with ``hook`` added as the first ``before_update`` hook."""
-    return pulumi.ResourceHookBinding(
-        before_update=[hook, *(hooks.before_update or ())], after_update=hooks.after_update, on_error=hooks.on_error
-    )
+    return pulumi.ResourceHookBinding.merge(pulumi.ResourceHookBinding(before_update=[hook]), hooks)
 
 
 def diff_inputs(old: Any, new: Any, path: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Any, Any]]:

@@ -1,5 +1,6 @@
 """Detect changes to fields that Talos reads only once, and explain their effect on a running node or cluster."""
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
@@ -48,6 +49,7 @@ _SYSTEM = "VolumeConfig"
 _CACHE = ("machine", "features", "imageCache", "localEnabled")
 """The setting that creates the IMAGECACHE volume."""
 _VOLUMES = (_SYSTEM, "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
+_DISK_SIZE = re.compile(r"disk\.size *[<>=]+ *\d+u")
 _PARTITIONS = {"STATE": "state", "EPHEMERAL": "ephemeral"}
 """The volumes that machine.systemDiskEncryption configures, with their keys in that section."""
 _ENCRYPTED = "a volume's encryption is fixed when it is created; this needs a wipe: talosctl reset"
@@ -115,7 +117,8 @@ def _volumes(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
         if kind in _VOLUMES and (always_exists or (title in old and title in new)):
             before, after = old.get(title) or {}, new.get(title) or {}
             for key in ("provisioning", "filesystem"):
-                if _fixed_settings(before.get(key)) != _fixed_settings(after.get(key)):
+                sides = before.get(key), after.get(key)
+                if _fixed_settings(sides[0]) != _fixed_settings(sides[1]) and not _follows_its_disk(*sides):
                     yield ImmutableChange(f"{title}:{key}", _VOLUME)
             if kind != _SYSTEM or name not in _PARTITIONS:
                 yield from _encryption_changes(
@@ -157,3 +160,16 @@ def _without_keys(encryption: Any) -> dict[str, Any]:
 def _fixed_settings(part: Any) -> dict[str, Any]:
     """Return the volume settings that are read once. The size limits are not, because a volume can grow."""
     return {key: value for key, value in (part or {}).items() if key not in ("maxSize", "grow")}
+
+
+def _follows_its_disk(before: Any, after: Any) -> bool:
+    """Return whether two ``provisioning`` sections of a volume that fills its disk differ only in the disk's size.
+
+    Talos finds an existing volume by its partition label, so it needs neither size again.
+    """
+
+    def without_sizes(part: Any) -> tuple[dict[str, Any], str]:
+        rest = {key: value for key, value in _fixed_settings(part).items() if key not in ("diskSelector", "minSize")}
+        return rest, _DISK_SIZE.sub("", str(get(part, "diskSelector", "match")))
+
+    return bool(get(before, "grow") and get(after, "grow")) and without_sizes(before) == without_sizes(after)

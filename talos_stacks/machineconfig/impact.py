@@ -18,6 +18,7 @@ _NO_AUTO_REBOOT_SINCE = 14
 _INSTALLER = ("machine", "install", "image")
 _REGISTRIES = ("machine", "registries", "config")
 _SIZE_LIMITS = (("provisioning", "maxSize"), ("provisioning", "grow"))
+_PLACEMENT = (("provisioning", "minSize"), ("provisioning", "diskSelector", "match"))
 _MAX_PATH_DEPTH = 3
 """The number of path segments shown for a change."""
 
@@ -149,6 +150,8 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
             return Impact.REBOOT if field.path.endswith(".keys") else Impact.REINSTALL
         if change.path in _SIZE_LIMITS and (kind == "VolumeConfig" or change.document in old.keys() & new.keys()):
             return Impact.REBOOT if _volume_grows(change.document, old, new) else Impact.NOTHING
+        if change.path in _PLACEMENT and change.document in old.keys() & new.keys():
+            return Impact.NOTHING  # the disk has grown, and the volume follows at the next boot
         default = Impact.SERVICE if kind in _RESTARTING_KINDS else Impact.LIVE
         return kinds.get(kind, _lookup(table, field_path) if field_path else default)
 

@@ -12,6 +12,7 @@ from typing import Any
 from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli.migrations import pending_changes
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, parse_json
+from talos_stacks.pulumi_state import update_error
 
 _STEPS_KEY = "talosStacksSteps"
 _ABOUT = {
@@ -38,29 +39,27 @@ def pulumi_arguments(executable: Path, arguments: Sequence[str]) -> list[str]:
     """
     options = parser(arguments[0]).parse_args(arguments[1:])
     prepare = _plan if arguments[0] == "plan" else _apply
-    return [
-        *prepare(PulumiStack(executable, options.stack), options.file),
-        "--stack",
-        options.stack,
-        "--non-interactive",
-    ]
+    stack = PulumiStack(executable, options.stack)
+    # The program rejects an update that follows a failed one without a refresh.
+    refresh = ["--refresh"] if any(map(update_error, stack.deployment().get("resources") or ())) else []
+    return [*prepare(stack, options.file, refresh), *refresh, "--stack", options.stack, "--non-interactive"]
 
 
-def _plan(stack: PulumiStack, file: Path) -> list[str]:
+def _plan(stack: PulumiStack, file: Path, flags: Sequence[str]) -> list[str]:
     file.unlink(missing_ok=True)
     if not (changes := pending_changes(stack)):
         return ["preview", "--save-plan", str(file)]
     sys.stderr.write(f"==> Pulumi cannot save an update plan that {changes}; saving the preview's steps in {file}\n")
-    file.write_text(json.dumps(_summarize(stack), indent=1), encoding="utf-8")
+    file.write_text(json.dumps(_summarize(stack, flags), indent=1), encoding="utf-8")
     return ["preview"]
 
 
-def _apply(stack: PulumiStack, file: Path) -> list[str]:
+def _apply(stack: PulumiStack, file: Path, flags: Sequence[str]) -> list[str]:
     update = ["up", "--yes", "--skip-preview"]
     planned = _read_summary(file)
     if planned is None:
         return [*update, "--plan", str(file)]
-    current = _summarize(stack)
+    current = _summarize(stack, flags)
     if planned != current:
         differences = sorted(set(planned[_STEPS_KEY]) ^ set(current[_STEPS_KEY]))
         lines = [f"  {'no longer' if step in planned[_STEPS_KEY] else 'not'} planned: {step}" for step in differences]
@@ -78,11 +77,11 @@ def _read_summary(file: Path) -> dict[str, Any] | None:
     return None
 
 
-def _summarize(stack: PulumiStack) -> dict[str, Any]:
+def _summarize(stack: PulumiStack, flags: Sequence[str]) -> dict[str, Any]:
     """Run a preview, and return its steps with a digest of the files that determine their values."""
-    result = stack.run("preview", "--json")
+    result = stack.run("preview", "--json", *flags)
     if result.returncode:
-        raise PulumiError(combined_output(stack.run("preview")))  # the same errors, as text
+        raise PulumiError(combined_output(stack.run("preview", *flags)))  # the same errors, as text
     preview = parse_json(result.stdout)
     steps = sorted(
         " ".join([step["op"], step["urn"], *sorted(step.get("diffReasons") or ())])

@@ -1047,6 +1047,9 @@ class SubnetArgs:
     """The ID of the subnet that matches the IPv4 range in `network.nodes`."""
     ipv6_subnet: str | None = field(default=None, metadata={"key": "ipv6Subnet"})
     """The ID of the subnet that matches the IPv6 range in `network.nodes`. Required if the nodes use IPv6."""
+    port_security: bool | None = field(default=None, metadata={"key": "portSecurity"})
+    """Whether the network has port security. Without it, no security groups and allowed address pairs are set, and
+    only `firewall` protects the nodes."""
 
 
 @dataclass(frozen=True, kw_only=True)

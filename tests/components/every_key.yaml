@@ -282,6 +282,7 @@ without:
 
 # Keys that these clusters cannot set or cannot change, each with the reason and the test that covers it.
 elsewhere:
+  platform.network.portSecurity: conflicts with platform.securityGroups; see platforms/test_openstack.py
   nodes.*.adopt: applies only to an import; see test_imports.py
   nodes.*.adopt.address: as above
   nodes.*.adopt.id: as above

@@ -82,9 +82,9 @@ def test_unreadable_inputs_stay_ignored_after_removing_adopt() -> None:
     assert (options.import_, options.ignore_changes) == (None, ["configDrive", "networks[0].port"])
 
 
-def errors_for_change(old: Any, new: Any) -> str:
+def errors_for_change(old: Any, new: Any, **outputs: Any) -> str:
     """Return the errors for a change to the imported control plane."""
-    arguments: Any = SimpleNamespace(old_inputs=old, new_inputs=new)
+    arguments: Any = SimpleNamespace(old_inputs=old, old_outputs=old | outputs, new_inputs=new)
     keys = {"memory.dedicated": ("memory",), "disks": ("platform", "datastore")}
     return "\n".join(map(str, check_unchanged(CONTROL_PLANE, ("nodes", 0), arguments, keys, {"tags"})))
 
@@ -106,6 +106,12 @@ def test_change_to_imported_machine_is_rejected_with_location() -> None:
     assert "nodes[0].adopt: q35 does not match small-controlplane, which has pc for machine" in errors_for_change(
         {"machine": "pc"}, {"machine": "q35"}
     )
+
+
+def test_provider_default_is_no_change_to_imported_machine() -> None:
+    new = {"tags": ["new"], "powerState": "active"}
+    assert errors_for_change({}, new, powerState="active") == ""
+    assert "which has shutoff for powerState" in errors_for_change({"powerState": "shutoff"}, new)
 
 
 def test_false_none_and_zero_inputs_are_equal() -> None:

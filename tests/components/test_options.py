@@ -8,6 +8,7 @@ import pytest
 import yaml
 from google.protobuf.json_format import MessageToDict
 
+from components.nodes.openstack.deployed import CREATE_ONLY_INPUTS
 from components.nodes.proxmox.node import TIMEOUT_INPUTS, UNMANAGED_INPUTS
 from talos_stacks.topology import Topology, load
 from talos_stacks.topology.platforms.scaleway import PLATFORM as SCALEWAY
@@ -178,7 +179,7 @@ def test_only_firmware_change_forces_replacement(resources: Requests) -> None:
         ("Bootstrap", ["node", "endpoint", "clientConfiguration", "timeouts"]),
         ("Kubeconfig", ["timeouts"]),
         ("VmLegacy", [*UNMANAGED_INPUTS, *TIMEOUT_INPUTS]),
-        ("Instance", ["imageId", "blockDevices[0].uuid", "schedulerHints", "userData"]),
+        ("Instance", ["userData", *CREATE_ONLY_INPUTS, "keyPair", "metadata", "tags"]),
         ("images/image:Image", ["imageCachePath", "properties"]),
         ("Server", ["image", "placementGroupId", "cloudInit", "userData"]),
     ],

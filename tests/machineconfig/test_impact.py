@@ -89,6 +89,20 @@ def effects_between(before: str, after: str, minor: int) -> list[tuple[str, Impa
             Impact.REINSTALL,
             Impact.REINSTALL,
         ),
+        (
+            volume("provisioning: {diskSelector: {match: disk.size <= 10u * GiB}, minSize: 10GB, grow: true}"),
+            volume("provisioning: {diskSelector: {match: disk.size <= 20u * GiB}, minSize: 20GB, grow: true}"),
+            "VolumeConfig/EPHEMERAL:provisioning.diskSelector.match",
+            Impact.NOTHING,
+            Impact.NOTHING,
+        ),
+        (
+            volume("provisioning: {diskSelector: {match: disk.rotational}, grow: true}"),
+            volume("provisioning: {diskSelector: {match: disk.size <= 20u * GiB}, grow: true}"),
+            "VolumeConfig/EPHEMERAL:provisioning.diskSelector.match",
+            Impact.REINSTALL,
+            Impact.REINSTALL,
+        ),
     ],
 )
 def test_change_has_the_expected_impact(before: str, after: str, place: str, older: Impact, newer: Impact) -> None:

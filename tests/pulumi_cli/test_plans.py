@@ -36,6 +36,14 @@ def test_without_migration_pulumi_saves_the_plan(pulumi, tmp_path):
     assert pulumi_arguments(pulumi, APPLY) == ["up", "--yes", "--skip-preview", "--plan", "plan.json", *COMMON]
 
 
+def test_plan_and_apply_refresh_after_a_failed_update(pulumi, tmp_path):
+    failed = {"initErrors": ["updating urn:pulumi:prod::p::t::vm: no such flavor"]}
+    (tmp_path / "preview").write_text(json.dumps({"deployment": {"resources": [failed]}}))
+    (tmp_path / "check").write_text("error: no state migration is due\n")
+    assert pulumi_arguments(pulumi, PLAN) == ["preview", "--save-plan", "plan.json", "--refresh", *COMMON]
+    assert "--refresh" in pulumi_arguments(pulumi, APPLY)
+
+
 def test_with_migration_apply_runs_without_pulumi_plan(pulumi):
     assert pulumi_arguments(pulumi, PLAN) == ["preview", *COMMON]
     assert pulumi_arguments(pulumi, APPLY) == ["up", "--yes", "--skip-preview", *COMMON]

@@ -72,7 +72,7 @@ def _subnet(
         cidr=str(cidr),
         ip_version=6 if cidr.version == 6 else None,
         gateway_ip=str(gateway),
-        dns_nameservers=[str(server) for server in topology.network.nameservers],
+        dns_nameservers=[str(server) for server in topology.network.nameservers if server.version == cidr.version],
         # Servers read their addresses from the config drive, and a DHCP server would take addresses for itself.
         enable_dhcp=False,
         allocation_pools=[networking.SubnetAllocationPoolArgs(start=str(start), end=str(end))],

@@ -1,6 +1,5 @@
 """One OpenStack server with its port, volumes and load balancer membership."""
 
-import copy
 from collections.abc import Iterator, Mapping
 
 import pulumi
@@ -10,6 +9,7 @@ from talos_stacks.findings import Path
 from talos_stacks.ports import KUBERNETES_API_PORT
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
+from .deployed import DeployedServer
 from .platform import Platform
 from .provider import server_of, settings_of
 
@@ -22,14 +22,14 @@ _SERVER_KEYS: Mapping[str, Path] = {
     "flavorName": ("flavor",),
 }
 """The stack file key of each server input."""
-_UNREADABLE_INPUTS = ("configDrive", "networks[0].port")
-"""The inputs that Nova does not report for an imported server."""
 _VOLUME_KEYS: Mapping[str, Path] = {
     "availabilityZone": ("availabilityZone",),
     "size": ("size",),
     "volumeType": ("type",),
 }
 """The stack file key of each volume input."""
+_UNMANAGED_VOLUME_INPUTS = ("backupId", "description", "metadata", "snapshotId", "sourceVolId")
+"""The inputs that the stack file cannot set. Without those that name its source, a volume would be replaced."""
 
 
 class Node(NodeComponent):
@@ -56,10 +56,13 @@ class Node(NodeComponent):
     def _port(self) -> pulumi.Input[str]:
         """Return the port's ID. Its dependencies keep the server reachable until the port is deleted."""
         topology, node, network = self._args.topology, self._node, self._platform.network
-        group = self._platform.security_groups[node.machine_type]
+        group = self._platform.security_groups.get(node.machine_type)
         extra_groups = () if node.is_controlplane else self._settings.security_groups
-        groups: list[pulumi.Input[str]] = [group.id, *extra_groups]
-        opts = self._options(depends_on=[*group.rules, *network.router_interfaces, *self._args.kubeadm_removals])
+        groups: list[pulumi.Input[str]] = [group.id, *extra_groups] if group else []
+        rules = group.rules if group else ()
+        opts = self._options(depends_on=[*rules, *network.router_interfaces, *self._args.kubeadm_removals])
+        if node.port and not group:
+            return node.port
         if node.port:
             return networking.PortSecGroupAssociate(
                 self._name, region=self._settings.region, port_id=node.port, security_group_ids=groups, opts=opts
@@ -73,20 +76,21 @@ class Node(NodeComponent):
             network_id=network.id,
             fixed_ips=network.fixed_ips(node.addresses),
             allowed_address_pairs=[
-                networking.PortAllowedAddressPairArgs(ip_address=str(allowed)) for allowed in (*vips, *pods)
+                networking.PortAllowedAddressPairArgs(ip_address=str(allowed)) for allowed in (*vips, *pods) if group
             ],
-            security_group_ids=groups,
+            security_group_ids=groups or None,
+            no_security_groups=None if group else True,
             opts=opts,
         ).id
 
     def _server(self, port: pulumi.Input[str]) -> compute.Instance:
-        adoption, gates = self._args.importer, copy.copy(self._args.hooks)
-        gates.on_error = [self._platform.fault_hook, *(gates.on_error or ())]
+        deployed = DeployedServer(self._args.topology, self._node, self._platform.deployed)
         # A refresh erases the record of a failed creation. New user data is then the way to ask for a new server.
         blank = self._args.blank_machine
         retry = f"\n# replaces {blank['id']}" if blank.get("outputs", {}).get("powerState") == "error" else ""
-        if self._node.adopt:
-            gates = adoption.hooks(self._name, self._args.topology.place_of(self._node), _SERVER_KEYS, {"name"}, gates)
+        imported = self._args.importer.options("Instance", self._name, self._node.adopt)
+        # Without port security, an existing port has no resource that waits until the old server has released it.
+        removals = self._args.kubeadm_removals if isinstance(port, str) else ()
         boot, image = self._settings.boot_volume_of(self._node), self._platform.image(self._node).id
         volume = boot and compute.InstanceBlockDeviceArgs(
             source_type="image",
@@ -111,16 +115,28 @@ class Node(NodeComponent):
             # queries the metadata service, which a server without an address cannot reach.
             config_drive=True,
             user_data=_EMPTY_USER_DATA + retry,
+            # Left to its default, it would take whatever value a refresh finds.
+            power_state="active",
             opts=self._options(
-                adoption.options("Instance", self._name, self._node.adopt, _UNREADABLE_INPUTS),
-                ignore_changes=["imageId", "blockDevices[0].uuid", "schedulerHints", *([] if retry else ["userData"])],
-                hooks=gates,
+                pulumi.ResourceOptions.merge(imported, deployed.options()),
+                ignore_changes=[] if retry else ["userData"],
+                hooks=self._server_hooks(deployed),
                 protect=self._args.protected or None,  # None inherits the option
                 delete_before_replace=True,
                 custom_timeouts=machine_timeouts(self._args.topology),
-                depends_on=self._args.providers,
+                depends_on=[*self._args.providers, *removals],
             ),
         )
+
+    def _server_hooks(self, deployed: DeployedServer) -> pulumi.ResourceHookBinding:
+        own = pulumi.ResourceHookBinding(
+            before_create=[self._platform.preflight.hook] if deployed.id else None, on_error=[self._platform.fault_hook]
+        )
+        hooks = pulumi.ResourceHookBinding.merge(own, self._args.hooks)
+        if not self._node.adopt:
+            return hooks
+        location = self._args.topology.place_of(self._node)
+        return self._args.importer.hooks(self._name, location, _SERVER_KEYS, {"name"}, hooks)
 
     def _volumes(self, server: compute.Instance) -> Iterator[compute.VolumeAttach]:
         region, adoption = self._settings.region, self._args.importer
@@ -130,6 +146,9 @@ class Node(NodeComponent):
                 location = (*self._args.topology.place_of(self._node), "volumes", key)
                 gates = adoption.hooks(name, location, _VOLUME_KEYS, {"enableOnlineResize", "name"})
                 attachment_id = f"{self._node.adopt}/{settings.adopt}" if self._node.adopt else None
+            # Another zone would replace the volume with an empty one. Cinder may also choose or change the zone itself.
+            zone = ["availabilityZone"] if name in self._platform.deployed.of_kind("Volume") else []
+            ignored = [*_UNMANAGED_VOLUME_INPUTS, *zone]
             volume = blockstorage.Volume(
                 name,
                 name=name,
@@ -138,7 +157,9 @@ class Node(NodeComponent):
                 volume_type=settings.type,
                 availability_zone=settings.availability_zone,
                 enable_online_resize=True,
-                opts=self._options(adoption.options("Volume", name, settings.adopt), hooks=gates),
+                opts=self._options(
+                    adoption.options("Volume", name, settings.adopt), hooks=gates, ignore_changes=ignored
+                ),
             )
             attach_options = self._options(
                 adoption.options("VolumeAttach", name, attachment_id), delete_before_replace=True

@@ -8,10 +8,14 @@ from pulumi_openstack import compute, images
 from talos_stacks.machineconfig import DiskImage, disk_image
 from talos_stacks.topology import Node, Topology
 
+from ...sdk_patches import run_blocking
 from ..base import PlatformArgs
 from .api_endpoint import create_api_endpoint
+from .changes import describe_unapplied
+from .deployed import DeployedResources
 from .fault import fault_hook
 from .network import get_or_create_network
+from .preflight import Preflight
 from .provider import provider, settings_of
 from .security import create_security_groups
 
@@ -29,9 +33,14 @@ class Platform(pulumi.ComponentResource):
         super().__init__("talos-stacks:openstack:Platform", name, None, opts)
         self._args, topology = args, args.topology
         self.provider = provider(name, settings_of(topology), args.config, self)
+        self.deployed = DeployedResources(args.state)
+        self.preflight = Preflight(topology, self.deployed, self.provider)
+        run_blocking(self.preflight.check())
+        for warning in describe_unapplied(topology, self.deployed):
+            pulumi.log.warn(str(warning))
         self._child = child = pulumi.ResourceOptions(parent=self, provider=self.provider)
         self.network = get_or_create_network(topology, child)
-        self.security_groups = create_security_groups(topology, child)
+        self.security_groups = create_security_groups(topology, self.deployed, child)
         self.server_groups = _server_groups(topology, child)
         self.api_endpoint = create_api_endpoint(topology, self.network, child)
         self.fault_hook = fault_hook(topology, args.config)

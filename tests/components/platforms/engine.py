@@ -53,7 +53,7 @@ class Engine:
         self._targets = replace
         self.steps: list[Step] = []
         self._plugin, self._state, self._is_preview = plugin, state, preview
-        self._hook_modules = (f"components.nodes.{site.kind}", "components.nodes.imports")
+        self._hook_modules = tuple(f"talos_stacks.components.nodes.{name}" for name in (site.kind, "imports"))
         self._hooks: dict[str, tuple[pulumi.ResourceHook, asyncio.AbstractEventLoop]] = {}
         self._obsolete = dict(state)
         """The resources to delete at the end: those that were replaced, or not registered."""
@@ -78,8 +78,7 @@ class Engine:
             def Invoke(self, request: Any) -> Any:  # noqa: N802 - the gRPC method name
                 if not request.tok.startswith(f"{engine._plugin.package}:"):
                     return super().Invoke(request)  # type: ignore[no-untyped-call]
-                with engine._lock:
-                    return engine._invoke(request)
+                return engine._invoke(request)  # without the lock, because a step's hook may call a function
 
         return Monitor(mocks)
 
@@ -127,6 +126,7 @@ class Engine:
             "urn": mocked.urn,
             "type": request.type,
             "id": mocked.id,
+            "parent": request.parent,
             "inputs": decode(request.object),
             "outputs": decode(mocked.object),
             "retainOnDelete": request.retainOnDelete,

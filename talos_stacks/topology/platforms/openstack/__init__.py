@@ -24,6 +24,7 @@ PLATFORM = PlatformKind(
         Rule(rules.check_subnet_gateway, reads=(("network", "gateway"),)),
         Rule(rules.check_ipv6_gateway, reads=(("network", "gateway"), ("network", "nodes"), _PLATFORM)),
         Rule(rules.check_external_network, reads=(_PLATFORM,)),
+        Rule(rules.check_port_security, reads=(_PLATFORM, (*_PLATFORM, "*"))),
         Rule(rules.check_load_balancer_address, reads=(_PLATFORM, _BALANCERS, (*_BALANCERS, "*"))),
         Rule(rules.check_single_load_balancer, reads=(_PLATFORM,)),
         Rule(rules.check_vip_port, reads=(_PLATFORM, ("network", "vip"))),

@@ -29,9 +29,13 @@ def load_balancer_addresses(topology: Topology) -> list[AnyAddress]:
 
 
 def exclusive_resources(topology: Topology) -> Mapping[str, Sequence[str]]:
-    """Return the ports and floating IP that the stack uses exclusively."""
-    floating = _settings(topology).floating_address
+    """Return the ports, floating IP and server names that the stack uses exclusively.
+
+    Nova allows duplicate names, but the cloud controller manager then cannot find a node's server.
+    """
+    floating, region = _settings(topology).floating_address, _settings(topology).region
     return {
+        "nodes.name": [f"{node.name} in {region}" for node in topology.nodes],
         "nodes.port": [node.port for _, node in _nodes(topology) if node.port],
         "platform.vipPort": [port for port in [_settings(topology).vip_port] if port],
         "platform.floatingAddress": [str(floating)] if floating else [],
@@ -133,6 +137,15 @@ def check_external_network(topology: Topology) -> Iterator[Finding]:
     elif settings.network is not None and settings.external_network is not None:
         message = "applies only to a new network, but platform.network names an existing one"
         yield Finding.at(path, settings.external_network, message, "remove one of them")
+
+
+def check_port_security(topology: Topology) -> Iterator[Finding]:
+    """Reject security groups in a network without port security, where Neutron refuses them."""
+    settings = _settings(topology)
+    if settings.security_groups and not settings.has_security_groups:
+        message = "needs port security, but platform.network.portSecurity is false"
+        hint = "remove this key, and use firewall to restrict access"
+        yield Finding.at(("platform", "securityGroups"), NOTHING, message, hint)
 
 
 def check_load_balancer_address(topology: Topology) -> Iterator[Finding]:

@@ -35,6 +35,9 @@ class Subnet(Model):
     """The ID of the subnet that matches the IPv4 range in `network.nodes`."""
     ipv6_subnet: OpenStackId | None = None
     """The ID of the subnet that matches the IPv6 range in `network.nodes`. Required if the nodes use IPv6."""
+    port_security: Flag = True
+    """Whether the network has port security. Without it, no security groups and allowed address pairs are set, and only
+    `firewall` protects the nodes."""
 
 
 class ServerGroups(Model):
@@ -56,7 +59,6 @@ class OpenStackSettings(Platform):
     image_platform: ClassVar[str] = "openstack"
     default_interface: ClassVar[str | None] = "eth0"
     system_disk: ClassVar[str] = "/dev/vda"
-    has_security_groups: ClassVar[bool] = True
 
     kind: Literal["openstack"]
     """Create the nodes as OpenStack servers."""
@@ -97,6 +99,11 @@ class OpenStackSettings(Platform):
     """The ID of an existing port that reserves `network.vip`. By default, one is created."""
     floating_address: Address | None = Field(default=None, examples=["203.0.113.10"])
     """A floating IP of the project to attach to the load balancer or, without one, to the VIP."""
+
+    @property
+    def has_security_groups(self) -> bool:  # type: ignore[override]  # a constant on the other platforms
+        """Whether the ports get security groups, which need port security."""
+        return self.network is None or self.network.port_security
 
     def zone_of(self, node: Node) -> str | None:
         """Return a server's availability zone."""

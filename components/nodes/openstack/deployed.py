@@ -1,0 +1,130 @@
+"""Compare a server in the Pulumi state with the stack file, to tell a requested change from drift.
+
+A refresh overwrites a resource's inputs with what the cloud reports, and the provider then plans a replacement for
+several of them. The attributes are those of terraform-provider-openstack v3.4.0.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import pulumi
+
+from talos_stacks.machinery.values import get
+from talos_stacks.pulumi_state import Resource, resource_kind, resource_name, reveal
+from talos_stacks.topology import Node, Topology
+
+from .provider import PROVIDER_PACKAGE, server_of, settings_of
+
+CREATE_ONLY_INPUTS = ("imageId", "blockDevices[0].uuid", "blockDevices[0].bootIndex", "schedulerHints")
+"""The inputs that apply only to a new server. An import guesses the boot index from the order of Nova's volume list."""
+_UNMANAGED = ("keyPair", "metadata", "tags")
+"""The inputs that the stack file cannot set, and that an imported server keeps."""
+_UNREADABLE = ("configDrive", "blockDevices[0].volumeType")
+"""The inputs that the provider never reads for an imported server."""
+
+
+class DeployedResources:
+    """The OpenStack resources in the state."""
+
+    def __init__(self, state: Sequence[Resource]) -> None:
+        self._by_kind: dict[str, dict[str, Resource]] = {}
+        for resource in state:
+            if resource["type"].startswith(f"{PROVIDER_PACKAGE}:") and not resource.get("delete"):
+                self._by_kind.setdefault(resource_kind(resource), {})[resource_name(resource)] = resource
+
+    def of_kind(self, kind: str) -> Mapping[str, Resource]:
+        """Return the resources of a kind, such as ``Port``, by name."""
+        return self._by_kind.get(kind, {})
+
+    def value(self, kind: str, name: str, *path: str) -> Any:
+        """Return a value of a resource, such as ``"inputs", "region"``, or None."""
+        return reveal(get(self.of_kind(kind).get(name), *path))
+
+
+class DeployedServer:
+    """A node's server in the state, and the changes to it that the stack file asks for.
+
+    The resource option ``replacement_trigger`` records the requested zone and port, because a refresh leaves it alone.
+    """
+
+    def __init__(self, topology: Topology, node: Node, resources: DeployedResources) -> None:
+        self.node, self._resources = server_of(node), resources
+        self.id: str | None = self._value("id")
+        self.zone = settings_of(topology).zone_of(node) or ""
+        """The requested availability zone."""
+        self.boot_volume = settings_of(topology).boot_volume_of(node)
+        """The requested boot volume."""
+
+    @property
+    def current_zone(self) -> str:
+        """The zone that Nova reports. It is empty for a server without a host."""
+        return self._value("outputs", "availabilityZone") or ""
+
+    @property
+    def has_lost_flavor(self) -> bool:
+        """Whether the server's flavor was deleted. The provider would then replace it instead of resizing it."""
+        return bool(self._value("outputs", "flavorName") == "")
+
+    @property
+    def changes_flavor(self) -> bool:
+        """Whether the server is resized."""
+        flavors = {self._value(part, "flavorName") for part in ("inputs", "outputs")}
+        return bool(self.id) and not self.has_lost_flavor and flavors != {self.node.flavor}
+
+    @property
+    def changes_zone(self) -> bool:
+        """Whether the stack file names a new zone that the server is not in."""
+        requested = self._value("replacementTrigger", "availabilityZone")
+        is_new = bool(self.current_zone) if requested is None else requested != self.zone
+        return is_new and self.zone.partition(":")[0] not in ("", self.current_zone)
+
+    @property
+    def changes_port(self) -> bool:
+        """Whether the stack file names another port."""
+        requested = self._value("replacementTrigger", "port")
+        if requested is None and self.node.name in self._resources.of_kind("Port"):
+            requested = ""
+        elif requested is None:
+            requested = self._resources.value("PortSecGroupAssociate", self.node.name, "inputs", "portId")
+        return bool(self.id) and requested not in (None, self.node.port or "")
+
+    @property
+    def changes_boot_volume(self) -> bool:
+        """Whether the stack file adds, removes or changes the boot volume. A refresh does not read it."""
+        current, desired = (self._value("inputs", "blockDevices") or [{}])[0], self.boot_volume
+        size, volume_type = (desired.size, desired.type) if desired else (None, None)
+        changes_type = not self._is_imported and current.get("volumeType") != volume_type
+        return bool(self.id) and (current.get("volumeSize") != size or changes_type)
+
+    @property
+    def is_replaced(self) -> bool:
+        """Whether the stack file asks for a new server."""
+        return self.changes_zone or self.changes_port or self.changes_boot_volume
+
+    def options(self) -> pulumi.ResourceOptions:
+        """Return the options with which only the stack file can replace the server.
+
+        A replacement gets every input as the program declares it, including the ignored ones.
+        """
+        ignored = [*CREATE_ONLY_INPUTS, *_UNMANAGED, *(_UNREADABLE if self._is_imported else ())]
+        if self.id:
+            # The provider drops a network that was renamed, and one of a server without addresses.
+            changes = {
+                "networks": self.changes_port,
+                "availabilityZone": self.changes_zone,
+                "flavorName": self.changes_flavor,
+            }
+            ignored += [name for name, is_changed in changes.items() if not is_changed]
+        elif self.node.adopt:
+            ignored.append("networks[0].port")
+        request = {"availabilityZone": self.zone, "port": self.node.port or ""}
+        # Pulumi replaces a resource whose trigger changes, but not one that loses or gains its trigger.
+        can_record = self.is_replaced or self._value("replacementTrigger") in (None, request)
+        return pulumi.ResourceOptions(ignore_changes=ignored, replacement_trigger=request if can_record else None)
+
+    @property
+    def _is_imported(self) -> bool:
+        return self._value("inputs", "configDrive") is None if self.id else bool(self.node.adopt)
+
+    def _value(self, *path: str) -> Any:
+        return self._resources.value("Instance", self.node.name, *path)

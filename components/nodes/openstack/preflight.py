@@ -1,0 +1,105 @@
+"""Ask the cloud whether a server can be resized or created again, before its node is drained or removed."""
+
+import asyncio
+from collections.abc import AsyncIterator, Iterable, Mapping
+from functools import cached_property
+from typing import Any
+
+import pulumi
+
+from talos_stacks.findings import Finding, Path, plural
+from talos_stacks.topology import Topology
+
+from .deployed import DeployedResources, DeployedServer
+from .provider import settings_of
+
+_MIN_DISK_GIB = 10
+_NO_SINGLE_MATCH = ("Your query returned", "No openstack_networking_port_v2 found")
+"""The errors of the provider's functions for a name or an ID that does not identify one object."""
+
+
+class Preflight:
+    """Checks flavors, availability zones and ports with the provider's read-only functions.
+
+    It cannot know whether the quota and the hosts suffice.
+    """
+
+    def __init__(self, topology: Topology, resources: DeployedResources, provider: pulumi.ProviderResource) -> None:
+        self._topology, self._provider = topology, provider
+        self._servers = {node.name: DeployedServer(topology, node, resources) for node in topology.nodes}
+        self._queries: dict[str, asyncio.Task[Mapping[str, Any] | None]] = {}
+
+    async def check(self) -> None:
+        """Raise ``pulumi.RunError`` if a change in the stack file cannot succeed. Other updates send no query."""
+        await self._check(server for server in self._servers.values() if server.is_replaced or server.changes_flavor)
+
+    @cached_property
+    def hook(self) -> pulumi.ResourceHook:
+        """The ``before_create`` hook that checks, in its preview, a replacement that the command line asks for."""
+
+        async def check_in_preview(args: pulumi.ResourceHookArgs) -> None:
+            if pulumi.runtime.is_dry_run():  # in an update, the old server is already deleted
+                await self._check([self._servers[args.name]])
+
+        options = pulumi.ResourceHookOptions(on_dry_run=True)
+        return pulumi.ResourceHook("a server can be created again", check_in_preview, options)
+
+    async def _check(self, servers: Iterable[DeployedServer]) -> None:
+        checks = (self._check_flavor, self._check_zone, self._check_port)
+        errors = dict.fromkeys([str(error) for server in servers for check in checks async for error in check(server)])
+        if errors:
+            summary = f"{plural(len(errors), 'error')}; no server was changed"
+            raise pulumi.RunError("\n".join([summary, *(f"  {error}" for error in errors)]))
+
+    async def _check_flavor(self, server: DeployedServer) -> AsyncIterator[Finding]:
+        name, path = server.node.flavor, self._path(server, "flavor")
+        flavor = await self._query("compute/getFlavor:getFlavor", name=name)
+        gets_new_disk = not server.boot_volume and (server.changes_flavor or server.changes_boot_volume)
+        if flavor is None:
+            yield Finding.at(path, name, "is not the name of exactly one flavor", "see `openstack flavor list`")
+        elif gets_new_disk and flavor.get("disk", _MIN_DISK_GIB) < _MIN_DISK_GIB:
+            message = f"has a disk of {flavor['disk']:.0f} GiB, and Talos needs {_MIN_DISK_GIB}"
+            yield Finding.at(path, name, message, "use another flavor, or set bootVolume")
+
+    async def _check_zone(self, server: DeployedServer) -> AsyncIterator[Finding]:
+        if not server.zone or (server.changes_flavor and not server.is_replaced):
+            return
+        zones = (await self._query("compute/getAvailabilityZones:getAvailabilityZones") or {}).get("names")
+        if zones and server.zone.partition(":")[0] not in zones:
+            location = self._topology.place_of(server.node) if server.node.availability_zone else ("platform",)
+            hint = f"use one of {', '.join(zones)}"
+            yield Finding.at((*location, "availabilityZone"), server.zone, "is not an available zone", hint)
+
+    async def _check_port(self, server: DeployedServer) -> AsyncIterator[Finding]:
+        node, path = server.node, self._path(server, "port")
+        if not node.port:
+            return
+        port = await self._query("networking/getPort:getPort", portId=node.port)
+        if port is None:
+            yield Finding.at(path, node.port, "is not a port of this project", "see `openstack port list`")
+        elif port and str(node.address) not in port["allFixedIps"]:
+            yield Finding.at(path, node.port, f"does not have the address {node.address}", "use the port that has it")
+        elif port.get("deviceId") not in (None, "", server.id):
+            yield Finding.at(path, node.port, f"is attached to {port['deviceId']}", "detach it first")
+
+    async def _query(self, function: str, **arguments: str) -> Mapping[str, Any] | None:
+        """Call a function once. The result is None if nothing matches, and empty if the cloud gives no answer."""
+
+        async def invoke() -> Mapping[str, Any] | None:
+            located = {"region": settings_of(self._topology).region, **arguments}
+            options = pulumi.InvokeOptions(provider=self._provider)
+            try:
+                return await pulumi.runtime.invoke_async(f"openstack:{function}", located, options) or {}
+            except Exception as error:
+                if any(text in str(error) for text in _NO_SINGLE_MATCH):
+                    return None
+                pulumi.log.warn(f"could not check whether the changed servers are possible: {error}")
+                return {}
+
+        key = repr((function, arguments))
+        if key not in self._queries:
+            self._queries[key] = asyncio.create_task(invoke())
+        return await self._queries[key]
+
+    def _path(self, server: DeployedServer, key: str) -> Path:
+        return (*self._topology.place_of(server.node), key)

@@ -1,0 +1,219 @@
+"""Changes to a deployed cluster on OpenStack, and changes that the cloud makes behind Pulumi's back."""
+
+import json
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import pulumi
+import pytest
+
+from tests.components.platforms.deployment import Deployment
+from tests.components.platforms.engine import Step
+from tests.components.platforms.sites import Site
+from tests.e2e.support.small import small_cluster
+
+WORKER, DATA = "small-worker", "small-worker-data"
+NETWORK, SUBNET, PORT = (f"6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c1{end}" for end in (1, 2, 4))
+Edit = Callable[[Any], object]
+
+
+def cluster(*edits: Edit, **worker: Any) -> Any:
+    """Return the small cluster with a zone, a boot volume and a data volume on its worker."""
+    result = small_cluster("openstack")
+    volumes = {"data": {"size": 100, "availabilityZone": "az1"}}
+    result["nodes"][1] |= {"availabilityZone": "az1", "bootVolume": {"size": 40, "type": "ssd"}, "volumes": volumes}
+    result["nodes"][1] |= worker
+    for edit in edits:
+        edit(result)
+    return result
+
+
+def platform(**keys: Any) -> Edit:
+    return lambda raw: raw["platform"].update(keys)
+
+
+def existing_network(**keys: Any) -> Edit:
+    return platform(network={"id": NETWORK, "subnet": SUBNET, **keys}, externalNetwork=None)
+
+
+@pytest.fixture(scope="module")
+def deployed(tmp_path_factory: pytest.TempPathFactory) -> Deployment:
+    site = Site("openstack", tmp_path_factory.mktemp("openstack"), cluster(availabilityZone="az2"))
+    deployment = Deployment(site)
+    deployment.up(cluster())
+    return deployment
+
+
+@pytest.fixture
+def stack(deployed: Deployment, tmp_path: Path) -> Deployment:
+    return deployed.copy(tmp_path)
+
+
+@pytest.fixture
+def warnings(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    messages: list[str] = []
+    monkeypatch.setattr(pulumi.log, "warn", lambda message, *_, **__: messages.append(message))
+    return messages
+
+
+@contextmanager
+def in_cloud(stack: Deployment, kind: str, name: str) -> Iterator[dict[str, Any]]:
+    """Yield the cloud's own record of a resource, to change it."""
+    inventory = json.loads(stack.site.path.read_text())
+    yield inventory["things"][stack.resource(kind, name)["id"]]
+    stack.site.path.write_text(json.dumps(inventory))
+
+
+def replaced(steps: list[Step]) -> set[str]:
+    return {step.kind for step in steps if step.operation in ("replace", "delete")}
+
+
+def test_renamed_network_replaces_no_server(stack: Deployment) -> None:
+    with in_cloud(stack, "Network", "network") as network:
+        network["name"] = "renamed"
+    stack.refresh()
+    assert stack.resource("Instance", WORKER)["inputs"]["networks"] == []
+    assert stack.up(cluster()) == []
+    assert replaced(stack.up(cluster(bootVolume={"size": 50}))) == {"Instance", "VolumeAttach"}
+    assert stack.resource("Instance", WORKER)["inputs"]["networks"] == [{"port": stack.resource("Port", WORKER)["id"]}]
+
+
+def test_stopped_server_is_started_after_a_refresh(stack: Deployment) -> None:
+    with in_cloud(stack, "Instance", WORKER) as server:
+        server["state"]["powerState"] = "shutoff"
+    stack.refresh()
+    assert stack.up(cluster()) == [Step("update", "Instance", WORKER)]
+    assert stack.site.machines.calls[-1] == ("power", stack.resource("Instance", WORKER)["id"], "on")
+
+
+def test_moved_server_stays_and_its_zone_can_be_accepted(stack: Deployment, warnings: list[str]) -> None:
+    with in_cloud(stack, "Instance", WORKER) as server:
+        server["state"]["availabilityZone"] = "az2"
+    stack.refresh()
+    assert stack.up(cluster()) == []
+    assert "nodes[1].availabilityZone: az1 is not applied: small-worker was moved to az2" in warnings[-1]
+    assert stack.up(cluster(availabilityZone="az2")) == stack.up(cluster(availabilityZone="az2")) == []
+    assert "Instance" in replaced(stack.preview(cluster(availabilityZone="nova")))
+
+
+@pytest.mark.parametrize("is_recorded", [True, False], ids=["this release", "earlier release"])
+def test_new_zone_replaces_the_server_and_keeps_its_volume(stack: Deployment, is_recorded: bool) -> None:
+    if not is_recorded:
+        del stack.resource("Instance", WORKER)["replacementTrigger"]
+    moved = cluster(availabilityZone="az2", volumes={"data": {"size": 100}})
+    assert replaced(stack.up(moved)) == {"Instance", "VolumeAttach"}
+    assert stack.resource("Instance", WORKER)["outputs"]["availabilityZone"] == "az2"
+
+
+def test_deleted_flavor_replaces_nothing_and_blocks_replace(stack: Deployment, warnings: list[str]) -> None:
+    with in_cloud(stack, "Instance", WORKER) as server:
+        server["state"]["flavorName"] = ""
+    stack.refresh()
+    retired = cluster(flavor="unknown-since-today")
+    assert stack.preview(retired) == []
+    assert "the flavor of small-worker was deleted" in warnings[-1]
+    with pytest.raises(pulumi.RunError, match="unknown-since-today is not the name of exactly one flavor"):
+        stack.preview(retired, replace=[stack.resource("Instance", WORKER)["urn"]])
+
+
+def test_volume_stays_in_its_zone_with_a_warning(stack: Deployment, warnings: list[str]) -> None:
+    assert stack.preview(cluster(volumes={"data": {"size": 100, "availabilityZone": "az2"}})) == []
+    assert "az2 applies only to a new volume, and this one stays in az1" in warnings[-1]
+
+
+def test_added_and_reordered_volumes_leave_the_others_alone(stack: Deployment) -> None:
+    steps = stack.preview(cluster(volumes={"cache": {"size": 10}, "data": {"size": 100}}))
+    assert steps == [Step("create", kind, f"{WORKER}-cache") for kind in ("Volume", "VolumeAttach")]
+
+
+@pytest.mark.parametrize(
+    ("changed", "error"),
+    [
+        (cluster(flavor="unknown"), "nodes[1].flavor: unknown is not the name of exactly one flavor"),
+        (cluster(flavor="diskless", bootVolume=None), "diskless has a disk of 0 GiB, and Talos needs 10"),
+        (
+            cluster(availabilityZone="unknown", volumes={"data": {"size": 100}}),
+            "nodes[1].availabilityZone: unknown is not an available zone; use one of nova, ",
+        ),
+        (cluster(port=PORT), f"nodes[1].port: {PORT} is not a port of this project"),
+        (cluster(availabilityZone="az2"), "which would stay in az1 while small-worker moves to az2"),
+        (cluster(volumes={"db": {"size": 100}}), "while data of small-worker would be deleted with all data"),
+        (cluster(platform(region="RegionTwo")), "RegionTwo is not the region of the servers (RegionOne)"),
+        (cluster(existing_network()), "would delete the network that this stack has created"),
+        (
+            cluster(lambda raw: raw["network"].update(nodes="10.30.0.0/23")),
+            "10.30.0.0/23 is not the range of the servers' subnet (10.30.0.0/24)",
+        ),
+    ],
+    ids=["flavor", "no disk", "zone", "port", "volume zone", "volume name", "region", "network", "subnet"],
+)
+def test_impossible_change_is_rejected_before_any_step(stack: Deployment, changed: Any, error: str) -> None:
+    before = stack.site.path.read_text()
+    with pytest.raises(pulumi.RunError) as caught:
+        stack.up(changed)
+    assert error in str(caught.value)
+    assert stack.site.path.read_text() == before
+
+
+def test_own_port_and_volume_cannot_be_named_as_existing(stack: Deployment) -> None:
+    port, volume = stack.resource("Port", WORKER)["id"], stack.resource("Volume", DATA)["id"]
+    with pytest.raises(pulumi.RunError) as caught:
+        stack.preview(cluster(port=port, volumes={"data": {"size": 100}, "db": {"size": 101, "adopt": volume}}))
+    assert "is the port that this stack has created" in str(caught.value)
+    assert "is already the volume small-worker-data of this stack" in str(caught.value)
+
+
+def test_cni_ports_keep_the_rules_for_the_same_traffic(stack: Deployment) -> None:
+    def ports(raw: Any) -> None:
+        raw["network"]["cniPorts"] = {"udp": [4789], "tcp": [10250]}
+
+    assert stack.up(cluster(ports)) == stack.up(cluster()) == []
+
+
+def test_server_made_by_hand_is_adopted_unchanged(stack: Deployment) -> None:
+    ids = {kind: stack.resource(kind, name)["id"] for kind, name in (("Instance", WORKER), ("Port", WORKER))}
+    volume = stack.resource("Volume", DATA)["id"]
+    with in_cloud(stack, "Instance", WORKER) as server:
+        server |= {"name": "old-name", "boot_position": 1}
+        server["state"] |= {"keyPair": "admin", "metadata": {"owner": "ops"}}
+    with in_cloud(stack, "Volume", DATA) as data:
+        data["name"] = "old-data"
+        data["state"] |= {"snapshotId": PORT, "description": "restored"}
+    stack.state = {urn: item for urn, item in stack.state.items() if not urn.endswith((f"::{WORKER}", f"::{DATA}"))}
+    stack.site.machines.calls.clear()
+    adopted = cluster(adopt=ids["Instance"], port=ids["Port"], volumes={"data": {"size": 100, "adopt": volume}})
+    assert replaced(stack.up(adopted)) == set()
+    assert stack.resource("Instance", WORKER)["outputs"]["metadata"] == {"owner": "ops"}
+    stack.refresh()
+    assert stack.up(cluster(port=ids["Port"])) == stack.site.machines.calls == []
+
+
+def test_each_subnet_gets_the_name_servers_of_its_family(tmp_path: Path) -> None:
+    raw = small_cluster("openstack")
+    raw["network"] |= {"nodes": ["10.30.0.0/24", "fd00:30::/64"], "gateway": ["10.30.0.2", "fd00:30::1"]}
+    raw["network"]["nameservers"] = ["10.0.0.53", "fd00::53"]
+    for number, node in enumerate(raw["nodes"], 11):
+        node["address"] = [node["address"], f"fd00:30::{number}"]
+    stack = Deployment(Site("openstack", tmp_path))
+    stack.up(raw)
+    servers = [stack.resource("Subnet", name)["inputs"]["dnsNameservers"] for name in ("subnet", "subnet-ipv6")]
+    assert servers == [["10.0.0.53"], ["fd00::53"]]
+
+
+def test_network_without_port_security_gets_no_groups(tmp_path: Path) -> None:
+    raw = cluster(existing_network(portSecurity=False), lambda raw: raw["network"].update(vip="10.30.0.5"), port=PORT)
+    stack = Deployment(Site("openstack", tmp_path, raw))
+    assert not [step for step in stack.up(raw) if "SecGroup" in step.kind]
+    assert stack.resource("Instance", WORKER)["inputs"]["networks"] == [{"port": PORT}]
+    with pytest.raises(pulumi.RunError, match="is not the network of the servers"):
+        stack.preview(cluster(existing_network(id=SUBNET)))
+
+
+def test_second_stack_in_the_project_shares_nothing(stack: Deployment) -> None:
+    other = Deployment(stack.site, "other")
+    other.up(cluster(lambda raw: raw.update(name="other")))
+    other.destroy()
+    stack.refresh()
+    assert stack.preview(cluster()) == []
