@@ -75,7 +75,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         """Compute the changes and replacements."""
         async with self._call(context):
             resource = self._resource(request.urn)
-            state, inputs = _state(request.olds), without_nulls(decode(request.news))
+            state, inputs = _state(request.olds), _new_inputs(request)
             planned = await resource.plan(state, inputs)
             return diff_response(
                 state, planned, resource.replacements(state, planned, changed_properties(state, planned))
@@ -126,7 +126,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         """Update a resource, or preview its update."""
         async with self._call(context):
             resource = self._resource(request.urn)
-            state, inputs = _state(request.olds), without_nulls(decode(request.news))
+            state, inputs = _state(request.olds), _new_inputs(request)
             planned = await resource.plan(state, inputs)
             if not request.preview:
                 planned = await _update(resource, request, planned, inputs)
@@ -198,6 +198,15 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
 def _state(struct: Struct) -> Properties:
     return {name: value for name, value in decode(struct).items() if name not in ("__meta", _ACTUAL)}
+
+
+def _new_inputs(request: proto.DiffRequest | proto.UpdateRequest) -> Properties:
+    """Return the inputs with the ignored properties that only the state has, such as those set outside of Pulumi.
+
+    The bridge drops ignored properties from its plan: ``newIgnoreChanges`` in pkg/tfbridge/diff.go.
+    """
+    ignored = {name: value for name, value in _state(request.olds).items() if name in request.ignoreChanges}
+    return without_nulls(ignored) | without_nulls(decode(request.news))
 
 
 def _actual_state(struct: Struct) -> Properties:

@@ -158,7 +158,7 @@ class Engine:
             self._create(request, new, None)
             return
         new["inputs"] = self._check(new, _ignoring(request.ignoreChanges, old["inputs"], declared), old)
-        diff = self._diff(old, new["inputs"])
+        diff = self._diff(old, new["inputs"], request.ignoreChanges)
         changed = {*diff.diffs, *(["#initerror"] if old.get("initErrors") else [])}
         triggers = old.get("replacementTrigger"), new["replacementTrigger"]
         is_triggered = None not in triggers and triggers[0] != triggers[1]
@@ -183,9 +183,11 @@ class Engine:
             raise StepError("; ".join(failure.reason for failure in checked.failures))
         return decode(checked.inputs)
 
-    def _diff(self, old: Resource, inputs: dict[str, Any]) -> Any:
+    def _diff(self, old: Resource, inputs: dict[str, Any], ignored: Collection[str] = ()) -> Any:
         values = {"olds": encode(old["outputs"]), "old_inputs": encode(old["inputs"]), "news": encode(inputs)}
-        return self._plugin.call("Diff", proto.DiffRequest(id=old["id"], urn=old["urn"], **values))
+        return self._plugin.call(
+            "Diff", proto.DiffRequest(id=old["id"], urn=old["urn"], ignoreChanges=ignored, **values)
+        )
 
     def _create(self, request: Request, new: Resource, old: Resource | None) -> None:
         new["inputs"] = self._check(new, new["inputs"])
@@ -204,6 +206,7 @@ class Engine:
         self._run_hooks(request.hooks.before_update, new, old)
         values = {"olds": encode(old["outputs"]), "old_inputs": encode(old["inputs"]), "news": encode(new["inputs"])}
         update = proto.UpdateRequest(id=old["id"], urn=new["urn"], preview=self._is_preview, **values)
+        update.ignoreChanges.extend(request.ignoreChanges)
         new["outputs"] = decode(self._apply("Update", update, new | {"inputs": old["inputs"]}, old).properties)
         self._save(new, old)
         self._run_hooks(request.hooks.after_update, new, old)
