@@ -33,6 +33,13 @@ def test_stacks_sharing_name_and_addresses_cause_warnings(checkout: Path, run: R
     assert run("check", "--stack", "lab")[2] == ""
 
 
+def test_duplicate_server_name_in_one_region_warns(checkout: Path, run: Run) -> None:
+    shutil.copy(ROOT / "Pulumi.openstack.yaml", checkout)
+    copy(checkout, "openstack", **{"name: openstack\n": "name: other\n", "10.20.0.": "10.21.0."})
+    (line,) = run("check")[2].splitlines()
+    assert "no stack: nodes.name: openstack-controlplane-01 in RegionOne of https://cloud.example.net" in line
+
+
 def test_duplicate_vm_id_warns_only_on_the_same_proxmox(checkout: Path, run: Run) -> None:
     shutil.copytree(ROOT / "patches/node", checkout / "patches/node")
     shutil.copy(ROOT / "Pulumi.homelab.yaml", checkout)

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS
 from tests.e2e.support.rehearsal import Rehearsal
 
 pytestmark = pytest.mark.stack
@@ -25,6 +26,18 @@ def openstack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
 
 def test_second_preview_is_empty(openstack: Rehearsal) -> None:
     assert openstack.steps() == {}
+
+
+@pytest.mark.exhaustive
+def test_volume_over_quota_grows_only_after_a_refresh(openstack: Rehearsal) -> None:
+    openstack.topology["nodes"][-1]["volumes"]["data"]["size"] = 200
+    openstack.save()
+    up = (*openstack.engine, "up", "--yes", "--skip-preview", "--non-interactive")
+    assert "exceeds allowed gigabytes quota" in openstack.command("env", f"{LIMITS}=gigabytes=150", *up, fails=True)
+    assert "nothing was changed: an earlier update failed" in openstack.up(fails=True)
+    assert "wipe" not in openstack.up("--refresh")
+    (volume,) = (resource for resource in openstack.state() if resource["type"].endswith("volume:Volume"))
+    assert volume["outputs"]["size"] == 200 and openstack.steps() == {}
 
 
 @pytest.mark.exhaustive

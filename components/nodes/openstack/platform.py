@@ -8,7 +8,6 @@ from pulumi_openstack import compute, images
 from talos_stacks.machineconfig import DiskImage, disk_image
 from talos_stacks.topology import Node, Topology
 
-from ...sdk_patches import run_blocking
 from ..base import PlatformArgs
 from .api_endpoint import create_api_endpoint
 from .changes import describe_unapplied
@@ -35,7 +34,7 @@ class Platform(pulumi.ComponentResource):
         self.provider = provider(name, settings_of(topology), args.config, self)
         self.deployed = DeployedResources(args.state)
         self.preflight = Preflight(topology, self.deployed, self.provider)
-        run_blocking(self.preflight.check())
+        self.preflight.check()
         for warning in describe_unapplied(topology, self.deployed):
             pulumi.log.warn(str(warning))
         self._child = child = pulumi.ResourceOptions(parent=self, provider=self.provider)

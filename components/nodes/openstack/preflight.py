@@ -10,6 +10,7 @@ import pulumi
 from talos_stacks.findings import Finding, Path, plural
 from talos_stacks.topology import Topology
 
+from ...sdk_patches import run_blocking
 from .deployed import DeployedResources, DeployedServer
 from .provider import settings_of
 
@@ -29,9 +30,10 @@ class Preflight:
         self._servers = {node.name: DeployedServer(topology, node, resources) for node in topology.nodes}
         self._queries: dict[str, asyncio.Task[Mapping[str, Any] | None]] = {}
 
-    async def check(self) -> None:
+    def check(self) -> None:
         """Raise ``pulumi.RunError`` if a change in the stack file cannot succeed. Other updates send no query."""
-        await self._check(server for server in self._servers.values() if server.is_replaced or server.changes_flavor)
+        if changed := [server for server in self._servers.values() if server.is_replaced or server.changes_flavor]:
+            run_blocking(self._check(changed))
 
     @cached_property
     def hook(self) -> pulumi.ResourceHook:

@@ -9,8 +9,10 @@ from typing import Any
 import pulumi
 import pytest
 
+from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
+from tests.components.platforms.plugin import StepError
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
 
@@ -217,3 +219,10 @@ def test_second_stack_in_the_project_shares_nothing(stack: Deployment) -> None:
     other.destroy()
     stack.refresh()
     assert stack.preview(cluster()) == []
+
+
+def test_volume_over_quota_can_be_made_smaller(stack: Deployment, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(LIMITS, "gigabytes=500")
+    with pytest.raises(StepError, match="VolumeSizeExceedsAvailableQuota"):
+        stack.up(cluster(volumes={"data": {"size": 30000}}))
+    assert stack.preview(cluster(volumes={"data": {"size": 200}})) == [Step("update", "Volume", DATA)]

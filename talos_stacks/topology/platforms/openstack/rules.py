@@ -33,11 +33,12 @@ def exclusive_resources(topology: Topology) -> Mapping[str, Sequence[str]]:
 
     Nova allows duplicate names, but the cloud controller manager then cannot find a node's server.
     """
-    floating, region = _settings(topology).floating_address, _settings(topology).region
+    settings = _settings(topology)
+    floating = settings.floating_address
     return {
-        "nodes.name": [f"{node.name} in {region}" for node in topology.nodes],
+        "nodes.name": [f"{node.name} in {settings.region} of {settings.auth_url}" for node in topology.nodes],
         "nodes.port": [node.port for _, node in _nodes(topology) if node.port],
-        "platform.vipPort": [port for port in [_settings(topology).vip_port] if port],
+        "platform.vipPort": [port for port in [settings.vip_port] if port],
         "platform.floatingAddress": [str(floating)] if floating else [],
     }
 
