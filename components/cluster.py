@@ -3,7 +3,7 @@
 import asyncio
 import os
 from collections.abc import Mapping, Sequence
-from functools import cached_property, partial
+from functools import cached_property
 from typing import Any, TypedDict
 
 import pulumi
@@ -29,7 +29,7 @@ from .nodes import PLATFORMS
 from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, ProvisionedNode, cloud_settings, platform_errors
 from .nodes.disks import check_disk_sizes
 from .nodes.imports import ResourceImporter, prepend_hook
-from .nodes.reboots import RebootWarnings, powers_off
+from .nodes.reboots import RebootWarnings, reboot_causes
 from .plan import Plan, check_changes, validation_error
 from .providers import talos_provider
 from .recovery import Recovery
@@ -257,8 +257,10 @@ class Cluster(pulumi.ComponentResource):
             cloud=cloud_settings(self._platform_module, topology, plan.config),
         )
         words = self._platform_module.WORDS
-        failed = {name for name, machine in self._machines.items() if machine.get("initErrors")}
-        power = PowerBehavior(partial(powers_off, causes=words.reboots, failed=failed), words.starts_stopped_machines)
+        power = PowerBehavior(
+            lambda update: bool(reboot_causes(update.old_inputs, update.new_inputs, words.reboots)),
+            words.starts_stopped_machines,
+        )
         self._rollout = Rollout(
             topology, self._schematic_ids, self._secrets.credentials, self._leaving, self._record, power=power
         )

@@ -1,7 +1,7 @@
 """Warn about VM changes that cause a reboot. Pulumi's preview shows them only as a changed property."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 import pulumi
@@ -40,15 +40,6 @@ class RebootWarnings:
         for key, names in sorted(self._nodes_by_key.items()):
             api_outage = api_outage_suffix(self._topology, names)
             pulumi.log.warn(f"{key}: {Impact.REBOOT.value} ({name_list(sorted(names))}){api_outage}")
-
-
-def powers_off(args: pulumi.ResourceHookArgs, causes: Mapping[str, str], failed: Collection[str]) -> bool:
-    """Return whether an update powers the machine off. ``failed`` names the machines whose last update failed.
-
-    A failed update leaves the old inputs and the planned outputs, so reverting it differs only from the outputs.
-    """
-    before = (args.old_inputs, args.old_outputs) if args.name in failed else (args.old_inputs,)
-    return any(reboot_causes(old, args.new_inputs, causes) for old in before)
 
 
 def reboot_causes(old: Any, new: Any, causes: Mapping[str, str]) -> set[str]:

@@ -7,6 +7,7 @@ from talos_stacks.cli.confirm import add_yes_option
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.stackfile import StackFile
+from talos_stacks.pulumi_state import machines_by_node, update_error
 
 _ABOUT = """Replace a node's machine in one `pulumi up`, which shows a preview and asks for confirmation. The
 node keeps its name and address.
@@ -41,9 +42,12 @@ def run(options: argparse.Namespace) -> int:
         raise CliError(f"node {options.node} is not in the state of {stack.name}; {hint}")
     replace_flags = [word for urn in urns[options.node] for word in ("--replace", urn)]
     pulumi.migrate_state(stack)
-    yes_flags = ["--yes", "--skip-preview", "--non-interactive"] if options.yes else []
+    flags = ["--refresh"] if any(map(update_error, resources)) else []  # which the program demands in that case
+    if options.yes:
+        # Only a preview can tell that the platform would reject the new VM while the old one still exists.
+        flags += ["--yes", "--non-interactive", *([] if machines_by_node(resources) else ["--skip-preview"])]
     environment = {} if state.is_bootstrapped(resources) else _before_bootstrap(stack, resources)
-    pulumi.run(stack, "up", *replace_flags, *yes_flags, environment=environment)
+    pulumi.run(stack, "up", *replace_flags, *flags, environment=environment)
     return 0
 
 

@@ -21,7 +21,8 @@ if TYPE_CHECKING:
 _ABOUT = """Make a stack usable again after an interrupted update.
 
 Removes the stale lock, clears pending operations and closes gateway ports that were left open. No resource is dropped
-from the state, and no provider is queried. Aborts if the lock is, or may be, held by a running update.
+from the state. On OpenStack and Scaleway, a machine that the update created but did not record is deleted. Aborts if
+the lock is, or may be, held by a running update.
 
 If the state is corrupt or missing, lists the backups that Pulumi kept; --restore restores one."""
 _IDEMPOTENT_TYPES = ("pulumi:", "talos-stacks:", "talos:")
@@ -176,11 +177,12 @@ def clean_up_operation(stack: PulumiStack, operation: dict[str, Any]) -> list[st
 
 
 def _handle_orphan(stack: PulumiStack, resource: dict[str, Any]) -> str:
-    if resource["type"].startswith("scaleway:"):
-        from talos_stacks.pulumi_cli.orphans import delete_orphan  # slow to import
+    from talos_stacks.pulumi_cli import openstack_orphans, orphans  # slow to import
 
-        if outcome := delete_orphan(stack, resource):
-            return outcome
+    deleters = {"openstack": openstack_orphans.delete_orphan, "scaleway": orphans.delete_orphan}
+    delete = deleters.get(resource["type"].partition(":")[0])
+    if delete and (outcome := delete(stack, resource)):
+        return outcome
     return (
         "it may exist without being in the state, with no data on it yet; if the next update reports that it already"
         " exists, delete it on the platform and run the update again"

@@ -1,8 +1,11 @@
 """How `talos-stacks status` evaluates the observed state."""
 
+from types import SimpleNamespace
+from typing import Any
+
 from talos_stacks.cli.status.collect import ClusterObservation
 from talos_stacks.cli.status.desired import DesiredState
-from talos_stacks.cli.status.evaluate import _cluster_findings, _pending_changes
+from talos_stacks.cli.status.evaluate import _cluster_findings, _file_findings, _pending_changes
 from talos_stacks.clients.talos.etcd_maintenance import EtcdReport
 from talos_stacks.clients.talos.members import EtcdCluster, NodeView
 from talos_stacks.clients.talos.models import EtcdMember
@@ -25,6 +28,19 @@ def test_unreachable_node_is_not_reported_again_for_etcd() -> None:
 def test_unknown_etcd_state_of_a_reachable_node_is_reported() -> None:
     assert etcd_findings(NodeReport(version="v1.13.9")) == [
         "etcd: the state of cp-01 is unknown: etcd has no leader; check its console"
+    ]
+
+
+def test_leftover_and_failed_vms_are_reported() -> None:
+    topology = load(valid())
+    first = topology.nodes[0].name
+    state: Any = SimpleNamespace(configurations={}, rotating=(), machines={first: "no valid host", "retired": ""})
+    desired = DesiredState(topology, state, dict.fromkeys((node.name for node in topology.nodes), ""))
+    reports = {node.name: NodeReport("no connection") for node in topology.nodes}
+    observed = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), {})
+    assert [line for line in _pending_changes(desired, observed) if "VM" in line] == ["retired: delete its VM"]
+    assert list(_file_findings(desired)) == [
+        f"{first}: the creation of its VM failed, so `up` replaces it: no valid host"
     ]
 
 

@@ -64,6 +64,23 @@ async def test_unhealthy_machine_blocks_others_only_for_its_head_start(probe, mo
     assert await asyncio.wait_for(asyncio.gather(*order_machines(probe, asyncio.Event())), 60) == [[], [], []]
 
 
+@pytest.mark.parametrize("is_healthy", [True, False])
+async def test_machine_of_a_worker_follows_the_control_planes(probe, is_healthy):
+    topology, resized, upgraded = lab_topology(), asyncio.Event(), asyncio.Event()
+    worker = topology.workers[0]
+    probe.unhealthy |= set() if is_healthy else {worker.name}
+    machines = {node.name: SimpleNamespace(resources=[resource(resized)]) for node in topology.controlplanes}
+    rollout = fake_rollout(probe, machines=machines, wait_for_control_planes=upgraded.wait)
+    registered = resolve(MachineOrder(topology, rollout, {*machines, worker.name}).machine_dependencies(worker))
+    await settle()
+    assert not registered.done()
+    resized.set()
+    await settle()
+    assert registered.done() is not is_healthy
+    upgraded.set()
+    await asyncio.wait_for(registered, 60)
+
+
 async def test_upgrades_are_limited_to_two_batches_except_replaced_machines(probe):
     names = ["first", "second", "third", "replaced"]
     topology, workers = with_workers(*names)

@@ -19,7 +19,9 @@ from talos_stacks.clients.talos import Code, NotReady, TalosError, polling
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.topology import load
+from tests.components.platforms.sites import KINDS
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, WORKERS, lab_topology, settle
+from tests.e2e.support.small import small_cluster
 from tests.topology.stacks import valid
 
 CP1, CP2, CP3 = CONTROL_PLANES
@@ -240,6 +242,40 @@ async def test_change_is_gated_unless_etcd_is_known_absent(probe, has_etcd, is_g
     assert all(task.done() for task in tasks) is not is_gated
     probe.recovered.set()
     await asyncio.gather(*tasks)
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("responds", [True, False])
+async def test_vm_that_was_never_configured_changes_without_gates(probe, kind, responds):
+    probe.unconfigured |= set() if responds else {"small-worker"}
+    await MachineChange(new_rollout(probe, load(small_cluster(kind))), "small-worker").start()
+    assert bool(probe.control_plane_checks) is responds
+
+
+@pytest.mark.parametrize(
+    ("control_planes", "accepts_loss", "is_checked"), [(1, False, False), (2, True, False), (2, False, True)]
+)
+async def test_stopped_control_plane_skips_quorum_if_outage_is_accepted(
+    probe, control_planes, accepts_loss, is_checked
+):
+    topology = lab_topology()
+    rollout = topology.rollout.model_copy(update={"accept_quorum_loss": accepts_loss})
+    topology = topology.model_copy(update={"nodes": topology.controlplanes[:control_planes], "rollout": rollout})
+    probe.unconfigured.add(CP1)
+    probe.recovered.set()
+    await MachineChange(new_rollout(probe, topology), CP1).run()
+    assert bool(probe.quorum_checks) is is_checked
+
+
+@pytest.mark.parametrize(("is_bootstrapped", "exists"), [(False, False), (True, None)])
+async def test_vm_that_never_booted_does_not_hide_that_etcd_is_absent(probe, monkeypatch, is_bootstrapped, exists):
+    async def no_response(client_pool, node, wait_options):
+        return NotReady(polling.label(node), "its etcd state", "no connection", "")
+
+    monkeypatch.setattr("talos_stacks.clients.talos.etcd._detect_etcd", no_response)
+    monkeypatch.setattr(polling.WaitOptions, "client_pool", lambda *_: nullcontext())
+    state = DeployedState(memberships={"small-worker"}, is_bootstrapped=is_bootstrapped)
+    assert await new_rollout(None, load(small_cluster("openstack")), state).etcd_exists() is exists
 
 
 async def pass_config_gate(probe, monkeypatch, name, *, applied, running, desired):

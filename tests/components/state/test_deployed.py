@@ -24,6 +24,13 @@ def test_images_in_file_contents_and_extensions_are_ignored():
     assert ConfigImages.of(config) == ConfigImages("yes:v1", "")
 
 
+def test_node_is_unconfigured_while_its_replacement_is_unfinished():
+    resources = deployed_resources(lab_plan())
+    next(item for item in resources if item["urn"].endswith("Membership::lab-worker-01"))["pendingReplacement"] = True
+    state = read_state(resources)
+    assert state.nodes.keys() - state.configured == {"lab-worker-01"}
+
+
 def test_refresh_results_mark_reverted_and_reset_nodes():
     resources = [
         {"type": f"talos-lifecycle:index:{kind}", "urn": f"urn::{name}", "outputs": outputs}

@@ -9,15 +9,17 @@ import pytest
 import pytest_asyncio
 
 from components.rollout.hooks import Rollout
-from talos_stacks.clients.kubernetes import Client, KubernetesError
+from components.rollout.machine_change import PowerBehavior
+from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.annotations import CORDON
+from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, Phase
 from talos_stacks.simulator.machine import drain
 from talos_stacks.simulator.machine.services import kubelet
 from tests.components.rollout.support import lab_topology
 from tests.lifecycle.kubernetes_upgrade.test_run import api
 from tests.lifecycle.node.test_staged_config import changed
 from tests.lifecycle.talos_upgrade.test_run import PLANES, SCHEMATIC, TalosUpgrade
+from tests.simulator.machine.lab import until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -45,8 +47,7 @@ def fail_uncordon(monkeypatch, *statuses):
     return pending
 
 
-def config_hooks(lab, **settings):
-    """Return the hooks around a config apply in the lab's cluster."""
+def new_rollout(lab, power=None, **settings):
     disk = {"serial": "disk"}
     nodes = [
         {"name": name, "role": role, "address": lab.named(name).hardware.address, "installDisk": disk}
@@ -54,8 +55,17 @@ def config_hooks(lab, **settings):
     ]
     network = {"nodes": f"{lab.network}.0/24", "vip": lab.vip, "interface": "eth0"}
     topology = lab_topology(network=network, nodes=nodes, rollout=settings)
-    rollout = Rollout(topology, {"w1": SCHEMATIC}, pulumi.Output.from_input(lab.credentials()))
-    return rollout.configuration_gates(pulumi.ResourceHook("impact", lambda _: None))
+    return Rollout(topology, {"w1": SCHEMATIC}, pulumi.Output.from_input(lab.credentials()), power=power)
+
+
+def config_hooks(lab, **settings):
+    """Return the hooks around a config apply in the lab's cluster."""
+    return new_rollout(lab, **settings).configuration_gates(pulumi.ResourceHook("impact", lambda _: None))
+
+
+def machine_hooks(lab, *, shuts_down):
+    """Return the hooks around a change for which the platform powers a machine off."""
+    return new_rollout(lab, PowerBehavior(lambda _: True, shuts_down)).machine_gates
 
 
 def apply_args(config):
@@ -93,6 +103,54 @@ async def test_apply_without_reboot_removes_an_earlier_cordon(cluster, hook):
     await hooks.before_update[-1](args)
     await getattr(hooks, hook)[-1](args)
     assert await worker.leftovers() == []
+
+
+MACHINE_UPDATE = SimpleNamespace(name="w1", failed_operation="update")
+
+
+async def test_node_is_drained_and_shut_down_then_uncordoned(cluster):
+    worker, hooks = TalosUpgrade(cluster, "w1"), machine_hooks(cluster, shuts_down=True)
+    await hooks.before_update[-1](MACHINE_UPDATE)
+    await until(lambda: worker.count("power-off"), "the shutdown")
+    assert await worker.leftovers() == [CORDON, "unschedulable"]
+    await worker.machine.power_on()
+    await hooks.after_update[-1](MACHINE_UPDATE)
+    assert await worker.leftovers() == []
+
+
+async def test_failed_machine_change_uncordons_the_running_node(cluster):
+    worker, hooks = TalosUpgrade(cluster, "w1"), machine_hooks(cluster, shuts_down=False)
+    await hooks.before_update[-1](MACHINE_UPDATE)
+    assert await worker.leftovers() == [CORDON, "unschedulable"]
+    await hooks.on_error[-1](MACHINE_UPDATE)
+    assert (worker.count("power-off"), await worker.leftovers()) == (0, [])
+
+
+async def test_blocked_drain_leaves_the_machine_running_and_uncordoned(cluster, monkeypatch):
+    blocked = DrainError("w1", 5, {"default/web": "its disruption budget allows no eviction"})
+    monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.drain", AsyncMock(side_effect=blocked))
+    worker = TalosUpgrade(cluster, "w1")
+    with pytest.raises(DrainError):
+        await machine_hooks(cluster, shuts_down=True).before_update[-1](MACHINE_UPDATE)
+    assert (worker.count("power-off"), await worker.leftovers()) == (0, [])
+
+
+@pytest.mark.parametrize(
+    ("annotations", "left"),
+    [
+        ({CORDON: "true"}, []),
+        ({}, ["unschedulable"]),
+        ({CORDON: "true", ANNOTATION: Marker(Phase.INSTALLED, "a", "b").text}, [CORDON, ANNOTATION, "unschedulable"]),
+    ],
+    ids=["ours", "the operator's", "unfinished upgrade"],
+)
+async def test_update_ends_by_removing_only_our_stale_cordons(cluster, annotations, left):
+    nodes = (await api(cluster)).nodes
+    await nodes.patch("w1", {**CORDONED, "metadata": {"annotations": annotations}})
+    await new_rollout(cluster).remove_leftover_cordons()
+    leftovers = await TalosUpgrade(cluster, "w1").leftovers()
+    await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: None}}})
+    assert sorted(leftovers) == left
 
 
 async def test_simulated_kubelet_registration_keeps_a_concurrent_uncordon(cluster):

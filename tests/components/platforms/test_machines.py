@@ -1,0 +1,73 @@
+"""On every platform, an update replaces a VM whose creation failed, and lifts the protection of a retiring VM."""
+
+from unittest.mock import patch
+
+import pytest
+
+from components.state.previous import PreviousState
+from talos_stacks.pulumi_state import creation_error, machines_by_node, resource_kind
+from tests.components.mocked import requests
+from tests.components.platforms.deployment import Deployment
+from tests.components.platforms.engine import Step
+from tests.components.platforms.plugin import StepError
+from tests.components.platforms.sites import KINDS, SECRETS, Site
+from tests.e2e.support.limits import room_for
+from tests.e2e.support.small import small_cluster
+
+MACHINE_TYPES = {"openstack": "Instance", "proxmox": "VmLegacy", "scaleway": "Server"}
+
+
+@pytest.fixture(scope="module", params=KINDS)
+def failed(request, tmp_path_factory):
+    """A stack in which the creation of one of its two VMs has failed."""
+    folder = tmp_path_factory.mktemp(request.param)
+    stack = Deployment(Site(request.param, folder))
+    with room_for(1, folder), pytest.raises(StepError):
+        stack.up(small_cluster(request.param))
+    return stack
+
+
+def machines(stack):
+    return machines_by_node(stack.state.values())
+
+
+def failed_machine(stack):
+    (name,) = (name for name, machine in machines(stack).items() if creation_error(machine))
+    return name
+
+
+def test_next_update_replaces_only_the_failed_vm(failed, tmp_path):
+    stack, name, cluster = failed.copy(tmp_path), failed_machine(failed), small_cluster(failed.site.kind)
+    steps = stack.up(cluster)
+    assert [step for step in steps if step.operation != "create"] == [
+        Step("replace", resource_kind(machines(stack)[name]), name)
+    ]
+    assert not any(map(creation_error, stack.state.values())) and stack.preview(cluster) == []
+
+
+def test_failed_vm_is_still_repaired_after_a_refresh(failed, tmp_path):
+    stack, name, cluster = failed.copy(tmp_path), failed_machine(failed), small_cluster(failed.site.kind)
+    stack.refresh()
+    # A stopped VM only needs a start. A server in the state ERROR cannot be started.
+    repair = "replace" if stack.site.kind == "openstack" else "update"
+    steps = stack.up(cluster)
+    assert [step for step in steps if step.operation != "create"] == [
+        Step(repair, MACHINE_TYPES[stack.site.kind], name)
+    ]
+    stack.refresh()
+    assert stack.preview(cluster) == []
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("is_protected", [True, False])
+def test_retiring_vm_is_registered_only_to_lift_its_protection(kind, is_protected):
+    cluster, key = small_cluster(kind), (MACHINE_TYPES[kind], "old")
+    cluster["nodes"].append({**cluster["nodes"][0], "name": "old", "address": "10.30.0.112", "retire": True})
+    cluster["endpoint"] = "https://k8s.example.net:6443"
+    node, vm = f"urn:pulumi:small::talos-stacks::talos-stacks:{kind}:Node", f"{kind}:index:{key[0]}"
+    state = [{"urn": f"{node}${vm}::old", "type": vm, "parent": f"{node}::old", "protect": is_protected}]
+    with patch.object(PreviousState, "resources", state):
+        resources = requests(cluster, secrets=SECRETS, preview=True)
+    assert (key in resources) is is_protected and ("Membership", "old") not in resources
+    if is_protected:
+        assert not resources[key].protect and "*" in resources[key].ignoreChanges
