@@ -94,14 +94,11 @@ def connection(topology: Topology, secret: str) -> str:
 
 def _auth(settings: OpenStackSettings, secret: str) -> Mapping[str, object]:
     """Return the body of a Keystone authentication request."""
-    user = settings.user
-    if user is None:
-        credential = {"id": settings.application_credential, "secret": secret}
-        return {"identity": {"methods": ["application_credential"], "application_credential": credential}}
-    domain = {"name": user.domain}
-    password = {"user": {"name": user.name, "domain": domain, "password": secret}}
-    scope = {"project": {"name": user.project, "domain": domain}}
-    return {"identity": {"methods": ["password"], "password": password}, "scope": scope}
+    from talos_stacks.clients.openstack import credential_auth, password_auth  # most previews do not need httpx
+
+    if user := settings.user:
+        return password_auth(user.name, user.project, user.domain, secret)
+    return credential_auth(settings.application_credential or "", secret)
 
 
 def _user_identity(settings: OpenStackSettings) -> tuple[str, str, str] | tuple[None, None, None]:

@@ -1,12 +1,12 @@
 """One security group per machine type, with the same ingress rules as the Talos firewall."""
 
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
 import pulumi
 from pulumi_openstack import networking
 
-from talos_stacks.machineconfig.ingress import Ingress, Opening, Subnets
+from talos_stacks.machineconfig.security_groups import IngressRule, security_group_rules
 from talos_stacks.topology import MachineType, Node, Topology
 
 from .deployed import DeployedResources
@@ -19,16 +19,6 @@ class SecurityGroup:
 
     id: pulumi.Output[str]
     rules: Sequence[networking.SecGroupRule]
-
-
-@dataclass(frozen=True)
-class IngressRule:
-    """An ingress rule. Without a protocol it allows all protocols. Rules for the same traffic are equal."""
-
-    name: str = field(compare=False)
-    protocol: str | None
-    ports: tuple[int, int] | tuple[None, None]
-    subnet: str
 
 
 def create_security_groups(
@@ -44,7 +34,7 @@ def _group(topology: Topology, node: Node, deployed: DeployedResources, opts: pu
     kind, region = node.machine_type, settings_of(topology).region
     group = networking.SecGroup(kind, name=f"{topology.name}-{kind}", region=region, opts=opts)
     deployed_names, rules = _deployed_names(kind, deployed), []
-    for rule in dict.fromkeys(_rules(topology, node)):
+    for rule in security_group_rules(topology, node):
         name = f"{kind}-{rule.name}"
         aliases = [pulumi.Alias(name=old) for old in {deployed_names.get(rule, name)} - {name}]
         rules.append(
@@ -73,31 +63,3 @@ def _deployed_names(kind: MachineType, deployed: DeployedResources) -> Mapping[I
             ports = inputs.get("portRangeMin"), inputs.get("portRangeMax")
             names[IngressRule(name, inputs.get("protocol"), ports, inputs.get("remoteIpPrefix"))] = name
     return names
-
-
-def _rules(topology: Topology, node: Node) -> Iterator[IngressRule]:
-    for subnet in topology.network.nodes:
-        yield IngressRule(f"icmp-{subnet}", "icmp" if subnet.version == 4 else "ipv6-icmp", (None, None), str(subnet))
-    for pods in topology.network.pod_subnets if settings_of(topology).routes_pods else ():
-        yield IngressRule(f"pods-{pods}", None, (None, None), str(pods))
-    for opening in Ingress(topology, node).openings:
-        yield from _rules_for(opening)
-
-
-def _rules_for(opening: Opening) -> Iterator[IngressRule]:
-    if not opening.ports:
-        for subnet in _outermost(opening.subnets):
-            yield IngressRule(f"{opening.name}-{subnet}", opening.protocol, (None, None), subnet)
-    for ports in opening.ports:
-        first, _, last = str(ports).partition("-")
-        for subnet in _outermost(opening.subnets):
-            name = f"{opening.name}-{ports}-{subnet}"
-            yield IngressRule(name, opening.protocol, (int(first), int(last or first)), subnet)
-
-
-def _outermost(subnets: Subnets) -> Iterator[str]:
-    """Omit subnets that another subnet contains, because each rule counts against the quota."""
-    for subnet in subnets:
-        others = (other for other in subnets if other != subnet and other.version == subnet.version)
-        if not any(subnet.subnet_of(other) for other in others):  # type: ignore[arg-type]
-            yield str(subnet)

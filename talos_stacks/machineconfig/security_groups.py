@@ -1,0 +1,51 @@
+"""The rules of an OpenStack security group, which allow the same traffic as the Talos firewall."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from talos_stacks.machineconfig.ingress import Ingress, Opening, Subnets
+from talos_stacks.topology import Node, OpenStackSettings, Topology
+
+
+@dataclass(frozen=True)
+class IngressRule:
+    """An ingress rule. Without a protocol it allows all protocols. Rules for the same traffic are equal."""
+
+    name: str = field(compare=False)
+    protocol: str | None
+    ports: tuple[int, int] | tuple[None, None]
+    subnet: str
+
+
+def security_group_rules(topology: Topology, node: Node) -> list[IngressRule]:
+    """Return the distinct rules for a node's machine type."""
+    return list(dict.fromkeys(_rules(topology, node)))
+
+
+def _rules(topology: Topology, node: Node) -> Iterator[IngressRule]:
+    for subnet in topology.network.nodes:
+        yield IngressRule(f"icmp-{subnet}", "icmp" if subnet.version == 4 else "ipv6-icmp", (None, None), str(subnet))
+    routes_pods = isinstance(topology.platform, OpenStackSettings) and topology.platform.routes_pods
+    for pods in topology.network.pod_subnets if routes_pods else ():
+        yield IngressRule(f"pods-{pods}", None, (None, None), str(pods))
+    for opening in Ingress(topology, node).openings:
+        yield from _rules_for(opening)
+
+
+def _rules_for(opening: Opening) -> Iterator[IngressRule]:
+    if not opening.ports:
+        for subnet in _outermost(opening.subnets):
+            yield IngressRule(f"{opening.name}-{subnet}", opening.protocol, (None, None), subnet)
+    for ports in opening.ports:
+        first, _, last = str(ports).partition("-")
+        for subnet in _outermost(opening.subnets):
+            name = f"{opening.name}-{ports}-{subnet}"
+            yield IngressRule(name, opening.protocol, (int(first), int(last or first)), subnet)
+
+
+def _outermost(subnets: Subnets) -> Iterator[str]:
+    """Omit subnets that another subnet contains, because each rule counts against the quota."""
+    for subnet in subnets:
+        others = (other for other in subnets if other != subnet and other.version == subnet.version)
+        if not any(subnet.subnet_of(other) for other in others):  # type: ignore[arg-type]
+            yield str(subnet)
