@@ -41,7 +41,11 @@ config:
 #          repository: https://helm.scw.cloud
 #          version: 0.2.1
 #          digest: sha256:3625a94c60e773a097dcbf9c91439e4f230449e15eb6b1d9c90f23343764c15b
-#          values: { controller: { scaleway: { existingSecretName: scaleway-secret } } }
+#          values: # every node here is tainted, and the chart tolerates nothing by default
+#            controller:
+#              scaleway: { existingSecretName: scaleway-secret }
+#              tolerations: [{ key: CriticalAddonsOnly, operator: Exists }]
+#            node: { tolerations: [{ operator: Exists }] }
     platform:
       kind: scaleway # set scalewayAccessKey and scalewaySecretKey with: pulumi config set --secret
       project: 2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40

@@ -1,5 +1,6 @@
 """The foundation's managed PostgreSQL database, with its user and password."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -22,6 +23,8 @@ class DatabaseArgs:
     """The ID of the private network."""
     password_provider: pulumi.ProviderResource
     """The talos-lifecycle provider that generates passwords."""
+    reservations: Sequence[pulumi.Resource] = ()
+    """The addresses to reserve first. Scaleway gives a database without an address the lowest free one."""
 
 
 class Password(pulumi.CustomResource):
@@ -85,7 +88,7 @@ class Database(pulumi.ComponentResource):
             backup_schedule_retention=backups.keep,
             project_id=locality.project,
             region=locality.region,
-            opts=self._options(protect=True),
+            opts=self._options(protect=True, depends_on=[] if settings.address else [*args.reservations]),
         )
 
     def _address_args(self) -> dict[str, Any]:

@@ -4,13 +4,14 @@ from functools import partial
 from typing import Any
 
 import pulumi
+from pulumiverse_scaleway import ipam, registry, secrets
 from pulumiverse_scaleway import network as vpc
 from pulumiverse_scaleway import object as storage
-from pulumiverse_scaleway import registry, secrets
 
 from talos_stacks.deprecated import renamed
 from talos_stacks.topology import TopologyError
 from talos_stacks.topology.platforms.scaleway import foundation
+from talos_stacks.topology.platforms.scaleway.foundation.settings import bucket_name
 
 from ..nodes.base import FoundationNetwork
 from ..nodes.scaleway.network import Network, attach_gateway, create_private_network, create_public_gateway
@@ -85,18 +86,20 @@ class Foundation(pulumi.ComponentResource):
         network = self._network(settings.network)
         outputs: dict[str, Any] = {"network": {"id": network.id, "subnet": network.ipv4_subnet.subnet}}
         guarded: list[pulumi.Resource] = [network]
-        gateway = attachment = None
+        gateway = attachment = reserved = None
         if settings.gateway:
-            gateway, attachment = self._gateway(settings.gateway, network)
-            guarded.append(attachment)
             inside = settings.gateway.inside
+            reserved = Network(network.id, self._locality).reserve("gateway", inside, self._child) if inside else None
+            gateway, attachment = self._gateway(settings.gateway, network, reserved)
+            guarded.append(attachment)
             outputs["gateway"] = {
                 "id": gateway,
                 "address": str(settings.gateway.address),
                 "inside": inside and str(inside),
             }
         if settings.database:
-            database = Database("database", DatabaseArgs(settings, self._locality, network.id, self._keys), self._child)
+            args = DatabaseArgs(settings, self._locality, network.id, self._keys, [reserved] if reserved else [])
+            database = Database("database", args, self._child)
             guarded.append(database.last_resource)
             outputs["database"] = database.outputs
         options = pulumi.ResourceOptions(parent=self, provider=self._keys, depends_on=guarded)
@@ -114,7 +117,7 @@ class Foundation(pulumi.ComponentResource):
         )
 
     def _gateway(
-        self, settings: foundation.PublicGateway, network: vpc.PrivateNetwork
+        self, settings: foundation.PublicGateway, network: vpc.PrivateNetwork, reserved: ipam.Ip | None
     ) -> tuple[pulumi.Output[str], pulumi.CustomResource]:
         """Return the gateway's ID, and the resource that machines need for outbound traffic."""
         locality = self._locality
@@ -123,9 +126,9 @@ class Foundation(pulumi.ComponentResource):
         else:
             assert settings.ip  # noqa: S101 - validation requires it for a new gateway
             gateway = create_public_gateway(self._settings.name, settings.ip, settings.type, locality, self._child)
-        if not settings.inside:
+        if not reserved:
             return gateway.id, gateway
-        attachment = attach_gateway(gateway.id, Network(network.id, locality), settings.inside, self._child)
+        attachment = attach_gateway(gateway.id, Network(network.id, locality), reserved, self._child)
         return attachment.gateway_id, attachment
 
     def _create_public_resources(self) -> dict[str, Any]:
@@ -156,7 +159,7 @@ class Foundation(pulumi.ComponentResource):
             return storage.Bucket.get(key, locality.regional(settings.id), opts=self._child)
         return storage.Bucket(
             key,
-            name=f"{self._settings.name}-{key}-{locality.project[:8]}",
+            name=bucket_name(self._settings, key),
             versioning=storage.BucketVersioningArgs(enabled=settings.versioning),
             project_id=locality.project,
             region=locality.region,

@@ -1,7 +1,9 @@
 """The part of Scaleway's API that the program and the fake provider call directly."""
 
 import ssl
+from dataclasses import replace
 from http import HTTPStatus
+from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from talos_stacks.simulator.external_network import ExternalNetwork
@@ -13,54 +15,81 @@ from talos_stacks.simulator.loadbalancer import LoadBalancer
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
 from talos_stacks.simulator.objectstorage import scaleway_keys
 from talos_stacks.simulator.run import Run
+from talos_stacks.simulator.scaleway_objects import KINDS, describe, offers
 from talos_stacks.simulator.stackfile import HTTPS, SCALEWAY_ADDRESS, StackFile
 
-_KINDS = {"ips": "address", "snapshots": "snapshot", "images": "image"}
-"""Maps the API's collection names to the kinds in the fake provider's inventory."""
+_Query = dict[str, list[str]]
 _NOT_FOUND = Response.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
+_IN_USE = Response.of({"message": "resource is still in use"}, HTTPStatus.PRECONDITION_FAILED)
+_PAGE_SIZE = 50
 
 
 class Api:
     """Serves the fake provider's inventory to clients that have the lab's secret key."""
 
-    def __init__(self, run: Run, gateways: Gateways) -> None:
+    def __init__(self, run: Run, gateways: Gateways, cluster: object = None) -> None:
+        """The Instance types in the topology ``cluster`` are offered too, if the lab does not know their family."""
         self._store = inventory_store(run)
         self._key = scaleway_keys(run)["scalewaySecretKey"]
         self._gateways = gateways
+        self._offers = offers(cluster)
 
     async def answer(self, request: Request) -> Response:
         """Handle a request."""
         if request.headers.get("x-auth-token") != self._key:
             return Response.of({"message": "authentication is denied"}, HTTPStatus.UNAUTHORIZED)
         url = urlsplit(request.path)
+        query = parse_qs(url.query)
         match request.method, url.path.split("/")[1:]:
             case "GET", ["vpc-gw", _, _, zone, "gateway-networks"]:
-                return self._list_gateway_networks(zone, *parse_qs(url.query)["private_network_ids"])
+                return self._list_gateway_networks(zone, *query["private_network_ids"])
             case _, ["vpc-gw", *_]:
                 return await self._gateways.answer(request)
-            case "GET", [_, _, _, location, collection] if collection in _KINDS:
-                return self._list(location, collection, parse_qs(url.query))
-            case "DELETE", [_, _, _, location, collection, resource_id] if collection in _KINDS:
+            case _, ["instance", _, _, zone, "products" | "servers" as collection, first, *rest]:
+                return self._answer_instances(request.method, zone, [collection, first, *rest], query)
+            case "GET", [api, _, _, location, collection] if collection in KINDS:
+                return _page(api, collection, self._list(location, collection, query), query)
+            case "DELETE", [_, _, _, location, collection, resource_id] if collection in KINDS:
                 return self._delete(f"{location}/{resource_id}")
         return _NOT_FOUND
 
-    def _list(self, location: str, collection: str, query: dict[str, list[str]]) -> Response:
-        """List resources, filtered by private network, name and tags if the query has those."""
+    def _answer_instances(self, method: str, zone: str, path: list[str], query: _Query) -> Response:
+        """Handle a request for the Instance types, or for one Instance."""
+        if path[0] == "products":
+            stock = {name: {"availability": "available"} for name in self._offers}
+            return _page("instance", "servers", stock if path[-1] == "availability" else self._offers, query)
+        inventory, server_id = self._store.read()["things"], f"{zone}/{path[1]}"
+        server = describe(server_id, inventory) if server_id in inventory else {}
+        match method, path[2:], server.get("state"):
+            case _, _, None:
+                return _NOT_FOUND
+            case "GET", [], _:
+                return Response.of({"server": server})
+            case "GET", ["private_nics"], _:
+                return _page("instance", "private_nics", server["private_nics"], query)
+            case "DELETE", ["private_nics", nic], _:
+                return self._delete(f"{zone}/{nic}")
+            case "DELETE", [], "stopped":
+                return self._delete(server_id)
+            case "POST", ["action"], "running":  # The program's only action is terminate.
+                is_deleted = self._delete(server_id).status == HTTPStatus.NO_CONTENT
+                return Response.of({"task": {"status": "pending"}}, HTTPStatus.ACCEPTED) if is_deleted else _IN_USE
+        return Response.of({"message": f"not possible while the server is {server['state']}"}, HTTPStatus.BAD_REQUEST)
+
+    def _list(self, location: str, collection: str, query: _Query) -> list[dict[str, Any]]:
+        """List resources, filtered by private network, part of the name, and tags if the query has those."""
+        inventory = self._store.read()["things"]
         networks = {f"{location}/{item}" for item in query.get("private_network_id", ())}
-        names, tags = query.get("name", ()), set(query.get("tags", ()))
-        matches = [
-            {
-                "id": resource_id.rpartition("/")[2],
-                **{key: entry[key] for key in ("name", "address", "tags") if key in entry},
-            }
-            for resource_id, entry in self._store.read()["things"].items()
-            if entry["kind"] == _KINDS[collection]
+        name, tags = query.get("name", [""])[0], set(query.get("tags", ()))
+        matches = (
+            describe(resource_id, inventory)
+            for resource_id, entry in inventory.items()
+            if entry["kind"] == KINDS[collection]
             and resource_id.startswith(f"{location}/")
             and (not networks or networks & {*entry["uses"]})
-            and (not names or entry["name"] in names)
-            and (not tags or tags & {*entry["tags"]})
-        ]
-        return Response.of({collection: matches, "total_count": len(matches)})
+            and name in entry["name"]
+        )
+        return [item for item in matches if not tags or tags & {*item["tags"]}]
 
     def _list_gateway_networks(self, zone: str, network_id: str) -> Response:
         """List the gateways of a private network. A preexisting network has a gateway that pushes a default route."""
@@ -78,8 +107,20 @@ class Api:
         """Delete a resource, unless another one depends on it."""
         with self._store.transaction() as state:
             if dependents(state["things"], resource_id):
-                return Response.of({"message": "resource is still in use"}, HTTPStatus.PRECONDITION_FAILED)
+                return _IN_USE
             return Response(HTTPStatus.NO_CONTENT) if state["things"].pop(resource_id, None) else _NOT_FOUND
+
+
+def _page(api: str, key: str, entries: list[Any] | dict[str, Any], query: _Query) -> Response:
+    """Return a page of a list. The Instance API names the page size differently, and sends the total in a header."""
+    size = int(query.get("per_page" if api == "instance" else "page_size", [_PAGE_SIZE])[0])
+    start = (int(query.get("page", [1])[0]) - 1) * size
+    page = (
+        dict([*entries.items()][start : start + size]) if isinstance(entries, dict) else entries[start : start + size]
+    )
+    if api == "instance":
+        return replace(Response.of({key: page}), headers={"x-total-count": str(len(entries))})
+    return Response.of({key: page, "total_count": len(entries)})
 
 
 def inventory_store(run: Run) -> Store:
@@ -114,7 +155,8 @@ async def serve(run: Run, stack: StackFile, network: int, journal: Journal) -> N
     external = ExternalNetwork(network)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(run.folder / "factory.pem")
-    await HttpServer(Api(run, Gateways(run, external, journal)).answer).listen(SCALEWAY_ADDRESS, HTTPS, context)
+    api = Api(run, Gateways(run, external, journal), stack.cluster)
+    await HttpServer(api.answer).listen(SCALEWAY_ADDRESS, HTTPS, context)
     for address in stack.managed_load_balancers:
         await ScalewayLoadBalancer(inventory_store(run), address, stack.endpoint_port).listen(
             address, stack.endpoint_port

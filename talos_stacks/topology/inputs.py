@@ -885,7 +885,8 @@ class RootVolumeArgs:
     size: int
     """The volume size in GB. Talos needs at least 10."""
     type: Literal["sbs_volume", "l_ssd"] | None = None
-    """The storage type: sbs_volume (block storage) or l_ssd (a local disk, on Instance types that have one)."""
+    """The storage type: sbs_volume (block storage), or l_ssd for an adopted Instance that boots from a local
+    disk."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -984,7 +985,8 @@ class ScalewaySettingsArgs:
     """The type of private load balancer to create for the Kubernetes API, at the address in
     `apiServer.loadBalancers`. If omitted, none is created."""
     placement_groups: PlacementGroupsArgs | None = field(default=None, metadata={"key": "placementGroups"})
-    """How Instances are spread across hosts. An Instance joins its group only when it is created."""
+    """How Instances are spread across hosts, in groups of up to 20 per role. An Instance joins its group only when
+    it is created."""
     root_volume: RootVolumeArgs | None = field(default=None, metadata={"key": "rootVolume"})
     """The default boot volume for Instances, which is 20 GB of block storage. A node can override it."""
     image_bucket: str | None = field(default=None, metadata={"key": "imageBucket"})

@@ -176,6 +176,13 @@ def test_helm_errors_are_reported_for_all_charts_at_once(run: Run, checkout: Pat
     assert "manifests.charts.gone: cannot be fetched: " in output
 
 
+def test_staging_storage_driver_tolerates_system_nodes() -> None:
+    content = yaml.safe_load(re.sub("^#(?=      )", "", (ROOT / "Pulumi.staging.yaml").read_text(), flags=re.M))
+    values = content["config"]["talos-stacks:cluster"]["manifests"]["charts"]["scaleway-csi"]["values"]
+    assert {"key": "CriticalAddonsOnly", "operator": "Exists"} in values["controller"]["tolerations"]
+    assert values["node"]["tolerations"] == [{"operator": "Exists"}]
+
+
 def test_staging_embeds_cni_cloud_controller_storage_and_runtimes(run: Run, checkout: Path, charts: Charts) -> None:
     shutil.copytree(ROOT / "patches", checkout / "patches", dirs_exist_ok=True)
     content = yaml.safe_load(re.sub("^#(?=      )", "", (ROOT / "Pulumi.staging.yaml").read_text(), flags=re.M))

@@ -165,7 +165,7 @@ platforms:
         zone: fr-par-1
         loadBalancer: LB-S
         placementGroups: {controlplane: optional, worker: enforced}
-        rootVolume: {size: 30, type: l_ssd}
+        rootVolume: {size: 30, type: sbs_volume}
         imageBucket: demo-talos
       vpc: 6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01
       gateway: {address: 203.0.113.10, ip: 9d3e5a72-1c48-4b6f-b0d9-e27a6c8f4513, type: VPC-GW-M}
@@ -173,7 +173,7 @@ platforms:
     zones: *places
     node: {type: PRO2-XXS}
     worker:
-      rootVolume: {size: 40, type: l_ssd}
+      rootVolume: {size: 40, type: sbs_volume}
       ephemeral: {size: 100, iops: 15000}
       volumes: {local: {size: 200, iops: 15000, filesystem: ext4}}
       otherLinks: *links
@@ -288,6 +288,8 @@ elsewhere:
   nodes.*.adopt.id: as above
   nodes.*.adopt.privateNic: as above
   nodes.*.ephemeral.adopt: as above
+  nodes.*.rootVolume.type: as above
+  platform.rootVolume.type: as above
   nodes.*.volumes.*.adopt: as above
   network.vip: a cluster across three sites has no VIP; see changes/test_analysis.py
   nodes.*.role: no zone has room for a fourth control plane; see changes/test_analysis.py

@@ -40,7 +40,8 @@ def foundation_requests() -> Mapping[tuple[str, str], Request]:
 
 def test_database_is_reachable_only_from_private_network() -> None:
     (instance,) = of_kind(full_foundation(), "Instance").values()
-    assert instance["privateNetwork"] == {"pnId": "network-id", "enableIpam": True} and "loadBalancer" not in instance
+    assert instance["privateNetwork"] == {"pnId": "network-id", "ipNet": "172.16.20.3/24"}
+    assert "loadBalancer" not in instance
     assert (instance["engine"], instance["nodeType"]) == ("PostgreSQL-16", "DB-DEV-S")
 
 
@@ -67,6 +68,14 @@ def test_guard_depends_on_network_gateway_and_database() -> None:
         urn.rpartition("::")[0].rpartition(":")[2] for urn in foundation_requests()["Guard", "guard"].dependencies
     }
     assert {"PrivateNetwork", "GatewayNetwork", "Privilege"} <= depends_on
+
+
+def test_database_without_address_waits_for_the_gateway_address() -> None:
+    raw = staging()
+    del raw["database"]["address"]
+    database = requests(None, foundation=raw, secrets=SECRETS, preview=True)["Instance", "instance"]
+    assert [urn for urn in database.dependencies if urn.endswith(":Ip::gateway")]
+    assert database.object["privateNetwork"]["enableIpam"]
 
 
 def test_omitted_parts_create_no_resources() -> None:

@@ -185,6 +185,14 @@ def test_load_balancer_is_private_with_fast_health_checks() -> None:
     assert (backend["healthCheckDelay"], backend["healthCheckTimeout"]) == ("5s", "3s")
 
 
+def test_load_balancer_with_public_address_gets_no_frontend() -> None:
+    def outputs(kind: str, name: str) -> dict[str, str]:
+        return {"ipAddress": "203.0.113.99"} if kind == "LoadBalancer" else {}
+
+    with pytest.raises(pulumi.RunError, match=r"public address 203.0.113.99, so the Kubernetes API was not put behind"):
+        registered(valid("scaleway-every-key"), secrets=SECRETS, outputs=outputs)
+
+
 def test_talos_provider_reaches_nodes_through_port_forwards() -> None:
     rules = of_kind(full(), "PublicGatewayPatRule").values()
     keys = ("publicPort", "privateIp", "privatePort")
@@ -229,7 +237,7 @@ def test_exposed_unconfigured_nodes_cause_a_warning(monkeypatch: pytest.MonkeyPa
 
 def test_volumes_are_attached_at_first_boot() -> None:
     (server,) = [inputs for name, inputs in of_kind(full(), "Server").items() if name == "worker-01"]
-    assert server["rootVolume"] == {"volumeType": "l_ssd", "sizeInGb": 40}
+    assert server["rootVolume"] == {"volumeType": "sbs_volume", "sizeInGb": 40}
     assert server["additionalVolumeIds"] == [f"worker-01-{name}-id" for name in ("ephemeral", "data", "logs")]
     assert of_kind(full(), "Volume")["worker-01-ephemeral"]["iops"] == 15000
 

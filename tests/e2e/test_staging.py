@@ -44,6 +44,10 @@ def open_ports(staging: Rehearsal) -> set[int]:
     return ports
 
 
+def server_urn(staging: Rehearsal, name: str) -> str:
+    return next(str(item["urn"]) for item in staging.state() if item["urn"].endswith(f":Server::{name}"))
+
+
 def test_unchanged_stack_files_deploy_a_cluster(staging: Rehearsal) -> None:
     names = {node["name"] for node in staging.topology["nodes"]}
     eventually(lambda: {entry["machine"] for entry in staging.journal("kubelet-joined")} == names, what="every kubelet")
@@ -71,14 +75,11 @@ def test_preview_reports_reboot_and_replacement_and_rejects_volume_loss(
     node = staging.node("staging-system-01")
     before = dict(node)
     node["type"] = "PRO2-S"
-    control_plane = staging.node("staging-controlplane-02")
-    control_plane["rootVolume"] = {"size": 20, "type": "l_ssd"}
     staging.save()
-    output = staging.pulumi("preview", "--non-interactive")
+    output = staging.pulumi("preview", "--non-interactive", "--replace", server_urn(staging, "staging-controlplane-02"))
     assert "type: needs a reboot (staging-system-01)" in output
     assert "staging-controlplane-02 (172.16.20.12) is removed, and rejoins as a new machine: it is drained" in output
     assert "staging-system-01 (172.16.20.21) is removed" not in output
-    del control_plane["rootVolume"]
     del node["ephemeral"]
     staging.save()
     output = staging.pulumi("preview", "--non-interactive", fails=True)
@@ -90,10 +91,8 @@ def test_preview_reports_reboot_and_replacement_and_rejects_volume_loss(
 @pytest.mark.exhaustive
 def test_control_plane_leaves_etcd_before_its_instance_is_replaced(staging: Rehearsal) -> None:
     name = "staging-controlplane-02"
-    staging.node(name)["rootVolume"] = {"size": 20, "type": "l_ssd"}
-    staging.save()
     since = len(staging.journal())
-    staging.up()
+    staging.up("--replace", server_urn(staging, name))
     entries = [entry for entry in staging.journal()[since:] if name in (entry["machine"], entry.get("member"))]
     relevant = {"etcd-left", "reset", "deleted", "etcd-voting"}
     assert [entry["event"] for entry in entries if entry["event"] in relevant] == [

@@ -7,16 +7,16 @@ from typing import Any
 import httpx
 import pytest
 
-from talos_stacks.clients.scaleway import Client
-from talos_stacks.pulumi_cli import orphans
 from talos_stacks.pulumi_cli.recover import clean_up_operation
 from talos_stacks.pulumi_cli.stack import PulumiStack
+from tests.simulator.scaleway_api import answer_with
 
 TAGS = ["talos-stacks", "stack=staging"]
 NETWORK, IN_STATE = "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01", "on-record"
-IMAGE = {"name": "talos", "tags": TAGS, "zone": "fr-par-1"}
+IMAGE = {"name": "talos", "projectId": "project", "tags": TAGS, "zone": "fr-par-1"}
 ADDRESS = {
     "address": "172.16.20.11",
+    "projectId": "project",
     "region": "fr-par",
     "sources": [{"privateNetworkId": f"fr-par/{NETWORK}"}],
     "tags": TAGS,
@@ -24,6 +24,7 @@ ADDRESS = {
 KINDS: dict[str, tuple[Mapping[str, Any], str]] = {
     "ipam/ip:Ip": (ADDRESS, "/ipam/v1/regions/fr-par/ips"),
     "block/snapshot:Snapshot": (IMAGE, "/block/v1/zones/fr-par-1/snapshots"),
+    "block/volume:Volume": (IMAGE, "/block/v1/zones/fr-par-1/volumes"),
     "instance/image:Image": (IMAGE, "/instance/v1/zones/fr-par-1/images"),
 }
 
@@ -54,6 +55,7 @@ class FakeApi:
             {**orphan, "id": IN_STATE},
             {**orphan, "id": "of-others", "tags": ["talos-stacks", "stack=prod"]},
             {**orphan, "id": "of-people", "tags": []},
+            {**orphan, "id": "attached", "status": "in_use"},
             {**orphan, "id": "another", **dict.fromkeys(identity, "172.16.20.12/24")},
         ]
 
@@ -64,6 +66,7 @@ class FakeApi:
             self.deleted.append(request.url.path)
             return httpx.Response(204)
         assert request.url.path == self.path
+        assert request.url.params["project" if self.path.startswith("/instance") else "project_id"] == "project"
         return httpx.Response(200, json={self.path.rpartition("/")[2]: self.resources})
 
 
@@ -72,13 +75,7 @@ def interrupted(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch)
     """Return the fake API and a pending create operation."""
     inputs, path = KINDS[request.param]
     api = FakeApi(path, inputs)
-
-    def client(secret_key: str) -> Client:
-        mocked = Client(secret_key)
-        mocked._http = httpx.AsyncClient(transport=httpx.MockTransport(api), base_url="https://api.scaleway.com")
-        return mocked
-
-    monkeypatch.setattr(orphans, "Client", client)
+    answer_with(monkeypatch, api)
     kind = f"scaleway:{request.param}"
     return api, {"type": "creating", "resource": {"type": kind, "urn": f"urn::{kind}::it", "inputs": dict(inputs)}}
 

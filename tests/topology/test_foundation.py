@@ -123,6 +123,12 @@ def test_example_cluster_matches_foundation_file_and_outputs() -> None:
     ] == []
 
 
+def test_image_bucket_cannot_be_a_foundation_bucket() -> None:
+    foundation = load_foundation(staging(lambda raw: raw.update(name="demo", buckets={"images": {}})))
+    (finding,) = foundation_mismatches(load(valid("scaleway")), foundation)
+    assert str(finding).startswith("platform.imageBucket: demo-images-2b6f0c1e is the name of one of the foundation's")
+
+
 def test_each_mismatch_with_the_foundation_is_reported() -> None:
     def mismatch(raw: Any) -> None:
         raw["platform"].update(zone="nl-ams-1", project=ID, foundation="base", gateway={"address": "203.0.113.11"})

@@ -1,5 +1,7 @@
 """The private load balancer in front of the Kubernetes API."""
 
+from functools import partial
+
 import pulumi
 from pulumiverse_scaleway import loadbalancers
 
@@ -7,6 +9,7 @@ from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.scaleway.rules import load_balancer_addresses
 
+from .deployed import Deployed
 from .network import Network
 from .provider import settings_of
 
@@ -14,7 +17,9 @@ _IDLE_TIMEOUT = "1h"
 """The defaults of 5 and 15 minutes disconnect an idle `kubectl exec` or `kubectl logs -f`."""
 
 
-def create_load_balancer(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> None:
+def create_load_balancer(
+    topology: Topology, network: Network, deployed: Deployed, opts: pulumi.ResourceOptions
+) -> None:
     """Create the load balancer, if the topology has one. Its address is reserved, so certificates can list it early.
 
     It balances and checks plain TCP: the API servers terminate TLS and reject anonymous requests.
@@ -37,6 +42,7 @@ def create_load_balancer(topology: Topology, network: Network, opts: pulumi.Reso
         zone=locality.zone,
         opts=opts,
     )
+    checked = balancer.ip_address.apply(partial(_check_private, balancer, deployed.has_frontend))
     loadbalancers.Frontend(
         "api",
         name=name,
@@ -44,8 +50,24 @@ def create_load_balancer(topology: Topology, network: Network, opts: pulumi.Reso
         backend_id=_backend(topology, balancer, opts).id,
         inbound_port=topology.endpoint.port or KUBERNETES_API_PORT,
         timeout_client=_IDLE_TIMEOUT,
-        opts=opts,
+        opts=pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(depends_on=[checked])),
     )
+
+
+def _check_private(balancer: pulumi.Resource, has_frontend: bool, public_address: str | None) -> pulumi.Resource:
+    """Return the load balancer, or raise ``pulumi.RunError`` if a new frontend would be on the Internet.
+
+    Scaleway assigns a public address by default, and terraform-provider-scaleway 2.80.0 does not pass on the refusal.
+    """
+    if public_address:
+        problem = f"platform.loadBalancer: the load balancer has the public address {public_address}"
+        if not has_frontend:
+            raise pulumi.RunError(
+                f"{problem}, so the Kubernetes API was not put behind it; install the version of pulumiverse-scaleway"
+                " that talos-stacks pins, then run `pulumi up --replace` with the URN of LoadBalancer api"
+            )
+        pulumi.log.warn(f"{problem}, so the Kubernetes API is open to the Internet")
+    return balancer
 
 
 def _backend(

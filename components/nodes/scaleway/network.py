@@ -58,7 +58,7 @@ def get_or_create_network(
         create_private_network(topology.name, nodes, settings.vpc, locality, opts).id, locality, tags=tags
     )
     new_gateway = create_public_gateway(topology.name, gateway.ip, gateway.type, locality, opts)
-    attachment = attach_gateway(new_gateway.id, created, gateway_address, opts)
+    attachment = attach_gateway(new_gateway.id, created, created.reserve("gateway", gateway_address, opts), opts)
     return replace(created, gateway=attachment.gateway_id, route_dependencies=(attachment,))
 
 
@@ -98,10 +98,9 @@ def create_public_gateway(
 
 
 def attach_gateway(
-    gateway: pulumi.Input[str], network: Network, address: IPv4Address, opts: pulumi.ResourceOptions
+    gateway: pulumi.Input[str], network: Network, reserved: ipam.Ip, opts: pulumi.ResourceOptions
 ) -> vpc.GatewayNetwork:
     """Attach a gateway to a network and push its default route over DHCP. Machines need the route to pull images."""
-    reserved = network.reserve("gateway", address, opts)
     return vpc.GatewayNetwork(
         "gateway",
         gateway_id=gateway,

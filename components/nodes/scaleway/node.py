@@ -1,15 +1,18 @@
 """One Scaleway Instance with its private NIC, address and volumes."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping, Sequence
 
 import pulumi
 from pulumiverse_scaleway import block, instance
 
 from talos_stacks.findings import Path
-from talos_stacks.topology.platforms.scaleway.node import BlockVolume
+from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, tags_for_stack
+from talos_stacks.topology.platforms.scaleway.node import BlockVolume, volume_entries
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
 from ..imports import prepend_hook
+from .attachments import plan_attachments
+from .deployed import Outputs
 from .platform import Platform
 from .port_forwards import create_port_forwards
 from .provider import instance_of, locality_of, settings_of
@@ -47,38 +50,47 @@ class Node(NodeComponent):
         self.provisioned = ProvisionedNode(name, str(self._node.address), resources=(server, nic), component=self)
 
     def _server(self) -> instance.Server:
-        args, node, locality = self._args, self._node, self._locality
-        gates, import_id = prepend_hook(self._platform.volume_removal_hook, args.hooks), None
-        if node.adopt:
-            import_id = locality.zoned(node.adopt.id)
-            location = args.topology.place_of(node)
-            gates = args.importer.hooks(self._name, location, _SERVER_KEYS, {"name", "tags"}, gates)
+        args, node, locality, deployed = self._args, self._node, self._locality, self._platform.deployed
         root = settings_of(args.topology).root_volume_of(node)
-        ephemeral = [self._volume("ephemeral", node.ephemeral, "ephemeral")] if node.ephemeral else []
+        volumes = {name: self._volume(name, key_path, volume) for name, key_path, volume in volume_entries(node)}
+        attachments = plan_attachments(args.topology, node, deployed)
+        ignored = ["image", "placementGroupId", "cloudInit", "userData"]
+        import_id = locality.zoned(node.adopt.id) if node.adopt else None
         return instance.Server(
             self._name,
             # The cloud controller manager finds a Node by the name of its Instance.
             name=self._name,
             type=node.type,
+            # Without it, an update succeeds although the Instance could not be started.
+            state="started",
             image=self._platform.images.image_id(node),
-            tags=["talos", args.topology.name, node.role],
-            placement_group_id=self._platform.placement_groups[node.role].id,
+            tags=["talos", args.topology.name, node.role, *_stack_tags(deployed.servers.get(self._name), node.adopt)],
+            placement_group_id=self._platform.placement_groups[self._name].id,
             root_volume=instance.ServerRootVolumeArgs(volume_type=root.type, size_in_gb=root.size),
-            additional_volume_ids=[volume.id for volume in (*ephemeral, *self._volumes())],
+            additional_volume_ids=[volumes[name].id for name in attachments.order],
             project_id=locality.project,
             zone=locality.zone,
             opts=self._options(
                 args.importer.options("Server", self._name, import_id),
-                ignore_changes=["image", "placementGroupId", "cloudInit", "userData"],
-                hooks=gates,
+                ignore_changes=[*ignored, "additionalVolumeIds"] if attachments.is_left_alone else ignored,
+                hooks=self._server_hooks(),
                 protect=args.protected or None,  # None inherits the option
                 delete_before_replace=True,
                 # Otherwise a new machine would start with the old machine's /var.
-                replace_with=ephemeral,
+                replace_with=[volumes[f"{self._name}-ephemeral"]] if node.ephemeral else [],
                 custom_timeouts=machine_timeouts(args.topology),
                 depends_on=[*self._platform.network.route_dependencies, *args.providers],
             ),
         )
+
+    def _server_hooks(self) -> pulumi.ResourceHookBinding:
+        args = self._args
+        hooks = prepend_hook(self._platform.volume_removal_hook, args.hooks)
+        if self._node.adopt:
+            location = args.topology.place_of(self._node)
+            hooks = args.importer.hooks(self._name, location, _SERVER_KEYS, {"name", "state", "tags"}, hooks)
+        hooks.before_create = [self._platform.replacement_hook, *(hooks.before_create or ())]
+        return hooks
 
     def _private_nic(self, server: instance.Server) -> instance.PrivateNic:
         network, adopt, options = self._platform.network, self._node.adopt, self._args.importer.options
@@ -98,11 +110,8 @@ class Node(NodeComponent):
             ),
         )
 
-    def _volumes(self) -> Iterator[block.Volume]:
-        return (self._volume(name, settings, "volumes", name) for name, settings in self._node.volumes.items())
-
-    def _volume(self, key: str, settings: BlockVolume, *key_path: str) -> block.Volume:
-        name, gates, import_id = f"{self._name}-{key}", None, None
+    def _volume(self, name: str, key_path: Path, settings: BlockVolume) -> block.Volume:
+        gates, import_id = None, None
         if settings.adopt:
             import_id = self._locality.zoned(settings.adopt)
             location = (*self._args.topology.place_of(self._node), *key_path)
@@ -112,7 +121,14 @@ class Node(NodeComponent):
             name=name,
             size_in_gb=settings.size,
             iops=settings.iops,
+            tags=_stack_tags(self._platform.deployed.volumes.get(name), settings.adopt) or None,
             project_id=self._locality.project,
             zone=self._locality.zone,
             opts=self._options(self._args.importer.options("Volume", name, import_id), hooks=gates),
         )
+
+
+def _stack_tags(deployed: Outputs | None, adopt: object) -> Sequence[str]:
+    """Return the tags that identify an orphan after an interrupted update. A resource without them stays unchanged."""
+    is_tagged = CLUSTER_TAG in (deployed.get("tags") or ()) if deployed else not adopt
+    return tags_for_stack(pulumi.get_stack()) if is_tagged else ()

@@ -4,55 +4,43 @@ from collections.abc import Mapping
 from typing import Any
 
 import pulumi
-from pulumiverse_scaleway import instance
 
-from talos_stacks.topology import Topology
-
+from ...sdk_patches import run_blocking
 from ..base import PlatformArgs
 from .api_endpoint import create_load_balancer
+from .deployed import Deployed
 from .images import Images
 from .network import get_or_create_network
+from .placement import create_placement_groups
 from .port_forwards import create_port_forwards, unconfigured_nodes, warn_of_exposure
-from .provider import locality_of, provider, settings_of
+from .preflight import replacement_hook, require_possible
+from .provider import locality_of, provider
 from .route import check_route
 
 
 class Platform(pulumi.ComponentResource):
-    """The provider, private network, gateway, load balancer, boot images and one placement group per role."""
+    """The provider, private network, gateway, load balancer, boot images and placement groups."""
 
     provider: pulumi.ProviderResource
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("talos-stacks:scaleway:Platform", name, None, opts)
         topology, locality = args.topology, locality_of(args.topology)
+        self.deployed = Deployed(args.state)
+        run_blocking(require_possible(args, self.deployed))
         self.provider = provider(name, locality, args.config, self)
         child = pulumi.ResourceOptions(parent=self, provider=self.provider)
         self.network = get_or_create_network(topology, args.foundation_network, child)
         if not self.network.route_dependencies and unconfigured_nodes(topology, args.state):
             check_route(topology, self.network, args.config)
-        self.placement_groups = _placement_groups(topology, child)
-        create_load_balancer(topology, self.network, child)
+        self.placement_groups = create_placement_groups(topology, self.deployed, child)
+        create_load_balancer(topology, self.network, self.deployed, child)
         create_port_forwards(topology, self.network, topology.api_server.load_balancers, child)
         warn_of_exposure(topology, args.state)
         self.images = Images(args, child)
         self.volume_removal_hook = _volume_removal_hook()
+        self.replacement_hook = replacement_hook(topology, self.deployed, args.config)
         self.register_outputs({})
-
-
-def _placement_groups(topology: Topology, opts: pulumi.ResourceOptions) -> Mapping[str, instance.PlacementGroup]:
-    modes, locality = settings_of(topology).placement_groups, locality_of(topology)
-    return {
-        role: instance.PlacementGroup(
-            role,
-            name=f"{topology.name}-{role}",
-            policy_type="max_availability",
-            policy_mode=modes.mode_of(machine_type),
-            project_id=locality.project,
-            zone=locality.zone,
-            opts=opts,
-        )
-        for role, machine_type in {node.role: node.machine_type for node in topology.nodes}.items()
-    }
 
 
 def _volume_removal_hook() -> pulumi.ResourceHook:
@@ -63,7 +51,7 @@ def _volume_removal_hook() -> pulumi.ResourceHook:
 
 
 async def reject_volume_removal(args: pulumi.ResourceHookArgs) -> None:
-    """Raise ``pulumi.RunError`` if an update detaches a volume."""
+    """Raise ``pulumi.RunError`` if an update detaches a volume, as `pulumi up --replace` on a data volume does."""
     old, new = args.old_inputs or {}, args.new_inputs or {}
     if _volume_ids(old) - _volume_ids(new):
         raise pulumi.RunError(

@@ -13,6 +13,7 @@ from ...resources.node import PACKAGE
 
 PROVIDER_PACKAGE = "scaleway"
 ACCESS_KEY, SECRET_KEY = "scalewayAccessKey", "scalewaySecretKey"
+LOOKUP_TIMEOUT = 5.0  # seconds; a preview must also work when the API is unreachable
 _API = "https://api.scaleway.com"
 _FORBIDDEN_VARIABLES = """
     SCW_ACCESS_KEY SCW_SECRET_KEY SCW_TOKEN SCW_INSECURE SCW_TLSVERIFY SCW_PROFILE SCW_CONFIG_PATH

@@ -7,9 +7,7 @@ from talos_stacks.clients.scaleway.gateway import default_routes
 from talos_stacks.topology import Topology
 
 from .network import Network
-from .provider import SECRET_KEY, settings_of
-
-_TIMEOUT = 5.0  # seconds; a preview must also work when the API is unreachable
+from .provider import LOOKUP_TIMEOUT, SECRET_KEY, settings_of
 
 
 def check_route(topology: Topology, network: Network, config: pulumi.Config) -> None:
@@ -25,7 +23,7 @@ async def _warn_if_no_route(values: list[str]) -> None:
     location, network, zone, key = values
     network = network.rpartition("/")[2]
     try:
-        async with Client(key, timeout=_TIMEOUT) as client:
+        async with Client(key, timeout=LOOKUP_TIMEOUT) as client:
             routes = await default_routes(client, zone, network)
     except ScalewayError as error:
         pulumi.log.info(f"{location}: could not check the default route of the private network: {error}")

@@ -1,5 +1,6 @@
 """Client for the Scaleway API: JSON over HTTPS with a secret key."""
 
+import itertools
 import ssl
 from collections.abc import AsyncIterator, Mapping
 from typing import Any
@@ -35,26 +36,37 @@ class Client(JsonClient):
         return await self._request_json("GET", path)
 
     async def listed(self, path: str, key: str, **query: str) -> AsyncIterator[dict[str, Any]]:
-        """Yield the entries under ``key`` from every page of a list.
-
-        The Instances API has no ``total_count`` in the body, so only its first page is read.
-        """
-        page, count = 1, 0
-        while True:
-            body = await self._request_json("GET", path, params={**query, "page": page, "page_size": _PAGE_SIZE})
-            for entry in body[key]:
+        """Yield the entries under ``key`` from every page of a list."""
+        async for page in self._pages(path, key, query):
+            for entry in page:
                 yield entry
-            count, page = count + len(body[key]), page + 1
-            if not body[key] or count >= body.get("total_count", 0):
-                return
+
+    async def catalog(self, path: str, key: str) -> dict[str, Any]:
+        """Return the entries under ``key`` from every page of a list that is an object, by name."""
+        return {name: entry async for page in self._pages(path, key, {}) for name, entry in page.items()}
 
     async def post(self, path: str, body: Mapping[str, Any]) -> dict[str, Any]:
         """Create a resource."""
         return await self._request_json("POST", path, json=body)
 
     async def delete(self, path: str) -> None:
-        """Delete a resource."""
-        await self._request("DELETE", path)
+        """Delete a resource. Like Scaleway's SDK, this sends an empty object to IPAM."""
+        await self._request("DELETE", path, json={} if path.startswith("/ipam/") else None)
+
+    async def _pages(self, path: str, key: str, query: Mapping[str, str]) -> AsyncIterator[Any]:
+        """Yield each page. The Instance API has its own name for the page size, and sends the total in a header."""
+        size, count = {"per_page" if path.startswith("/instance/") else "page_size": _PAGE_SIZE}, 0
+        for page in itertools.count(1):
+            response = await self._request("GET", path, params={**query, "page": page, **size})
+            try:
+                body = response.json()
+                entries, total = body[key], int(response.headers.get("x-total-count") or body.get("total_count", 0))
+            except (ValueError, KeyError, TypeError):
+                raise ScalewayError(response.status_code, f"the response to GET {path} is not a list") from None
+            yield entries
+            count += len(entries)
+            if not entries or count >= total:
+                return
 
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> ScalewayError:
         return ScalewayError(status, message)

@@ -71,7 +71,7 @@ class Gateway:
     async def _id(self) -> str | None:
         async for ip in self._client.listed(f"{self._path}/ips", "ips"):
             if ip["address"] == self._address:
-                return str(ip["gateway_id"] or "") or None
+                return ip.get("gateway_id")  # absent while the address is not attached
         return None
 
     async def _ports(self, gateway: str) -> dict[PortForward, PatRule]:

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping
+from urllib.parse import urlencode
 
 from talos_stacks.clients.scaleway import Client, ScalewayError
 from talos_stacks.findings import join_names, plural
@@ -12,15 +13,16 @@ from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, stack_from
 async def require_unused_network(network: str, keys: Mapping[str, str]) -> None:
     """Raise OperationError, naming the stacks, if clusters have addresses in the network (``region/id``)."""
     region, _, network_id = network.partition("/")
-    by_stack: Counter[str] = Counter()
+    path, query = f"/ipam/v1/regions/{region}/ips", {"private_network_id": network_id, "tags": CLUSTER_TAG}
     try:
         async with Client(keys["secretKey"]) as api:
-            path = f"/ipam/v1/regions/{region}/ips"
-            async for address in api.listed(path, "ips", private_network_id=network_id, tags=CLUSTER_TAG):
-                by_stack[stack_from_tags(address["tags"])] += 1
+            if project := keys.get("accessKey", "").partition("@")[2]:
+                # IPAM denies a request only if it names a project. Otherwise a key without rights gets an empty list.
+                await api.get(f"{path}?{urlencode({**query, 'project_id': project})}")
+            addresses = [address async for address in api.listed(path, "ips", **query)]
     except ScalewayError as error:
         raise OperationError(f"cannot check whether a cluster uses the foundation: {error}") from None
-    if by_stack:
+    if by_stack := Counter(stack_from_tags(address["tags"]) for address in addresses):
         stacks = join_names(
             f"stack {stack} ({plural(count, 'address', 'addresses')})" for stack, count in sorted(by_stack.items())
         )

@@ -1,16 +1,17 @@
 """A foundation cannot be deleted while a cluster uses its network."""
 
 from collections.abc import Callable
+from functools import partial
 
 import httpx
 import pytest
 
-from talos_stacks.clients.scaleway import Client
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.foundation_guard import check
 from talos_stacks.lifecycle.foundation_guard.spec import tags_for_stack
 from talos_stacks.lifecycle.provider.resources.base import Call
 from talos_stacks.lifecycle.provider.resources.guard import GuardResource
+from tests.simulator.scaleway_api import answer_with
 
 NETWORK = "fr-par/6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"
 FakeApi = Callable[[Callable[[httpx.Request], httpx.Response]], None]
@@ -19,18 +20,7 @@ FakeApi = Callable[[Callable[[httpx.Request], httpx.Response]], None]
 @pytest.fixture
 def fake_api(monkeypatch: pytest.MonkeyPatch) -> FakeApi:
     """Return a function that installs a fake Scaleway API handler."""
-
-    def install(handler: Callable[[httpx.Request], httpx.Response]) -> None:
-        def client(secret_key: str) -> Client:
-            scaleway = Client(secret_key)
-            scaleway._http = httpx.AsyncClient(
-                transport=httpx.MockTransport(handler), base_url="https://api.scaleway.com"
-            )
-            return scaleway
-
-        monkeypatch.setattr(check, "Client", client)
-
-    return install
+    return partial(answer_with, monkeypatch)
 
 
 async def test_guard_names_stacks_with_tagged_addresses(fake_api: FakeApi) -> None:
@@ -69,6 +59,17 @@ async def test_gateway_can_be_added_but_not_removed_while_in_use(fake_api: FakeA
         await guard.update(with_one, without, call)
     addresses.clear()
     await guard.update(with_one, without, call)
+
+
+async def test_guard_blocks_deletion_if_the_key_lacks_ipam_rights(fake_api: FakeApi) -> None:
+    def handler(request: httpx.Request) -> httpx.Response:
+        if request.url.params.get("project_id") == "project":
+            return httpx.Response(403, json={"message": "insufficient permissions"})
+        return httpx.Response(200, json={"ips": [], "total_count": 0})
+
+    fake_api(handler)
+    with pytest.raises(OperationError, match=r"^cannot check whether a cluster uses the foundation: Scaleway: insuff"):
+        await check.require_unused_network(NETWORK, {"accessKey": "key@project", "secretKey": "k"})
 
 
 async def test_guard_blocks_deletion_if_the_lookup_fails(fake_api: FakeApi) -> None:

@@ -181,16 +181,60 @@ async def test_type_change_reboots_and_group_change_is_rejected(scaleway: Plugin
     assert error.endswith("instance must be stopped to change placement group")
 
 
-async def test_host_and_server_quotas_are_enforced(scaleway: Plugin, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(LIMITS, "hosts=1,server=2")
+async def test_server_without_a_host_remains_and_counts_for_the_quota(
+    scaleway: Plugin, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv(LIMITS, "hosts=1,server=3")
     strict = await create(scaleway, GROUP, name="cp", policyMode="enforced")
     soft = await create(scaleway, GROUP, name="worker", policyMode="optional")
     await scaleway.create(SERVER, await server(scaleway, placementGroupId=strict))
     error = await error_of(scaleway.create(SERVER, await server(scaleway, placementGroupId=strict)))
-    assert error == "placement group cp cannot be respected: no host is free"
+    assert error.endswith("placement group cp cannot be respected: no host is free")
     await scaleway.create(SERVER, await server(scaleway, placementGroupId=soft))
     error = await error_of(scaleway.create(SERVER, await server(scaleway)))
-    assert error == "quota exceeded for server: requested 1, but already used 2 of 2"
+    assert error == "quota exceeded for server: requested 1, but already used 3 of 3"
+
+
+async def test_server_out_of_stock_fails_after_its_creation(scaleway: Plugin, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(LIMITS, "stock=0")
+    error = await error_of(scaleway.create(SERVER, await server(scaleway)))
+    assert error.startswith("creating urn:") and error.endswith("resource PRO2-XXS is out of stock")
+
+
+async def test_stopped_server_starts_only_when_its_state_changes(scaleway: Plugin, machines: FakeMachines) -> None:
+    inputs = await server(scaleway, state="started")
+    resource_id, state = await scaleway.create(SERVER, inputs)
+    await scaleway.create(NIC, await nic_inputs(scaleway, resource_id))
+    error = await error_of(scaleway.update(SERVER, resource_id, state, inputs | {"type": "BASIC2-A2C-8G"}))
+    assert error.endswith("failed to change server type server") and machines.calls[-1][2] == "off"
+    stopped = await scaleway.update(SERVER, resource_id, state, inputs | {"type": "PRO2-XS"})
+    assert stopped["state"] == "stopped" and machines.calls[-1][2] == "off"
+    started = await scaleway.update(SERVER, resource_id, stopped, inputs | {"type": "PRO2-XS"})
+    assert started["state"] == "started" and machines.calls[-1][2] == "on"
+
+
+@pytest.mark.parametrize(
+    ("kind", "root", "error"),
+    [
+        ("PRO2-XXL", "sbs_volume", "could not find a server type associated with PRO2-XXL"),
+        ("PRO2-XXS", "l_ssd", "PRO2-XXS total local volume size must be between 0 B and 0 GB"),
+        ("DEV1-M", "l_ssd", "image talos is on block storage, so the root volume cannot be l_ssd"),
+        ("BASIC2-A2C-8G", "sbs_volume", "image talos is not for arm64"),
+    ],
+)
+async def test_server_must_fit_its_type_and_image(scaleway: Plugin, kind: str, root: str, error: str) -> None:
+    inputs = await server(scaleway, type=kind, rootVolume={"volumeType": root, "sizeInGb": 20})
+    assert await error_of(scaleway.create(SERVER, inputs)) == error
+
+
+async def test_occupied_placement_group_is_limited_and_keeps_its_mode(scaleway: Plugin) -> None:
+    group, state = await scaleway.create(GROUP, {"name": "worker", "policyMode": "optional"})
+    inputs = await server(scaleway, placementGroupId=group)
+    for _ in range(20):
+        await scaleway.create(SERVER, inputs)
+    assert await error_of(scaleway.create(SERVER, inputs)) == "placement group worker already has 20 Instances"
+    error = await error_of(scaleway.update(GROUP, group, state, {"name": "worker", "policyMode": "enforced"}))
+    assert error.endswith("must be powered off to change its policy")
 
 
 @pytest.mark.parametrize(
@@ -239,12 +283,11 @@ async def test_load_balancer_follows_its_frontend_and_backend(scaleway: Plugin, 
     )
 
 
-async def test_volume_can_grow_but_not_shrink(scaleway: Plugin) -> None:
+async def test_volume_grows_in_place_and_shrinks_by_replacement(scaleway: Plugin) -> None:
     inputs = {"name": "data", "sizeInGb": 100, "iops": 5000}
     _, state = await scaleway.create(VOLUME, inputs)
     assert list((await scaleway.diff(VOLUME, state, inputs | {"sizeInGb": 200})).replaces) == []
-    error = await error_of(scaleway.diff(VOLUME, state, inputs | {"sizeInGb": 50}))
-    assert error == "cannot shrink size_in_gb: it can only grow"
+    assert list((await scaleway.diff(VOLUME, state, inputs | {"sizeInGb": 50})).replaces) == ["sizeInGb"]
 
 
 async def test_other_project_is_denied(scaleway: Plugin) -> None:

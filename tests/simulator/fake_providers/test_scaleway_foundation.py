@@ -50,10 +50,11 @@ async def test_public_or_invalid_database_is_rejected(scaleway: Plugin, changes:
     assert [reason for _, reason in (await scaleway.check(INSTANCE, instance(**changes)))[1]] == [error]
 
 
-async def test_database_address_cannot_be_booked_again(scaleway: Plugin) -> None:
+async def test_database_books_the_lowest_free_address(scaleway: Plugin) -> None:
     inputs = instance()
     _, state = await scaleway.create(INSTANCE, inputs)
     address = state["privateNetwork"]["ip"]
+    assert address == "172.16.20.2"
     assert list((await scaleway.diff(INSTANCE, state, inputs)).diffs) == []
     reserved = {"address": address, "sources": [{"privateNetworkId": NETWORK}]}
     assert await error_of(scaleway.create(ADDRESS, reserved)) == f"address {address} is already booked"

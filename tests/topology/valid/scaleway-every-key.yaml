@@ -20,7 +20,7 @@ config:
       role: worker
       address: 172.16.20.21
       type: PRO2-XS
-      rootVolume: {size: 40, type: l_ssd}
+      rootVolume: {size: 40, type: sbs_volume}
       ephemeral: {size: 100, iops: 15000}
       volumes:
         data: {size: 200, iops: 5000, filesystem: ext4}

@@ -49,7 +49,7 @@ class Instance(CloudResource):
         return {**planned, "privateNetwork": {**computed, **planned["privateNetwork"]}}
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Allocate the requested address, or else the highest free one."""
+        """Allocate the requested address, or else the lowest free one, as in the provider's recordings."""
         endpoint = planned["privateNetwork"]
         if endpoint["ip"] is UNKNOWN:
             endpoint["ip"] = _allocate_address(
@@ -64,7 +64,7 @@ def _allocate_address(endpoint: Properties, taken: set[str], inventory: Inventor
             raise ProviderError(f"address {requested} is already booked")
         return requested
     hosts = list(ipaddress.ip_network(inventory[endpoint["pnId"]]["cidr"]))[2:-2]
-    return next(str(host) for host in reversed(hosts) if str(host) not in taken)
+    return next(str(host) for host in hosts if str(host) not in taken)
 
 
 class _Named(CloudResource):

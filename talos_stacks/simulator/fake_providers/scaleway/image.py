@@ -77,7 +77,8 @@ class Image(CloudResource):
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Copy the snapshot's label."""
-        return {"facts": inventory[planned["rootVolumeId"]]["facts"], "tags": planned.get("tags") or []}
+        facts, architecture = inventory[planned["rootVolumeId"]]["facts"], planned.get("architecture", "x86_64")
+        return {"facts": facts, "architecture": architecture, "tags": planned.get("tags") or []}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Succeed even for a broken snapshot. Only the ``state`` output shows the error."""

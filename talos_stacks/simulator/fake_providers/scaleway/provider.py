@@ -8,6 +8,7 @@ from talos_stacks.simulator.fake_providers.scaleway import (
     image,
     network,
     package,
+    placement,
     port,
     registry,
     secret,
@@ -19,7 +20,7 @@ from talos_stacks.simulator.fake_providers.scaleway.cloud import Cloud
 KINDS = (
     *(network.Vpc, network.PrivateNetwork, network.Address, network.PublicGateway, network.GatewayNetwork, port.Port),
     *(image.Bucket, image.Snapshot, image.Image, volume.Volume),
-    *(server.PlacementGroup, server.Server, server.PrivateNic),
+    *(placement.PlacementGroup, server.Server, server.PrivateNic),
     *(balancer.LoadBalancer, balancer.Backend, balancer.Frontend),
     *(database.Instance, database.Database, database.User, database.Privilege),
     *(secret.Secret, secret.Version, registry.Namespace),

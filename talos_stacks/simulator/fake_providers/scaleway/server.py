@@ -1,30 +1,27 @@
-"""Instances, placement groups and private NICs, which are attached to an Instance that is already running."""
+"""Instances and private NICs, which are attached to an Instance that is already running.
 
+The rules are those of internal/services/instance/server.go in terraform-provider-scaleway 2.79.0.
+"""
+
+import string
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
 from talos_stacks.simulator.fake_providers.difference import changed_properties
-from talos_stacks.simulator.fake_providers.resource import ProviderError, get, warn
+from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, get, warn
 from talos_stacks.simulator.fake_providers.scaleway import package
 from talos_stacks.simulator.fake_providers.scaleway.image import check_bootable
 from talos_stacks.simulator.fake_providers.scaleway.network import attach, has_default_route
+from talos_stacks.simulator.fake_providers.scaleway.placement import check_room, running
+from talos_stacks.simulator.fake_providers.scaleway.server_types import check_type
 from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.values import Properties
 
 _GB = 10**9
 _LOCAL = "l_ssd"
-
-
-class PlacementGroup(CloudResource):
-    """A placement group."""
-
-    schema, kind = package.PLACEMENT_GROUP, "placement group"
-    replaced_by = frozenset({"projectId", "zone"})
-
-    def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Store whether the policy is enforced."""
-        return {"insists": planned.get("policyMode") == "enforced"}
+_VOLUMES = "additionalVolumeIds"
+_MAX_VOLUMES = 15  # besides the root volume, according to the Block Storage FAQ
 
 
 class Server(CloudResource):
@@ -37,7 +34,7 @@ class Server(CloudResource):
         ("image", "image"),
     )
     weak_references = frozenset({"image", "placementGroupId"})
-    importable = ("additionalVolumeIds", "image", "placementGroupId", "rootVolume", "tags", "type")
+    importable = ("additionalVolumeIds", "image", "placementGroupId", "rootVolume", "state", "tags", "type")
     replaced_by = frozenset({"privateNetworks", "projectId", "rootVolume", "zone"})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
@@ -52,57 +49,145 @@ class Server(CloudResource):
                 failures.append(Failure(public, f"{public}: the lab only simulates networking through a PrivateNic"))
         return failures
 
+    async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
+        """Treat an Instance without ``state`` in its outputs as started. The real provider always stores it."""
+        planned = await super().plan(state, inputs)
+        if state is not None and "state" not in state and planned.get("state") == "started":
+            return {name: value for name, value in planned.items() if name != "state"}
+        return {**({"state": state["state"]} if state and "state" in state else {}), **planned}
+
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
-        """A new image replaces the Instance, and so does resizing a local root volume."""
+        """A new image replaces the Instance, and so does resizing a local root volume. A new type must take that."""
         names = super().replacements(state, planned, changed)
         old, new = state["rootVolume"], planned["rootVolume"]
+        if "type" in changed:
+            check_type(planned["type"], _local_size(state))
         if old.get("volumeType") == new.get("volumeType") != _LOCAL and "rootVolume" in names:
             names.remove("rootVolume")
         return [*names, *(["image"] if "image" in changed else [])]
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Attach the volumes and pick a host. A running Instance cannot change its placement group."""
+        """Attach the volumes. A running Instance cannot change its placement group."""
         current, group = inventory.get(resource_id, {}), planned.get("placementGroupId")
+        attached = planned.get(_VOLUMES) or ()
         if current and current["group"] != group:
             raise ProviderError("instance must be stopped to change placement group")
-        for volume in planned.get("additionalVolumeIds") or ():
+        if len(attached) > _MAX_VOLUMES:
+            raise ProviderError(f"an Instance cannot have more than {_MAX_VOLUMES + 1} volumes")
+        for volume in attached:
             for other in dependents(inventory, volume, self.kind):
                 if other is not current:
                     raise ProviderError(f"volume {inventory[volume]['name']} is already attached to {other['name']}")
         if not current:
-            check_bootable(inventory[planned["image"]])
-            self._check_free_host(group, inventory)
+            _check_new(planned, inventory)
         root = get(planned, "rootVolume", "sizeInGb")
         if root < current.get("root", 0):
             raise ProviderError("a volume cannot be made smaller")
-        volumes = [inventory[volume_id]["size"] for volume_id in planned.get("additionalVolumeIds") or ()]
-        facts = current.get("facts") or inventory[planned["image"]]["facts"]
-        return {"group": group, "root": root, "volumes": volumes, "facts": facts, "runs": current.get("runs", False)}
+        return {
+            "group": group,
+            "root": root,
+            "volumes": [inventory[volume_id]["size"] for volume_id in attached],
+            "facts": current.get("facts") or inventory[planned["image"]]["facts"],
+            "runs": current.get("runs", False),
+            "stopped": current.get("stopped", not current),
+        }
 
-    def _check_free_host(self, group: str | None, inventory: Inventory) -> None:
-        hosts, taken = self._cloud.limit("hosts"), sum(entry.get("group") == group for entry in inventory.values())
-        if group and inventory[group]["insists"] and hosts is not None and taken >= hosts:
-            raise ProviderError(f"placement group {inventory[group]['name']} cannot be respected: no host is free")
+    async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
+        """Create the Instance, then power it on. If that fails, it stays in the cloud and in the state."""
+        resource_id, created = await super().create(planned, inputs)
+        try:
+            await self._power_on(resource_id)
+        except ProviderError as error:
+            raise PartialCreateError(str(error), resource_id, created) from error
+        return resource_id, self._observed(resource_id, created)
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         """Drop ``image`` from the state if the image was deleted, so that it shows as changed."""
-        current = await super().read(resource_id, state)
+        if await super().read(resource_id, state) is None:
+            return None
         gone = not self._cloud.exists(str(state.get("image")))
-        return {name: value for name, value in current.items() if name != "image" or not gone} if current else None
+        return {
+            name: value for name, value in self._observed(resource_id, state).items() if name != "image" or not gone
+        }
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Update the Instance. A new type power-cycles it."""
-        updated = await super().update(resource_id, state, planned, inputs)
+        """Update the Instance. It is powered on only if ``state`` changes, and power-cycled only for a new type."""
+        changed = changed_properties(state, planned)
+        if "state" in changed and planned["state"] == "started":
+            await self._power_on(resource_id)
         with self._cloud.transaction() as inventory:
-            is_running = inventory[resource_id]["runs"]
-        if is_running and "type" in changed_properties(state, planned):
-            await self._cloud.machines.power(uuid_of(resource_id), "cycle")
-        return updated
+            entry = inventory.get(resource_id, {})
+        sent = {**planned, "type": state["type"]}
+        if entry and not {_VOLUMES, "rootVolume"} & {*changed}:  # Otherwise the list detaches all other volumes.
+            sent[_VOLUMES] = entry["state"].get(_VOLUMES)
+        await super().update(resource_id, state, sent, inputs)
+        if "type" in changed:
+            await self._change_type(resource_id, planned)
+        return self._observed(resource_id, planned)
+
+    async def _change_type(self, resource_id: str, planned: Properties) -> None:
+        """Stop the Instance, change its type and restore its power state. After a failure, it stays off."""
+        with self._cloud.transaction() as inventory:
+            entry = inventory[resource_id]
+            old, new = (check_type(name, 0) for name in (entry["state"]["type"], planned["type"]))
+            is_on, fits = entry["runs"] and not entry["stopped"], old.architecture == new.architecture
+            if fits:
+                entry["state"]["type"] = planned["type"]
+            else:
+                entry["stopped"] = True
+        if is_on:
+            await self._cloud.machines.power(uuid_of(resource_id), "cycle" if fits else "off")
+        if not fits:
+            raise ProviderError("failed to change server type server")
+
+    async def _power_on(self, resource_id: str) -> None:
+        """Power the Instance on if a host is free. ``stock`` limits all Instances, and ``hosts`` an enforced group."""
+        stock, hosts = self._cloud.limit("stock"), self._cloud.limit("hosts")
+        with self._cloud.transaction() as inventory:
+            entry = inventory.get(resource_id, {})
+            if not entry.get("stopped"):
+                return
+            if stock is not None and running(inventory) >= stock:
+                raise ProviderError(f"resource {entry['state']['type']} is out of stock")
+            group = inventory.get(entry["group"], {})
+            if group.get("insists") and hosts is not None and running(inventory, entry["group"]) >= hosts:
+                raise ProviderError(f"placement group {group['name']} cannot be respected: no host is free")
+            entry["stopped"] = False
+        if entry["runs"]:
+            await self._cloud.machines.power(uuid_of(resource_id), "on")
+
+    def _observed(self, resource_id: str, state: Properties) -> Properties:
+        """Return the state with the power state and all attached volumes. The provider sorts their slots as text."""
+        with self._cloud.transaction() as inventory:
+            entry = inventory[resource_id]
+        slots = {str(slot): volume for slot, volume in enumerate(entry["state"].get(_VOLUMES) or (), start=1)}
+        observed = dict(state)
+        if slots or _VOLUMES in state:
+            observed[_VOLUMES] = [slots[slot] for slot in sorted(slots)]
+        if entry.get("stopped") or "state" in state:
+            observed["state"] = "stopped" if entry.get("stopped") else "started"
+        return observed
 
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Delete the Instance and its machine."""
         await super().delete(resource_id, state)
         await self._cloud.machines.delete(uuid_of(resource_id))
+
+
+def _local_size(server: Properties) -> int:
+    return int(server["rootVolume"]["sizeInGb"]) if get(server, "rootVolume", "volumeType") == _LOCAL else 0
+
+
+def _check_new(planned: Properties, inventory: Inventory) -> None:
+    """Raise the errors that leave no Instance behind."""
+    server_type, image = check_type(planned["type"], _local_size(planned)), inventory[planned["image"]]
+    check_bootable(image)
+    if _local_size(planned):  # The root volume and the image must be of one kind (helpers_instance_block.go).
+        raise ProviderError(f"image {image['name']} is on block storage, so the root volume cannot be {_LOCAL}")
+    if image.get("architecture", server_type.architecture) != server_type.architecture:
+        raise ProviderError(f"image {image['name']} is not for {server_type.architecture}")
+    if group := planned.get("placementGroupId"):
+        check_room(group, inventory)
 
 
 class PrivateNic(CloudResource):
@@ -146,6 +231,8 @@ class PrivateNic(CloudResource):
             await self._cloud.machines.power(uuid_of(planned["serverId"]), "on")
         else:
             await self._cloud.machines.create(_hardware(planned["serverId"], server, nic["address"], resource_id))
+        if routed and server.get("stopped"):
+            await self._cloud.machines.power(uuid_of(planned["serverId"]), "off")
         return resource_id, created
 
     async def delete(self, resource_id: str, state: Properties) -> None:
@@ -167,7 +254,8 @@ def _hardware(resource_id: str, server: dict[str, Any], address: str, nic: str) 
         "platform": "scaleway",
         "zone": resource_id.rpartition("/")[0],
         "disks": [
-            {"name": f"/dev/sd{letter}", "size": size * _GB} for letter, size in zip("abcdefgh", sizes, strict=False)
+            {"name": f"/dev/sd{letter}", "size": size * _GB}
+            for letter, size in zip(string.ascii_lowercase, sizes, strict=False)
         ],
         "mac": mac(nic),
         "talos_version": server["facts"]["version"],

@@ -4,7 +4,6 @@ from typing import Any
 
 from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.fake_providers.cloud_resource import CloudResource
-from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.scaleway import package
 from talos_stacks.simulator.fake_providers.values import Properties
 
@@ -17,11 +16,10 @@ class Volume(CloudResource):
     importable = ("iops", "sizeInGb")
 
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
-        """Reject shrinking, which the real provider does during a preview."""
-        if planned["sizeInGb"] < state["sizeInGb"]:
-            raise ProviderError("cannot shrink size_in_gb: it can only grow")
-        return super().replacements(state, planned, changed)
+        """Shrinking replaces the volume with an empty one (``customDiffCannotShrink`` in the real provider)."""
+        shrinks = planned["sizeInGb"] < state["sizeInGb"]
+        return [*super().replacements(state, planned, changed), *(["sizeInGb"] if shrinks else [])]
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Store the size."""
-        return {"size": planned["sizeInGb"]}
+        """Store the size and the tags."""
+        return {"size": planned["sizeInGb"], "tags": planned.get("tags") or []}

@@ -30,6 +30,8 @@ PLATFORM = PlatformKind(
         Rule(rules.check_reserved_addresses, reads=(_NODES, ("network", "gateway"), (*_BALANCERS, "*"))),
         Rule(rules.check_no_secure_boot, reads=(("images", "*"),)),
         Rule(rules.check_block_volume_sizes),
+        Rule(rules.check_volume_count),
+        Rule(rules.check_volume_names),
     ),
     secrets=("scalewayAccessKey", "scalewaySecretKey"),
     cluster_secrets=("scalewayClusterAccessKey", "scalewayClusterSecretKey"),

@@ -4,6 +4,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
+from talos_stacks.findings import Path
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.node import Node
 from talos_stacks.topology.types import Integer, Text, matching, typed
@@ -21,7 +22,7 @@ class RootVolume(Model):
     size: Annotated[Integer, Field(ge=10)] = Field(examples=[20])
     """The volume size in GB. Talos needs at least 10."""
     type: Literal["sbs_volume", "l_ssd"] = "sbs_volume"
-    """The storage type: sbs_volume (block storage) or l_ssd (a local disk, on Instance types that have one)."""
+    """The storage type: sbs_volume (block storage), or l_ssd for an adopted Instance that boots from a local disk."""
 
 
 class BlockVolume(Model):
@@ -73,3 +74,10 @@ class ScalewayNode(Node):
     def system_disk_size(self) -> int | None:
         """The root volume size, if the node sets its own."""
         return self.root_volume.size if self.root_volume else None
+
+
+def volume_entries(node: ScalewayNode) -> list[tuple[str, Path, BlockVolume]]:
+    """Return the name at Scaleway, the key path and the settings of each volume besides the root volume."""
+    ephemeral: list[tuple[Path, BlockVolume]] = [(("ephemeral",), node.ephemeral)] if node.ephemeral else []
+    volumes = [*ephemeral, *((("volumes", name), volume) for name, volume in node.volumes.items())]
+    return [(f"{node.name}-{key_path[-1]}", key_path, volume) for key_path, volume in volumes]

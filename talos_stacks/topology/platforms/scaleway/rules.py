@@ -3,14 +3,16 @@
 from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import IPv4Address, IPv4Network
 
-from talos_stacks.findings import NOTHING, Finding, Path
-from talos_stacks.topology.platforms.scaleway.node import ScalewayNode
+from talos_stacks.findings import NOTHING, Finding, Path, format_path
+from talos_stacks.topology.platforms.scaleway.node import ScalewayNode, volume_entries
 from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings
 from talos_stacks.topology.port_forwards import forwarded_addresses
 from talos_stacks.topology.topology import Topology
 
 _RESERVED_PER_END = 2
 """The number of addresses that Scaleway reserves at each end of a private network."""
+MAX_VOLUMES = 15
+"""The number of volumes that an Instance takes besides its root volume, according to the Block Storage FAQ."""
 
 
 def _settings(topology: Topology) -> ScalewaySettings:
@@ -29,12 +31,16 @@ def load_balancer_addresses(topology: Topology) -> list[IPv4Address]:
 
 
 def exclusive_resources(topology: Topology) -> Mapping[str, Sequence[str]]:
-    """Return the public address, gateway ports and bucket that the stack uses exclusively."""
+    """Return the public address, gateway ports, bucket and Instance names that the stack uses exclusively.
+
+    The cloud controller manager searches all zones for a name, and fails if it finds two Instances.
+    """
     settings = _settings(topology)
     return {
         "platform.talosApi.open": list(forwarded_addresses(topology).values()),
         "platform.gateway.ip": [settings.gateway.ip] if settings.gateway.ip else [],
         "platform.imageBucket": [settings.bucket_of(topology.name)],
+        "nodes.name": [f"{node.name} in project {settings.project}" for node in topology.nodes],
     }
 
 
@@ -54,9 +60,8 @@ def check_adopted_instances(topology: Topology) -> Iterator[Finding]:
             message = f"is required to adopt {node.name}, which is in an existing network"
             hint = "set it to that network, or set platform.foundation to the network's foundation"
             yield Finding.at(("platform", "privateNetwork"), NOTHING, message, hint)
-        volumes = [(("volumes", name), volume) for name, volume in node.volumes.items()]
-        for key_path, volume in [(("ephemeral",), node.ephemeral), *volumes]:
-            if node.adopt and volume and volume.adopt is None:
+        for _, key_path, volume in volume_entries(node):
+            if node.adopt and volume.adopt is None:
                 message = f"is required to adopt {node.name} unchanged, or a new volume would be attached"
                 hint = "set the existing volume's ID (`scw block volume list`), or add the volume later"
                 yield Finding.at(("nodes", index, *key_path, "adopt"), NOTHING, message, hint)
@@ -171,3 +176,22 @@ def check_block_volume_sizes(topology: Topology) -> Iterator[Finding]:
                 path = ("nodes", index, "volumes", name, "size")
                 yield Finding.at(path, volume.size, message, f"use another size, such as {volume.size + 1}")
             by_size.setdefault(volume.size, name)
+
+
+def check_volume_count(topology: Topology) -> Iterator[Finding]:
+    """Reject more volumes than Scaleway attaches to an Instance."""
+    for index, node in _nodes(topology):
+        if (count := len(volume_entries(node))) > MAX_VOLUMES:
+            message = f"gives {node.name} {count} volumes besides its root volume, but Scaleway attaches {MAX_VOLUMES}"
+            yield Finding.at(("nodes", index, "volumes"), NOTHING, message, "use fewer, larger volumes")
+
+
+def check_volume_names(topology: Topology) -> Iterator[Finding]:
+    """Require each volume to have its own name at Scaleway, which is the node's name followed by the volume's key."""
+    owners: dict[str, str] = {}
+    for index, node in _nodes(topology):
+        for name, key_path, _ in volume_entries(node):
+            owner = f"{format_path(key_path)} of {node.name}"
+            if owners.setdefault(name, owner) != owner:
+                message = f"would be named {name} at Scaleway, like {owners[name]}"
+                yield Finding.at(("nodes", index, *key_path), NOTHING, message, "rename the volume")

@@ -94,7 +94,8 @@ class ScalewaySettings(Platform):
     """The type of private load balancer to create for the Kubernetes API, at the address in `apiServer.loadBalancers`.
     If omitted, none is created."""
     placement_groups: PlacementGroups = PlacementGroups()
-    """How Instances are spread across hosts. An Instance joins its group only when it is created."""
+    """How Instances are spread across hosts, in groups of up to 20 per role. An Instance joins its group only when it
+    is created."""
     root_volume: RootVolume = RootVolume(size=20)
     """The default boot volume for Instances, which is 20 GB of block storage. A node can override it."""
     image_bucket: Bucket | None = None

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import Finding
 from talos_stacks.topology.platforms.scaleway.foundation.outputs import Outputs
-from talos_stacks.topology.platforms.scaleway.foundation.settings import Foundation
+from talos_stacks.topology.platforms.scaleway.foundation.settings import Foundation, bucket_name
 from talos_stacks.topology.platforms.scaleway.rules import addresses_to_reserve
 from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings
 from talos_stacks.topology.topology import Topology
@@ -35,7 +35,16 @@ def foundation_mismatches(topology: Topology, foundation: Foundation | Outputs) 
     if foundation.network and nodes != foundation.network.subnet:
         message = f"differs from the foundation's private network {foundation.network.subnet}"
         yield Finding.at(("network", "nodes"), nodes, message, "use that network")
+    if (bucket := settings.bucket_of(topology.name)) in _bucket_names(foundation):
+        message = "is the name of one of the foundation's buckets, and the cluster empties its bucket when destroyed"
+        yield Finding.at(("platform", "imageBucket"), bucket, message, "set another name")
     yield from _address_conflicts(topology, foundation)
+
+
+def _bucket_names(foundation: Foundation | Outputs) -> set[str]:
+    if isinstance(foundation, Outputs):
+        return set(foundation.buckets.values())
+    return {bucket_name(foundation, key) for key in foundation.buckets}
 
 
 def _address_conflicts(topology: Topology, foundation: Foundation | Outputs) -> Iterator[Finding]:

@@ -167,3 +167,8 @@ class Foundation(Model):
     def region(self) -> str:
         """The region that the zone is in."""
         return region_of(self.zone)
+
+
+def bucket_name(foundation: Foundation, key: str) -> str:
+    """Return the name of a foundation's bucket. A new one ends with the start of the project ID: names are global."""
+    return foundation.buckets[key].id or f"{foundation.name}-{key}-{foundation.project[:8]}"

@@ -1,0 +1,104 @@
+"""Reject the changes that would lose data, or delete an Instance or its NIC without a successor."""
+
+from collections.abc import Iterator, Sequence
+from ipaddress import IPv4Network
+
+from talos_stacks.findings import NOTHING, Finding, Path
+from talos_stacks.pulumi_state import Resource
+from talos_stacks.topology import ScalewayNode, Topology
+from talos_stacks.topology.platforms.scaleway.node import volume_entries
+
+from .attachments import names_by_id
+from .deployed import Deployed
+from .provider import instance_of, locality_of, settings_of
+from .sizes import root_volume_path
+
+_NEW_STACK = "or create another stack, or destroy this one first"
+
+
+def check_changes(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
+    """Compare the stack file with the state."""
+    deployed = Deployed(state)
+    if moved := list(_check_locality(topology, deployed)):
+        yield from moved
+        return
+    yield from check_network(topology, deployed)
+    for node in map(instance_of, topology.nodes):
+        if is_created(topology, node, deployed):
+            yield from check_root_volume(topology, node)
+        yield from _check_volumes(topology, node, deployed)
+
+
+def is_created(topology: Topology, node: ScalewayNode, deployed: Deployed) -> bool:
+    """Return whether a node gets a new Instance: its first, one after a failure, or one with another root volume."""
+    if node.name not in deployed.servers or node.name in deployed.failed:
+        return node.adopt is None
+    root, old = settings_of(topology).root_volume_of(node), deployed.root_volume(node.name)
+    return root.type != old.get("volumeType") or (root.type == "l_ssd" and root.size != old.get("sizeInGb"))
+
+
+def check_root_volume(topology: Topology, node: ScalewayNode) -> Iterator[Finding]:
+    """Reject a local root volume for a new Instance. The type of a root volume must match the image's."""
+    if settings_of(topology).root_volume_of(node).type == "l_ssd":
+        message = "is not possible for a new or replaced Instance, because the boot image is on block storage"
+        hint = "use sbs_volume; only an adopted Instance can keep its local volume, at its current size"
+        yield Finding.at((*root_volume_path(topology, node), "type"), "l_ssd", message, hint)
+
+
+def _check_locality(topology: Topology, deployed: Deployed) -> Iterator[Finding]:
+    settings, resources = settings_of(topology), [*deployed.servers.values(), *deployed.volumes.values()]
+    for key, output, value in (("zone", "zone", settings.zone), ("project", "projectId", settings.project)):
+        if old := {resource[output] for resource in resources if resource.get(output)} - {value}:
+            message = "would delete every Instance and volume with its data, because Scaleway cannot move them"
+            yield Finding.at(("platform", key), value, message, f"restore {min(old)}, {_NEW_STACK}")
+
+
+def check_network(topology: Topology, deployed: Deployed, foundation_network: str | None = None) -> Iterator[Finding]:
+    """Reject another private network. The provider would delete each NIC, and leave its address in the old network.
+
+    ``foundation_network`` is the ID of the foundation's network, once it is known.
+    """
+    attached = {nic["privateNetworkId"] for nic in deployed.nics.values()}
+    if attached and (change := _network_change(topology, deployed, attached, foundation_network)):
+        message = f"would take the Instances out of their private network {min(attached)}, and they cannot change it"
+        yield Finding.at(*change, message, f"restore the previous network settings, {_NEW_STACK}")
+
+
+def _network_change(
+    topology: Topology, deployed: Deployed, attached: set[str], foundation_network: str | None
+) -> tuple[Path, object] | None:
+    """Return the path and the value of the setting that replaces or deletes the Instances' network."""
+    settings, locality, own = settings_of(topology), locality_of(topology), deployed.network
+    if settings.foundation:
+        is_changed = own or (foundation_network and attached != {foundation_network})
+        return (("platform", "foundation"), settings.foundation) if is_changed else None
+    if settings.private_network:
+        is_changed = own or attached != {locality.regional(settings.private_network)}
+        return (("platform", "privateNetwork"), settings.private_network) if is_changed else None
+    if own is None:
+        return ("platform",), NOTHING
+    (subnet,) = (network for network in topology.network.nodes if isinstance(network, IPv4Network))
+    if own["ipv4Subnet"]["subnet"] != str(subnet):
+        return ("network", "nodes"), subnet
+    vpc = locality.regional(settings.vpc) if settings.vpc else (deployed.vpc or {}).get("id")
+    return (("platform", "vpc"), settings.vpc or NOTHING) if vpc != own["vpcId"] else None
+
+
+def _check_volumes(topology: Topology, node: ScalewayNode, deployed: Deployed) -> Iterator[Finding]:
+    """Reject removing or renaming an attached volume, and importing a volume that the stack has under another name."""
+    location, wanted = topology.place_of(node), names_by_id(topology, node, deployed)
+    managed = {volume["id"]: name for name, volume in deployed.volumes.items()}
+    for volume_id in deployed.attached(node.name):
+        if volume_id in managed and volume_id not in wanted:
+            message = (
+                f"cannot remove a volume from {node.name} while Talos has it mounted: {managed[volume_id]} would be"
+                " deleted with its data"
+            )
+            hint = "restore the volume under its previous name, or retire the node and add it again"
+            yield Finding.at(location, NOTHING, message, hint)
+    for name, key_path, volume in volume_entries(node):
+        owner = managed.get(locality_of(topology).zoned(volume.adopt), name) if volume.adopt else name
+        if owner != name:
+            message = f"is already in the stack as {owner}, and would be deleted with that entry"
+            hint = "keep the previous entry, or first remove it from the state with `pulumi state delete`"
+            yield Finding.at((*location, *key_path, "adopt"), volume.adopt, message, hint)

@@ -1,0 +1,167 @@
+"""Check before an update that Scaleway can make its changes to the Instances.
+
+Scaleway is queried only if an Instance is created or changed. If it does not respond, the update continues.
+"""
+
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from functools import partial
+from typing import TypeVar
+
+import pulumi
+
+from talos_stacks.clients.scaleway import Client, ScalewayError
+from talos_stacks.clients.scaleway.instances import Server, ServerType, list_servers, server_types, shortages
+from talos_stacks.findings import NOTHING, Finding, did_you_mean
+from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, stack_from_tags
+from talos_stacks.topology import ScalewayNode, Topology
+from talos_stacks.topology.platforms.scaleway.node import volume_entries
+
+from ..base import PlatformArgs
+from .attachments import names_by_id, plan_attachments
+from .changes import check_network, check_root_volume, is_created
+from .deployed import Deployed
+from .provider import LOOKUP_TIMEOUT, SECRET_KEY, instance_of, locality_of
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class _Offers:
+    """A zone's Instance types, and the names of those that are out of stock."""
+
+    types: Mapping[str, ServerType]
+    shortages: Collection[str]
+
+
+async def require_possible(args: PlatformArgs, deployed: Deployed) -> None:
+    """Raise ``pulumi.RunError`` with all errors that need Scaleway's API or the foundation's outputs to be found."""
+    topology, network, key = args.topology, args.foundation_network, args.config.require_secret(SECRET_KEY)
+    locality, nodes = locality_of(topology), [instance_of(node) for node in topology.nodes]
+    network_id = await pulumi.Output.from_input(network.network).future() if network and deployed.nics else None
+    errors = list(check_network(topology, deployed, network_id))
+    started = [node for node in nodes if is_created(topology, node, deployed) or _is_resized(node, deployed)]
+    if started and (offers := await _query(key, "Instance types", partial(_offers, locality.zone))):
+        errors += [error for node in started for error in _check_type(topology, node, deployed, offers)]
+    new = [node for node in nodes if node.name not in deployed.servers]
+    reattached = [node for node in nodes if plan_attachments(topology, node, deployed).is_sent]
+    if new or reattached:
+        query = partial(list_servers, zone=locality.zone, project=locality.project)
+        servers = {locality.zoned(item.id): item for item in await _query(key, "existing Instances", query) or ()}
+        errors += [error for node in reattached for error in _check_other_volumes(topology, node, deployed, servers)]
+        errors += [error for node in new for error in _check_new_node(topology, node, servers)]
+    if errors:
+        raise _error("Scaleway cannot make these changes; no Instance was changed", errors)
+
+
+def replacement_hook(topology: Topology, deployed: Deployed, config: pulumi.Config) -> pulumi.ResourceHook:
+    """Return the hook that fails the preview of a replacement whose new Instance cannot be created.
+
+    Only Pulumi knows of a replacement that is requested on the command line. In an update, the hook runs too late.
+    """
+    nodes = {node.name: instance_of(node) for node in topology.nodes}
+    key, is_preview = config.require_secret(SECRET_KEY), pulumi.runtime.is_dry_run()
+
+    async def check(args: pulumi.ResourceHookArgs) -> None:
+        if is_preview and args.name in deployed.servers:
+            errors = list(check_root_volume(topology, nodes[args.name]))
+            if offers := await _query(key, "Instance types", partial(_offers, locality_of(topology).zone)):
+                errors += _check_type(topology, nodes[args.name], deployed, offers)
+            if errors:
+                raise _error(f"cannot replace {args.name}", errors)
+
+    return pulumi.ResourceHook("an Instance can be created", check, pulumi.ResourceHookOptions(on_dry_run=True))
+
+
+def _error(summary: str, errors: Iterable[Finding]) -> pulumi.RunError:
+    return pulumi.RunError("\n  ".join([f"{summary}:", *dict.fromkeys(map(str, errors))]))
+
+
+async def _query(key: pulumi.Output[str], subject: str, request: Callable[[Client], Awaitable[T]]) -> T | None:
+    """Return the result of a request, or None if it fails."""
+    try:
+        async with Client(str(await key.future()), timeout=LOOKUP_TIMEOUT) as client:
+            return await request(client)
+    except ScalewayError as error:
+        pulumi.log.info(f"could not check the {subject}: {error}")
+        return None
+
+
+async def _offers(zone: str, client: Client) -> _Offers:
+    return _Offers(await server_types(client, zone), await shortages(client, zone))
+
+
+def _is_resized(node: ScalewayNode, deployed: Deployed) -> bool:
+    """Return whether an existing Instance changes its type. Like the provider, this ignores case."""
+    return str(deployed.servers.get(node.name, {}).get("type", node.type)).upper() != node.type.upper()
+
+
+def _check_type(topology: Topology, node: ScalewayNode, deployed: Deployed, offers: _Offers) -> Iterator[Finding]:
+    """Check that an Instance can start with its type. The provider finds out only after it has stopped the old one."""
+    path, zone, offer = (*topology.place_of(node), "type"), locality_of(topology).zone, offers.types.get(node.type)
+    others = f"`scw instance server-type list zone={zone}`"
+    if offer is None:
+        message = f"is not an Instance type in {zone}{did_you_mean(node.type.upper(), offers.types)}"
+        yield Finding.at(path, node.type, message, f"use one from {others}")
+    elif offer.architecture != (architecture := topology.architecture_of(node)):
+        message = f"is an {offer.architecture} type, but the node's image is for {architecture}"
+        yield Finding.at(path, node.type, message, f"use an {architecture} type, or an image for {offer.architecture}")
+    elif _changes_architecture(topology, node, deployed, offers):
+        message = f"is an {offer.architecture} type, and an Instance cannot change its architecture"
+        yield Finding.at(path, node.type, message, "add a new node of this type, and retire the old one")
+    elif node.type in offers.shortages:
+        finding = Finding.at(path, node.type, f"is out of stock in {zone}", f"wait, or use another one from {others}")
+        if node.name in deployed.servers:
+            yield finding
+        else:  # A new Instance that does not start costs the cluster nothing.
+            pulumi.log.warn(str(finding))
+
+
+def _changes_architecture(topology: Topology, node: ScalewayNode, deployed: Deployed, offers: _Offers) -> bool:
+    old = offers.types.get(deployed.servers.get(node.name, {}).get("type", ""))
+    is_in_place = _is_resized(node, deployed) and not is_created(topology, node, deployed)
+    return is_in_place and old is not None and old.architecture != topology.architecture_of(node)
+
+
+def _check_other_volumes(
+    topology: Topology, node: ScalewayNode, deployed: Deployed, servers: Mapping[str, Server]
+) -> Iterator[Finding]:
+    """Reject a change to an Instance's volumes that would detach those of the CSI driver."""
+    server = servers.get(deployed.servers[node.name]["id"])
+    attached = {*deployed.attached(node.name), *map(locality_of(topology).zoned, server.volumes if server else ())}
+    managed = {*names_by_id(topology, node, deployed), *(volume["id"] for volume in deployed.volumes.values())}
+    if others := sorted(attached - managed):
+        message = (
+            f"adding or growing a volume of {node.name} would detach {', '.join(others)}, which the stack does not"
+            " manage"
+        )
+        hint = f"run `kubectl drain {node.name}` so that the CSI driver detaches its volumes, then `pulumi refresh`"
+        yield Finding.at(topology.place_of(node), NOTHING, message, hint)
+
+
+def _check_new_node(topology: Topology, node: ScalewayNode, servers: Mapping[str, Server]) -> Iterator[Finding]:
+    """Check that an adopted Instance has its volumes, and that no other Instance has the node's name."""
+    location = topology.place_of(node)
+    adopted = servers.get(locality_of(topology).zoned(node.adopt.id)) if node.adopt else None
+    for _, key_path, volume in volume_entries(node):
+        if adopted and volume.adopt not in adopted.volumes:
+            hint = "use one of its volumes, or add the volume after the import"
+            yield Finding.at((*location, *key_path, "adopt"), volume.adopt, f"is not attached to {node.name}", hint)
+    for server in servers.values():
+        if server.name == node.name and server is not adopted and not _is_own_node(topology, server):
+            message = (
+                f"is also the name of Instance {server.id} in this project, and Scaleway's cloud controller manager"
+                " does not initialize a Node whose name two Instances have"
+            )
+            hint = "rename the node, or delete that Instance if an interrupted update left it behind"
+            finding = Finding.at((*location, "name"), node.name, message, hint)
+            if "scaleway" in topology.manifests.folders:
+                yield finding
+            else:
+                pulumi.log.warn(str(finding))
+
+
+def _is_own_node(topology: Topology, server: Server) -> bool:
+    """Return whether an Instance is a node of this cluster. After the component is renamed, its state looks empty."""
+    is_ours = CLUSTER_TAG not in server.tags or stack_from_tags(server.tags) == pulumi.get_stack()
+    return server.has_private_nic and {"talos", topology.name} <= {*server.tags} and is_ours

@@ -1,0 +1,97 @@
+"""Scaleway Instances and their types. All functions raise ScalewayError."""
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Any
+
+from talos_stacks.clients.scaleway.client import Client, ScalewayError
+
+_POLL_INTERVAL = 2.0  # seconds
+_POLLS = 150
+_ROOT_SLOT = "0"
+
+
+@dataclass(frozen=True)
+class ServerType:
+    """An Instance type."""
+
+    architecture: str
+    """The name that Talos uses: amd64 or arm64."""
+    cpus: int
+    memory: int
+    """The memory in bytes."""
+
+
+@dataclass(frozen=True)
+class Server:
+    """An existing Instance."""
+
+    id: str
+    name: str
+    tags: tuple[str, ...]
+    volumes: frozenset[str]
+    """The IDs of the attached volumes, without the root volume."""
+    has_private_nic: bool
+
+
+async def server_types(client: Client, zone: str) -> dict[str, ServerType]:
+    """Return the Instance types of a zone by name."""
+    offers = await client.catalog(f"/instance/v1/zones/{zone}/products/servers", "servers")
+    return {
+        name: ServerType("amd64" if offer["arch"] == "x86_64" else offer["arch"], offer["ncpus"], offer["ram"])
+        for name, offer in offers.items()
+    }
+
+
+async def shortages(client: Client, zone: str) -> set[str]:
+    """Return the names of the Instance types that are out of stock in a zone."""
+    stock = await client.catalog(f"/instance/v1/zones/{zone}/products/servers/availability", "servers")
+    return {name for name, entry in stock.items() if entry["availability"] == "shortage"}
+
+
+async def list_servers(client: Client, zone: str, project: str) -> list[Server]:
+    """Return a project's Instances in a zone."""
+    return [
+        Server(
+            server["id"],
+            server["name"],
+            tuple(server["tags"]),
+            frozenset(volume["id"] for slot, volume in server["volumes"].items() if slot != _ROOT_SLOT),
+            bool(server["private_nics"]),
+        )
+        async for server in client.listed(f"/instance/v1/zones/{zone}/servers", "servers", project=project)
+    ]
+
+
+async def delete_server(client: Client, zone: str, server_id: str) -> None:
+    """Delete an Instance and its root volume on block storage. Scaleway only detaches block storage volumes."""
+    path = f"/instance/v1/zones/{zone}/servers/{server_id}"
+    body = await _poll(client, path, lambda body: body["server"]["state"] not in ("starting", "stopping"))
+    if body is None:
+        return
+    server = body["server"]
+    if server["state"] == "stopped":  # Only a running Instance can be terminated, and only a stopped one deleted.
+        await client.delete(path)
+    else:
+        await client.post(f"{path}/action", {"action": "terminate"})
+    await _poll(client, path, lambda _: False)
+    root = f"/block/v1/zones/{zone}/volumes/{server['volumes'][_ROOT_SLOT]['id']}"
+    if await _poll(client, root, lambda volume: volume["status"] == "available"):
+        await client.delete(root)
+
+
+async def _poll(client: Client, path: str, is_ready: Callable[[dict[str, Any]], bool]) -> dict[str, Any] | None:
+    """Return a resource once it is ready, or None once it is gone."""
+    for _ in range(_POLLS):
+        try:
+            body = await client.get(path)
+        except ScalewayError as error:
+            if error.status == HTTPStatus.NOT_FOUND:
+                return None
+            raise
+        if is_ready(body):
+            return body
+        await asyncio.sleep(_POLL_INTERVAL)
+    raise ScalewayError(None, f"{path} is still busy after {_POLLS * _POLL_INTERVAL:.0f} seconds")

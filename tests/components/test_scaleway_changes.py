@@ -1,0 +1,216 @@
+"""Changes to a running cluster on Scaleway, deployed to the fake provider and checked with the simulator's API."""
+
+import json
+from collections import Counter
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pulumi
+import pytest
+
+from talos_stacks.pulumi_cli.orphans import delete_orphan
+from talos_stacks.pulumi_state import resource_kind
+from tests.components.platforms.deployment import Deployment
+from tests.components.platforms.engine import Step
+from tests.components.platforms.sites import Site
+from tests.e2e.support.small import small_cluster
+from tests.pulumi_cli.test_orphans import InterruptedStack
+from tests.simulator.scaleway_api import LabApi, answer_with
+
+WORKER, ID = "small-worker", "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"
+VOLUMES = {"data": {"size": 50}, "logs": {"size": 60}}
+
+
+def cluster(platform: Any = None, **worker: Any) -> Any:
+    raw = small_cluster("scaleway")
+    raw["platform"] |= platform or {}
+    raw["nodes"][1] |= {"volumes": VOLUMES, **worker}
+    return raw
+
+
+@pytest.fixture(scope="module")
+def first(tmp_path_factory: pytest.TempPathFactory) -> Deployment:
+    deployment = Deployment(Site("scaleway", tmp_path_factory.mktemp("site")))
+    deployment.up(cluster())
+    return deployment
+
+
+@pytest.fixture
+def stack(first: Deployment, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Deployment:
+    answer_with(monkeypatch, LabApi(tmp_path))
+    return first.copy(tmp_path)
+
+
+@pytest.fixture
+def warnings(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    logged: list[str] = []
+    monkeypatch.setattr(pulumi.log, "warn", logged.append)
+    return logged
+
+
+def inventory(stack: Deployment) -> dict[str, Any]:
+    return dict(json.loads(stack.site.path.read_text())["things"])
+
+
+def drift(stack: Deployment, change: Callable[[dict[str, Any], dict[str, Any]], object]) -> None:
+    """Change the inventory and the worker's Instance outside Pulumi."""
+    things = inventory(stack)
+    change(things, things[stack.resource("Server", WORKER)["id"]])
+    stack.site.path.write_text(json.dumps({"things": things}))
+
+
+def slots(stack: Deployment) -> list[str]:
+    """Return the names of the volumes that are attached to the worker, in the order of their slots."""
+    things = inventory(stack)
+    attached = things[stack.resource("Server", WORKER)["id"]]["state"]["additionalVolumeIds"]
+    return [things[volume]["name"].removeprefix(f"{WORKER}-") for volume in attached]
+
+
+def groups(stack: Deployment) -> dict[str, str]:
+    things = inventory(stack)
+    return {item["name"]: things[item["group"]]["name"] for item in things.values() if item["kind"] == "server"}
+
+
+def with_workers(count: int, platform: Any = None) -> Any:
+    raw = cluster(platform)
+    network = raw["nodes"][1]["address"].rpartition(".")[0]
+    node = {"role": "worker", "type": "PRO2-XXS"}
+    raw["nodes"][1:1] = [{**node, "name": f"more-{n}", "address": f"{network}.{200 + n}"} for n in range(count)]
+    return raw
+
+
+def test_twenty_first_worker_gets_a_second_placement_group(stack: Deployment) -> None:
+    steps = stack.up(with_workers(20))
+    assert {step.operation for step in steps} == {"create"}
+    assert Counter(groups(stack).values()) == {"small-controlplane": 1, "small-worker": 20, "small-worker.2": 1}
+    assert groups(stack)[WORKER] == "small-worker"
+
+
+def test_new_placement_mode_applies_only_to_new_instances(stack: Deployment, warnings: list[str]) -> None:
+    changed = with_workers(1, {"placementGroups": {"worker": "enforced"}})
+    assert {step.operation for step in stack.up(changed)} == {"create"}
+    assert (groups(stack)[WORKER], groups(stack)["more-0"]) == ("small-worker", "small-worker.2")
+    assert stack.resource("PlacementGroup", "worker.2")["outputs"]["policyMode"] == "enforced"
+    assert any(f"the mode does not apply to {WORKER}," in warning for warning in warnings)
+    assert stack.preview(changed) == []
+
+
+def test_instance_keeps_its_group_when_its_role_changes(stack: Deployment) -> None:
+    steps = stack.up(cluster(role="system"))
+    assert set(steps) == {Step("create", "PlacementGroup", "system"), Step("update", "Server", WORKER)}
+
+
+def test_volumes_keep_their_slots_when_added_or_reordered(stack: Deployment) -> None:
+    many = {f"a{n}": {"size": 10 + n} for n in range(9)}
+    volumes = many | dict(reversed(VOLUMES.items()))
+    stack.up(cluster(volumes=volumes))
+    assert slots(stack) == [*VOLUMES, *many]
+    assert stack.preview(cluster(volumes=volumes)) == []
+    stack.up(cluster(volumes=volumes, ephemeral={"size": 100}))
+    assert slots(stack) == [*VOLUMES, *many, "ephemeral"]
+
+
+def attach_csi_volume(things: dict[str, Any], server: dict[str, Any]) -> None:
+    things[f"fr-par-1/{ID}"] = {"kind": "volume", "name": "pvc", "size": 1, "uses": []}
+    server["state"]["additionalVolumeIds"].append(f"fr-par-1/{ID}")
+
+
+def test_volumes_of_the_csi_driver_are_never_detached(stack: Deployment) -> None:
+    drift(stack, attach_csi_volume)
+    with pytest.raises(pulumi.RunError, match=rf"would detach fr-par-1/{ID}.*`kubectl drain {WORKER}`"):
+        stack.up(cluster(rootVolume={"size": 30}))
+    stack.refresh()
+    assert stack.up(cluster(type="PRO2-XS")) == [Step("update", "Server", WORKER)]
+    assert slots(stack) == [*VOLUMES, "pvc"]
+
+
+@pytest.mark.parametrize(
+    ("changed", "error"),
+    [
+        (cluster(volumes={"data": {"size": 50}, "journal": {"size": 60}}), "small-worker-logs would be deleted"),
+        (cluster({"project": ID}), r"platform.project: \S+ would delete every Instance and volume"),
+        (cluster({"vpc": ID}), r"platform.vpc: \S+ would take the Instances out of their private network"),
+        (
+            cluster({"privateNetwork": ID, "gateway": {"address": "203.0.113.10"}}),
+            r"platform.privateNetwork: \S+ would take the Instances out",
+        ),
+        (cluster(type="pro2-xl"), r'pro2-xl is not an Instance type in fr-par-1 \(did you mean "PRO2-'),
+        (
+            cluster(type="BASIC2-A2C-8G", image="arm") | {"images": {"default": {}, "arm": {"architecture": "arm64"}}},
+            "an Instance cannot change its architecture",
+        ),
+    ],
+    ids=["renamed volume", "project", "vpc", "network", "unknown type", "architecture"],
+)
+def test_impossible_change_is_rejected_before_any_step(stack: Deployment, changed: Any, error: str) -> None:
+    before = inventory(stack)
+    with pytest.raises(pulumi.RunError, match=error):
+        stack.up(changed)
+    assert inventory(stack) == before
+
+
+def test_managed_volume_cannot_be_adopted_under_another_name(stack: Deployment) -> None:
+    volume = stack.resource("Volume", f"{WORKER}-data")["id"].rpartition("/")[2]
+    with pytest.raises(pulumi.RunError, match=f"is already in the stack as {WORKER}-data"):
+        stack.preview(cluster(volumes=VOLUMES | {"copy": {"size": 70, "adopt": volume}}))
+
+
+def test_type_out_of_stock_blocks_a_resize_and_a_replacement(
+    stack: Deployment, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    api = LabApi(tmp_path)
+
+    async def sold_out(request: httpx.Request) -> httpx.Response:
+        stock = {name: {"availability": "shortage"} for name in ("PRO2-XXS", "PRO2-S")}
+        is_stock = request.url.path.endswith("/availability")
+        return httpx.Response(200, json={"servers": stock}) if is_stock else await api(request)
+
+    answer_with(monkeypatch, sold_out)
+    with pytest.raises(pulumi.RunError, match="PRO2-S is out of stock in fr-par-1"):
+        stack.up(cluster(type="PRO2-S"))
+    with pytest.raises(pulumi.RunError, match=f"cannot replace {WORKER}:\n.*PRO2-XXS is out of stock"):
+        stack.preview(cluster(), replace=[stack.resource("Server", WORKER)["urn"]])
+
+
+def test_instances_of_earlier_releases_stay_unchanged(stack: Deployment) -> None:
+    for resource in stack.state.values():
+        for values in (resource["inputs"], resource["outputs"]):
+            if resource_kind(resource) == "Server":
+                values["tags"] = values["tags"][:3]
+                del values["state"]
+            elif resource_kind(resource) == "Volume":
+                del values["tags"]
+    assert stack.preview(cluster()) == []
+
+
+def test_adopted_instance_keeps_its_local_root_volume(stack: Deployment) -> None:
+    for part in ("inputs", "outputs"):
+        stack.resource("Server", WORKER)[part]["rootVolume"]["volumeType"] = "l_ssd"
+    assert stack.preview(cluster(rootVolume={"size": 20, "type": "l_ssd"})) == []
+    with pytest.raises(pulumi.RunError, match=r"rootVolume.type: l_ssd is not possible"):
+        stack.preview(cluster(rootVolume={"size": 30, "type": "l_ssd"}))
+
+
+def test_stopped_instance_is_started_after_a_refresh(stack: Deployment) -> None:
+    drift(stack, lambda _, server: server.update(stopped=True))
+    stack.refresh()
+    assert stack.up(cluster()) == [Step("update", "Server", WORKER)]
+    assert stack.site.machines.calls[-1][2] == "on"
+
+
+def test_node_name_of_another_stack_is_rejected(stack: Deployment) -> None:
+    with pytest.raises(pulumi.RunError, match=rf"name: {WORKER} is also the name of Instance \S+ in this project"):
+        Deployment(stack.site, "other").preview(cluster() | {"name": "other"})
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_recovery_deletes_the_twin_of_an_interrupted_instance(
+    stack: Deployment, monkeypatch: pytest.MonkeyPatch, is_stopped: bool
+) -> None:
+    before, server = inventory(stack), stack.resource("Server", WORKER)
+    drift(stack, lambda things, entry: things.update({f"fr-par-1/{ID}": entry | {"stopped": is_stopped}}))
+    monkeypatch.setattr(InterruptedStack, "deployment", lambda _: {"resources": [*stack.state.values()]})
+    assert delete_orphan(InterruptedStack(), server) == "it existed at Scaleway and was deleted"
+    assert inventory(stack) == before
