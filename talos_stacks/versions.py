@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 _CONTRACT = re.compile(r"v(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]{0,3})")
 _VERSION = re.compile(r"v(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]{0,5})")
+_TAG = re.compile(rf"v?{_VERSION.pattern.removeprefix('v')}(?:[-+_.][\w.+-]*)?")
 
 
 @dataclass(frozen=True, order=True)
@@ -47,6 +48,17 @@ def read_version(raw: object) -> Version | None:
     """Parse ``v1.13.9``. Return None for anything else."""
     match = _VERSION.fullmatch(raw) if isinstance(raw, str) else None
     return Version(*map(int, match.groups())) if match else None
+
+
+def parse_tag(tag: str) -> Version | None:
+    """Return the release in a tag such as ``v1.35.5-slim`` or ``3.6.4-0``, or None if it names none."""
+    match = _TAG.fullmatch(tag)
+    return Version(*map(int, match.groups())) if match else None
+
+
+def image_version(image: str) -> Version | None:
+    """Return the release that an image's tag names, or None."""
+    return parse_tag(image.partition("@")[0].rpartition("/")[2].partition(":")[2])
 
 
 def read_contract(raw: object) -> Contract | None:

@@ -1,12 +1,17 @@
 """Convert cluster-wide settings to stack file keys: versions, endpoint, networks and certificate SANs."""
 
+from ipaddress import ip_address
+
 from talos_stacks.compatibility import SUPPORT
 from talos_stacks.findings import NOTHING
+from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
+from talos_stacks.migration.kubeadm.spellings import normalize_host, normalize_subnet, parse_version
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.versions import Contract, Version, read_version
+from talos_stacks.topology.addresses import is_unassignable
+from talos_stacks.versions import Contract, Version
 
 _NEWEST_CONTRACT = Contract(1, 13)
 """The newest contract that accepts the v1alpha1 fields that the generated patches use."""
@@ -36,6 +41,7 @@ def convert_cluster(existing: SourceCluster, talos: Version, out: ConversionBuil
     }
     _convert_version(existing, talos, out)
     convert_endpoint(existing, out)
+    _convert_bind_port(existing, out)
     _convert_networks(existing, out)
     _convert_cert_sans(existing, out)
     if config.image_repository != _REGISTRY:
@@ -48,6 +54,8 @@ def convert_cluster(existing: SourceCluster, talos: Version, out: ConversionBuil
     for field, why in _DROPPED_FIELDS.items():
         if config.has(*field):
             out.change(config.location(*field), NOTHING, f"dropped because {why}")
+    for location in config.ignored_fields:
+        out.change(location, NOTHING, "dropped because it is not a known kubeadm field")
 
 
 def api_servers_by_tag(existing: SourceCluster) -> dict[str, StaticPod]:
@@ -65,7 +73,8 @@ def _convert_version(existing: SourceCluster, talos: Version, out: ConversionBui
         hint = "finish the upgrade with `kubeadm upgrade` first"
         out.reject(next(iter(running.values())).location("image"), ", ".join(sorted(running)), message, hint)
         return
-    version = next(filter(None, map(read_version, [*running, text])), None)
+    text = next(filter(parse_version, running), text)
+    version = parse_version(text)
     if version is None:
         hint = "also pass the API server's manifest, whose image tag has the version"
         out.reject(location, text or NOTHING, "is not a version", hint)
@@ -76,7 +85,10 @@ def _convert_version(existing: SourceCluster, talos: Version, out: ConversionBui
         message = f"is not supported by Talos {talos}, which runs {supported}"
         out.reject(location, version, message, "upgrade with kubeadm first, or choose another version with --talos")
     out.stack["versions"]["kubernetes"] = str(version)
-    out.carry(location, version, "versions.kubernetes in the stack file")
+    if text.endswith(str(version).removeprefix("v")):
+        out.carry(location, version, "versions.kubernetes in the stack file")
+    else:
+        out.change(location, text, f"Talos nodes run the upstream release {version}")
 
 
 def convert_endpoint(existing: SourceCluster, out: ConversionBuilder) -> None:
@@ -89,8 +101,9 @@ def convert_endpoint(existing: SourceCluster, out: ConversionBuilder) -> None:
         out.reject(location, NOTHING, message, hint)
         return
     host, colon, port = text.rpartition(":")
-    if not colon or not port.isdecimal() or (text.count(":") > 1 and not host.endswith("]")):
-        host, port = text, _api_server_port(existing)
+    if not colon or (port and not port.isdecimal()) or (text.count(":") > 1 and not host.endswith("]")):
+        host, port = text, ""
+    host, port = normalize_host(host), str(int(port)) if port else _api_server_port(existing)
     host = f"[{host}]" if ":" in host and not host.startswith("[") else host
     out.stack["endpoint"] = f"https://{host}:{port}"
     out.carry(location, text, "endpoint in the stack file")
@@ -99,7 +112,21 @@ def convert_endpoint(existing: SourceCluster, out: ConversionBuilder) -> None:
 def _api_server_port(existing: SourceCluster) -> str:
     """Return the port that the API servers listen on."""
     addresses = (pod.address.rpartition(":")[2] for pod in existing.pods)
-    return next(filter(None, addresses), _PORT)
+    return next(filter(None, addresses), str(_bind_port(existing) or _PORT))
+
+
+def _bind_port(existing: SourceCluster) -> object:
+    init = existing.first("InitConfiguration")
+    return get(init.value, "localAPIEndpoint", "bindPort") if init else None
+
+
+def _convert_bind_port(existing: SourceCluster, out: ConversionBuilder) -> None:
+    """Keep the port from `kubeadm init`. A manifest or a flag takes precedence, and is converted with the flags."""
+    init, port = existing.first("InitConfiguration"), _bind_port(existing)
+    has_flag = any(flag.name == "secure-port" for flag in existing.configuration.components["apiServer"].arguments)
+    if init and port and str(port) != _PORT and not has_flag and not api_servers_by_tag(existing):
+        out.patch(CONTROL_PLANES, ("cluster", "controlPlane", "localAPIServerPort"), port)
+        out.carry(init.location("localAPIEndpoint", "bindPort"), port, "cluster.controlPlane.localAPIServerPort")
 
 
 def _convert_networks(existing: SourceCluster, out: ConversionBuilder) -> None:
@@ -111,7 +138,7 @@ def _convert_networks(existing: SourceCluster, out: ConversionBuilder) -> None:
     ):
         location = config.location("networking", field)
         if text:
-            network[key] = [subnet.strip() for subnet in text.split(",")]
+            network[key] = [normalize_subnet(subnet) for subnet in text.split(",")]
             out.carry(location, text, f"network.{key} in the stack file")
         else:
             message = "is missing, but Talos needs it to allocate a pod CIDR to each Node"
@@ -125,7 +152,10 @@ def _convert_cert_sans(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Keep kubeadm's SANs and add KubePrism's. Wildcards go into a patch, because the stack file rejects them."""
     config = existing.configuration
     location = config.location("apiServer", "certSANs")
-    names = dict.fromkeys([*_LOCAL, *config.cert_sans])
+    unusable = [name for name in config.cert_sans if name not in _LOCAL and _is_unusable_address(name)]
+    if unusable:
+        out.change(location, ", ".join(unusable), "dropped because no node can have such an address")
+    names = dict.fromkeys(name for name in (*_LOCAL, *config.cert_sans) if name not in unusable)
     wildcards = [name for name in names if name.startswith("*.")]
     out.stack.setdefault("apiServer", {})["certSANs"] = [name for name in names if name not in wildcards]
     if wildcards:
@@ -135,3 +165,10 @@ def _convert_cert_sans(existing: SourceCluster, out: ConversionBuilder) -> None:
     out.change(
         location, ", ".join(_LOCAL), "added because each node reaches the API at its local port 7445 (KubePrism)"
     )
+
+
+def _is_unusable_address(name: str) -> bool:
+    try:
+        return is_unassignable(ip_address(name))
+    except ValueError:
+        return False

@@ -1,5 +1,6 @@
 """Parse kubeadm's ClusterConfiguration (v1beta3 or v1beta4), and keep the location of each value."""
 
+import posixpath
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
@@ -7,6 +8,7 @@ from typing import Any, TypeVar
 from talos_stacks.findings import Finding, FindingsError, Location, did_you_mean, join_names, show
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.objects import Object
+from talos_stacks.migration.kubeadm.spellings import normalize_host
 
 T = TypeVar("T", str, bool, dict[str, Any], list[Any])
 SECTIONS = {
@@ -93,17 +95,19 @@ class ClusterConfiguration:
         self.kubernetes_version = self.text("kubernetesVersion")
         self.cluster_name = self.text("clusterName") or "kubernetes"
         self.endpoint = self.text("controlPlaneEndpoint")
-        self.certificates = self.text("certificatesDir") or "/etc/kubernetes/pki"
+        self.certificates = posixpath.normpath(self.text("certificatesDir") or "/etc/kubernetes/pki")
         self.image_repository = self.text("imageRepository") or "registry.k8s.io"
         self.pod_subnet = self.text("networking", "podSubnet")
         self.service_subnet = self.text("networking", "serviceSubnet") or "10.96.0.0/12"
         self.dns_domain = self.text("networking", "dnsDomain") or "cluster.local"
-        self.cert_sans = tuple(map(str, self._get(list, "apiServer", "certSANs")))
+        self.cert_sans = tuple(normalize_host(str(name)) for name in self._get(list, "apiServer", "certSANs"))
         self.has_proxy = not self._get(bool, "proxy", "disabled")
         self.has_dns = not self._get(bool, "dns", "disabled")
         self.external_etcd = self._get(dict, "etcd", "external")
         self.external_endpoints = tuple(map(str, self._get(list, "etcd", "external", "endpoints")))
         self.components = {name: self._component(name) for name in SECTIONS}
+        self.ignored_fields: list[Location] = []
+        """Fields that kubeadm does not have and ignores with a warning. One that looks misspelled is an error."""
         self._findings += self._unknown_fields()
         if self._findings:
             raise FindingsError(self._findings)
@@ -155,12 +159,11 @@ class ClusterConfiguration:
         raw = self.value(*path)
         if isinstance(raw, Mapping):
             for name, value in raw.items():
-                yield Argument(name, _flag_value(value), self.location(*path, name))
+                yield Argument(flag_name(name), flag_value(value), self.location(*path, name))
             return
         for _, entry in self._entries(path):
-            yield Argument(
-                str(entry.get("name")), _flag_value(entry.get("value")), self.location(*path, str(entry.get("name")))
-            )
+            name = str(entry.get("name"))
+            yield Argument(flag_name(name), flag_value(entry.get("value")), self.location(*path, name))
 
     def _volumes(self, path: tuple[str, ...]) -> Iterator[Volume]:
         for location, entry in self._entries(path):
@@ -180,10 +183,20 @@ class ClusterConfiguration:
                 self._reject(path, f"{show(raw)} is not a map")
                 continue
             for key in raw or ():
-                if key not in known:
-                    message = f"{show(key)} is not a kubeadm field{did_you_mean(str(key), known)}"
-                    yield Finding(self.location(*path, str(key)), message, "correct or remove it")
+                if key in known:
+                    continue
+                location = self.location(*path, str(key))
+                if suggestion := did_you_mean(str(key), known):
+                    yield Finding(location, f"{show(key)} is not a kubeadm field{suggestion}", "correct or remove it")
+                else:
+                    self.ignored_fields.append(location)
 
 
-def _flag_value(value: object) -> str:
+def flag_name(name: str) -> str:
+    """Return the usual spelling of a flag. Kubernetes components read underscores as hyphens."""
+    return name.replace("_", "-")
+
+
+def flag_value(value: object) -> str:
+    """Return a value from extraArgs as text."""
     return str(value).lower() if isinstance(value, bool) else "" if value is None else str(value)

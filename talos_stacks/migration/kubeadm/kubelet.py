@@ -7,11 +7,12 @@ from typing import Any
 
 from talos_stacks.findings import NOTHING
 from talos_stacks.migration.kubeadm.components import MISSING_HOST_PATH
-from talos_stacks.migration.kubeadm.configuration import Argument, ClusterConfiguration
+from talos_stacks.migration.kubeadm.configuration import Argument, ClusterConfiguration, flag_name, flag_value
 from talos_stacks.migration.kubeadm.control_plane import convert_cloud_provider
 from talos_stacks.migration.kubeadm.conversion_report import NODES, ConversionBuilder
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
+from talos_stacks.migration.kubeadm.spellings import normalize_subnet
 
 _KUBEADM_DEFAULTS: Mapping[str, Any] = {
     "healthzBindAddress": "127.0.0.1",
@@ -81,18 +82,19 @@ def _convert_extra_args(existing: SourceCluster, out: ConversionBuilder) -> None
         pairs = (
             extra_args.items()
             if isinstance(extra_args, Mapping)
-            else [(item["name"], item["value"]) for item in extra_args]
+            else [(item["name"], item.get("value")) for item in extra_args]
         )
-        for name, value in pairs:
-            location = document.location("nodeRegistration", "kubeletExtraArgs", name)
+        for key, raw in pairs:
+            name, value = flag_name(key), flag_value(raw)
+            location = document.location("nodeRegistration", "kubeletExtraArgs", key)
             if name == "cloud-provider":
-                convert_cloud_provider(Argument(name, str(value), location), out)
+                convert_cloud_provider(Argument(name, value, location), out)
             elif name in _PER_NODE_FLAGS:
                 out.change(location, value, "is derived by Talos or taken from the Node")
-            elif str(value).startswith("/"):
+            elif value.startswith("/"):
                 out.reject(location, value, MISSING_HOST_PATH, "waive this to drop it", f"kubelet.{name}")
             else:
-                out.patch(NODES, ("machine", "kubelet", "extraArgs", name), str(value))
+                out.patch(NODES, ("machine", "kubelet", "extraArgs", name), value)
                 out.carry(location, value, f"machine.kubelet.extraArgs.{name}")
 
 
@@ -119,7 +121,7 @@ def _strings(value: object) -> list[str]:
 def _convert_cluster_dns(document: Object, config: ClusterConfiguration, out: ConversionBuilder) -> None:
     """Keep a custom DNS address. kubeadm and Talos both default to the tenth address of the service subnet."""
     servers = list(map(str, document.value["clusterDNS"]))
-    subnets = [ip_network(item.strip(), strict=False) for item in config.service_subnet.split(",")]
+    subnets = [ip_network(normalize_subnet(item)) for item in config.service_subnet.split(",")]
     if set(servers) <= {str(subnet[10]) for subnet in subnets}:
         out.carry(document.location("clusterDNS"), ", ".join(servers), "is also Talos's default")
         return

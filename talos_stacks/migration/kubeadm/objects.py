@@ -7,7 +7,8 @@ from typing import Any
 
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.yaml.load import load
+from talos_stacks.machinery.yaml.load import compose, value_of
+from talos_stacks.migration.kubeadm.spellings import normalize_booleans
 
 COREFILE = "Corefile"
 CERTIFICATE = "PEM certificate"
@@ -41,13 +42,19 @@ def read_texts(texts: Mapping[str, str]) -> tuple[Object, ...]:
             objects.append(Object(file, {"kind": CERTIFICATE, "text": text}))
             continue
         try:
-            objects += (item for value in load(text) for item in read_value(file, value))
+            objects += (item for value in _load(text) for item in read_value(file, value))
         except ConfigError as error:
             line = next((problem.line for problem in error.problems), None)
             errors.append(Finding(Location(file, line), "is not valid YAML", "pass an unmodified copy of the file"))
     if errors:
         raise FindingsError(errors)
     return tuple(objects)
+
+
+def _load(text: str) -> Iterator[Any]:
+    for document in compose(text):
+        normalize_booleans(document)
+        yield value_of(document)
 
 
 def read_value(file: str, value: object) -> Iterator[Object]:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.findings import Location
-from talos_stacks.migration.kubeadm.configuration import SECTIONS, Variable, Volume
+from talos_stacks.migration.kubeadm.configuration import SECTIONS, Variable, Volume, flag_name
 from talos_stacks.migration.kubeadm.objects import Object
 
 _SECTIONS = {program: section for section, program in SECTIONS.items()}
@@ -83,7 +83,7 @@ def parse_arguments(words: Sequence[str]) -> dict[str, tuple[str, ...]]:
         name, equals, value = rest.pop(0).partition("=")
         if not equals:
             value = rest.pop(0) if rest and not rest[0].startswith("--") else "true"
-        name = name.lstrip("-")
+        name = flag_name(name.lstrip("-"))
         flags[name] = (*flags.get(name, ()), value)
     return flags
 

@@ -15,7 +15,7 @@ from talos_stacks.migration.kubeadm.preflight import etcd
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Severity, blocker
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
-from talos_stacks.versions import read_version
+from talos_stacks.migration.kubeadm.spellings import normalize_subnet, parse_version
 
 
 class _WithoutFiles(SourceCluster):
@@ -53,7 +53,7 @@ def check_version(cluster: PreflightCluster) -> Iterator[Problem]:
     desired = topology.versions.kubernetes
     by_tag = {tag: pod.location("image") for tag, pod in api_servers_by_tag(cluster).items()}
     for text, location in (by_tag or {config.kubernetes_version: config.location("kubernetesVersion")}).items():
-        if (actual := read_version(text)) and actual.contract != desired.contract:
+        if (actual := parse_version(text)) and actual.contract != desired.contract:
             message = f"the cluster runs {actual}, but the Talos nodes would get {desired}"
             hint = "set versions.kubernetes to the running version, and upgrade after the migration"
             yield blocker(location, message, hint, str(actual))
@@ -89,5 +89,5 @@ def required_arguments(cluster: PreflightCluster) -> Iterator[tuple[str, str]]:
 
 def _canonical(text: str) -> str:
     with suppress(ValueError):
-        return str(ip_network(text.strip(), strict=False))
+        return str(ip_network(normalize_subnet(text)))
     return text.lower()
