@@ -113,6 +113,10 @@ tested-kubernetes: setup
 structure: setup library ## regenerate talos_stacks/machinery/structure/releases from the types of Talos's Go library
 	@$(BIN)/python -m tests.oracle.structure
 
+.PHONY: arguments
+arguments: setup ## regenerate the tables of flags and feature gates from the source of Kubernetes, etcd and Flannel
+	@$(BIN)/python -m tools.component_arguments
+
 .PHONY: library
 library: setup ## build three releases of Talos's Go library once, for the comparison with machinery/
 	@$(BIN)/python -m tests.oracle

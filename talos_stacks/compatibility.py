@@ -35,6 +35,20 @@ ETCD: dict[Contract, Contract] = {
     _v1(13): Contract(3, 6),
     _v1(14): Contract(3, 7),
 }
+# Source: etcd's upgrade guides, and the etcd of each Talos patch release.
+ETCD_UPGRADE_FROM: dict[Contract, tuple[Version, Version]] = {
+    Contract(3, 5): (Version(3, 5, 26), Version(1, 10, 9)),
+    Contract(3, 6): (Version(3, 6, 11), Version(1, 13, 1)),
+}
+"""The oldest etcd release to upgrade to the next minor version from, and the Talos release that is safe to leave."""
+# Source: the Flannel that each release of Talos pins (pkg/machinery/constants).
+FLANNEL: dict[Contract, Contract] = {
+    _v1(10): Contract(0, 26),
+    _v1(11): Contract(0, 27),
+    _v1(12): Contract(0, 27),
+    _v1(13): Contract(0, 28),
+    _v1(14): Contract(0, 28),
+}
 # Source: kubeadm's default etcd for each Kubernetes version (its constants package).
 KUBEADM_ETCD: dict[Contract, Contract] = {
     **dict.fromkeys(map(_v1, range(28, 34)), Contract(3, 5)),

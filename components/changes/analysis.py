@@ -5,17 +5,21 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.checks.waivers import is_waived
 
 from . import (
     cluster_settings,
     create_only,
     disk_encryption,
+    etcd_upgrade,
     kubernetes_upgrade,
     migration,
     node_changes,
     rotation,
     secrets_encryption,
     talos_upgrade,
+    token_issuer,
+    waivers,
 )
 from .change import StackChange
 
@@ -54,16 +58,22 @@ RULES = (
     ChangeRule(Severity.ERROR, node_changes.check_reused_addresses),
     ChangeRule(Severity.ERROR, cluster_settings.check_contract),
     ChangeRule(Severity.ERROR, cluster_settings.check_subnets),
+    ChangeRule(Severity.ERROR, token_issuer.check_tokens_stay_valid),
     ChangeRule(Severity.ERROR, secrets_encryption.check_secrets_stay_readable),
     ChangeRule(Severity.ERROR, disk_encryption.check_disk_keys),
     ChangeRule(Severity.ERROR, kubernetes_upgrade.check_upgrade_path),
     ChangeRule(Severity.ERROR, kubernetes_upgrade.check_removed_arguments),
     ChangeRule(Severity.ERROR, talos_upgrade.check_upgrade_path),
     ChangeRule(Severity.ERROR, talos_upgrade.check_kubernetes_support),
+    ChangeRule(Severity.ERROR, etcd_upgrade.check_version_steps),
+    ChangeRule(Severity.ERROR, etcd_upgrade.check_applied_arguments),
     ChangeRule(Severity.WARNING, cluster_settings.check_name),
     ChangeRule(Severity.WARNING, node_changes.check_renamed_workers),
     ChangeRule(Severity.WARNING, talos_upgrade.check_unknown_versions),
     ChangeRule(Severity.WARNING, cluster_settings.check_endpoint),
+    ChangeRule(Severity.WARNING, token_issuer.check_new_issuer),
+    ChangeRule(Severity.WARNING, etcd_upgrade.check_patch_release),
+    ChangeRule(Severity.WARNING, waivers.check_leftover_waivers),
     ChangeRule(Severity.WARNING, secrets_encryption.check_leftover_acceptance),
     ChangeRule(Severity.WARNING, secrets_encryption.check_removed_providers),
     ChangeRule(Severity.WARNING, create_only.check_architecture),
@@ -83,8 +93,9 @@ RULES = (
 
 
 def analyze(change: StackChange, severity: Severity) -> list[str]:
-    """Run the rules of one severity, and return one line per finding."""
+    """Run the rules of one severity, and return one line per finding that is not waived."""
     rules = (
         rule for rule in RULES if rule.severity is severity and (change.state.is_bootstrapped or rule.before_bootstrap)
     )
-    return [str(finding) for rule in rules for finding in rule.check(change)]
+    findings = (finding for rule in rules for finding in rule.check(change))
+    return [str(finding) for finding in findings if isinstance(finding, str) or not is_waived(change.topology, finding)]

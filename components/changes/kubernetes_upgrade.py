@@ -3,11 +3,11 @@
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
-from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE, arguments, tag
+from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE, Argument, arguments, tag
 from talos_stacks.findings import Finding, join_names, plural
 from talos_stacks.kubernetes_removals import removed_in
 from talos_stacks.topology import Node
-from talos_stacks.versions import Version, read_version
+from talos_stacks.versions import Contract, Version, image_version, read_version
 
 from ..state.deployed import kubernetes_images
 from .change import StackChange
@@ -38,7 +38,7 @@ def check_upgrade_path(change: StackChange) -> Iterator[Finding]:
 
 
 def check_removed_arguments(change: StackChange) -> Iterator[Finding]:
-    """Reject flags and feature gates that the new version has removed.
+    """Reject flags and feature gates that the new version has removed, and gates that it locks.
 
     The applied configs count, not the new ones, because Kubernetes is upgraded before the new configs are applied.
     """
@@ -48,15 +48,15 @@ def check_removed_arguments(change: StackChange) -> Iterator[Finding]:
         if all(version.contract == desired.contract for version in _running_versions(change, node).values()):
             continue
         for argument in arguments(old.text):
-            if removal := removed_in(argument.component, argument.kind, argument.name, desired.contract):
+            obstacle = _obstacle(argument, desired.contract)
+            if obstacle and not _is_pinned_below(change, node, argument.component):
                 description = f"the {argument.kind} {argument.name} of {argument.component}"
-                affected[description, argument.path, str(removal)].append(node)
-    for (description, path, version), nodes in affected.items():
+                affected[description, argument.path, obstacle].append(node)
+    for (description, path, obstacle), nodes in affected.items():
         yield Finding.at(
             _PATH,
             str(desired),
-            f"does not start with {description}, which was removed in {version} but is set on {node_list(nodes)}"
-            f" ({path})",
+            f"does not start with {description}, which {obstacle} on {node_list(nodes)} ({path})",
             "remove it, and run `up` with the current Kubernetes version first",
         )
 
@@ -73,6 +73,20 @@ def describe_upgrade(change: StackChange) -> Iterator[str]:
         order = "one component and one control plane at a time"
         steps = f"{components} on {node_list(control_planes)}, {order}; then {steps}"
     yield f"Kubernetes {join_names(sorted(by_version))} to {change.topology.versions.kubernetes}: {steps}"
+
+
+def _obstacle(argument: Argument, minor: Contract) -> str:
+    """Return why a version does not start with an argument, or "" if it does."""
+    if removal := removed_in(argument.component, argument.kind, argument.name, minor):
+        return f"was removed in {removal} but is set"
+    lock = argument.setting.conflicting_lock(minor) if argument.setting else ""
+    return f"is locked to {lock} but has the other value" if lock else ""
+
+
+def _is_pinned_below(change: StackChange, node: Node, component: str) -> bool:
+    """Return whether a patch keeps the component on an earlier minor version."""
+    version = image_version(kubernetes_images(change.render_text(node)).get(component, ""))
+    return version is not None and version.contract < change.topology.versions.kubernetes.contract
 
 
 def _running_versions(change: StackChange, node: Node) -> dict[str, Version]:

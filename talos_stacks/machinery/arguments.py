@@ -37,6 +37,13 @@ _ADDED_IN_1_14 = {
 }
 
 
+def required_etcd_arguments(release: Release) -> tuple[str, ...]:
+    """Return the arguments that a Talos release always passes to etcd, and that only some etcd versions have."""
+    if release < _TALOS_1_14:
+        return "experimental-initial-corrupt-check", "experimental-watch-progress-notify-interval"
+    return "feature-gates", "watch-progress-notify-interval"
+
+
 def managed_arguments(component: str, release: Release) -> frozenset[str]:
     """Return the arguments that a Talos release manages for a component."""
     return MANAGED_ARGUMENTS[component] - (_ADDED_IN_1_14.get(component, set()) if release < _TALOS_1_14 else set())

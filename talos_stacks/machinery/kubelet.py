@@ -27,8 +27,8 @@ _NAMES_BY_TYPE = {
         showHiddenMetricsForVersion staticPodPath staticPodURL systemCgroups systemReservedCgroup tlsCertFile
         tlsMinVersion tlsPrivateKeyFile topologyManagerPolicy topologyManagerScope volumePluginDir""",
     "a map of strings": """
-        cpuManagerPolicyOptions evictionHard evictionMinimumReclaim evictionSoft evictionSoftGracePeriod kubeReserved
-        qosReserved systemReserved topologyManagerPolicyOptions""",
+        cpuManagerPolicyOptions defaultPodSysctls evictionHard evictionMinimumReclaim evictionSoft
+        evictionSoftGracePeriod kubeReserved qosReserved systemReserved topologyManagerPolicyOptions""",
     "a list or a map": """
         allowedUnsafeSysctls authentication authorization clusterDNS crashLoopBackOff enforceNodeAllocatable
         featureGates logging memorySwap preloadedImagesVerificationAllowlist registerWithTaints reservedMemory
@@ -36,7 +36,7 @@ _NAMES_BY_TYPE = {
         userNamespaces""",
 }
 KUBELET_SETTINGS = {name: expected for expected, names in _NAMES_BY_TYPE.items() for name in names.split()}
-"""The expected type of each setting in Kubernetes 1.31 to 1.36."""
+"""The expected type of each setting in Kubernetes 1.31 to 1.37."""
 
 
 def has_expected_type(value: Any, expected: str) -> bool:

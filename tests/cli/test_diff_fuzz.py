@@ -14,7 +14,7 @@ PLACES = [
     'machine: {{sysctls: {{a: "{}"}}}}\n',
     'machine: {{nodeAnnotations: {{a: "{}", b: plain}}}}\n',
     'machine: {{env: {{A: "{}", B: plain}}}}\n',
-    'machine: {{kubelet: {{extraArgs: {{a: "{}", v: "3"}}}}}}\n',
+    'machine: {{kubelet: {{extraArgs: {{provider-id: "{}", v: "3"}}}}}}\n',
     'machine: {{kubelet: {{extraConfig: {{allowedUnsafeSysctls: ["x", "{}"]}}}}}}\n',
     'machine: {{files: [{{path: /var/x, op: create, permissions: 0o600, content: "{}"}}]}}\n',
     'machine: {{certSANs: ["{}.example"], time: {{servers: ["{}.example"]}}}}\n',
@@ -28,7 +28,7 @@ PLACES = [
     "cluster: {{inlineManifests: [{{name: a, contents: "
     '"{{apiVersion: v1, kind: Namespace, metadata: {{name: {}}}}}"}}]}}\n',
     'cluster: {{extraManifests: ["https://a.example/{}", "https://b.example"]}}\n',
-    'cluster: {{apiServer: {{env: {{X: "{}"}}, extraArgs: {{b: "{}"}}}}}}\n',
+    'cluster: {{apiServer: {{env: {{X: "{}"}}, extraArgs: {{etcd-prefix: "{}"}}}}}}\n',
     'apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: a\nenvironment: ["A={}"]\n',
     'apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: a\nconfigFiles: [{{content: "{}", mountPath: /x}}]\n',
     'apiVersion: v1alpha1\nkind: EnvironmentConfig\nvariables: {{A: "{}"}}\n',

@@ -52,7 +52,7 @@ SECRETS = [
     "machine: {nodeAnnotations: {j: {{ {'a': secret(\"quoted\")} | flow | flow }}}}\n",
     'machine: {registries: {config: {r.example: {auth: {username: a, password: {{ secret("pw") | flow }}}}}}}\n',
     'machine: {kubelet: {extraArgs: {v: "token={{ secret("pw") }}"}}}\n',
-    'machine: {kubelet: {extraArgs: {some-arg: {{ [secret("pw"), "x"] | join(",") | flow }}}}}\n',
+    'machine: {kubelet: {extraArgs: {provider-id: {{ [secret("pw"), "x"] | join(",") | flow }}}}}\n',
     'machine: {files: [{path: /var/x, op: create, permissions: 0o600, content: {{ secret("pw") | flow }}}]}\n',
     'machine: {certSANs: ["{{ secret("pw") }}.example"], time: {servers: ["{{ secret("pw") }}.example"]}}\n',
     'cluster: {extraManifests: ["https://m.example/?t={{ secret("pw") }}"]}\n',

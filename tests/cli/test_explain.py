@@ -104,7 +104,7 @@ def test_plaintext_passwords_in_patches_are_hidden(run: Run, checkout: Path) -> 
     (checkout / "patches/worker/70-own.yaml").write_text(
         "machine:\n"
         "  registries: {config: {r.example: {auth: {username: jane, password: hunter2}}}}\n"
-        "  kubelet: {extraArgs: {x: 'token=hunter2'}}\n"
+        "  kubelet: {extraArgs: {provider-id: 'token=hunter2'}}\n"
         "  sysctls: {vm.a: '1'}\n"
     )
     (checkout / "patches/worker/71-own.yaml").write_text(

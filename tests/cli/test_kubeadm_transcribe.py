@@ -64,7 +64,7 @@ def transcribe(run: Run, checkout: Path, texts: Mapping[str, str], *options: str
             "encrypted.yaml": configuration(apiServer__extraArgs=arguments(encryption_provider_config="/etc/e.yaml")),
             "encryption.yaml": ENCRYPTION,
         },
-        {"twice.yaml": configuration(apiServer__extraArgs=arguments(feature_gates=["A=true", "B=true"]))},
+        {"twice.yaml": configuration(apiServer__extraArgs=arguments(feature_gates=["WatchList=true", "AllBeta=true"]))},
         {"mirrored.yaml": configuration(imageRepository="registry.example.net/k8s", clusterName="blue")},
     ],
     ids=lambda texts: next(iter(texts)),

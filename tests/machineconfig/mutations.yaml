@@ -1255,13 +1255,13 @@
 - rule: unwritten-file
   warns: true
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): the scheduler will not start until /var/a/tracing.yaml exists, and no
+    patches/controlplane/70-x.yaml:3 (cp1): the scheduler will not start until /var/a/ca.crt exists, and no
     patch writes it; add it to machine.files [unwritten-file]
   files:
     controlplane/70-x.yaml: |
       cluster:
         scheduler:
-          extraArgs: {tracing-config-file: /a/tracing.yaml}
+          extraArgs: {client-ca-file: /a/ca.crt}
           extraVolumes: [{hostPath: /var/a, mountPath: /a}]
 - rule: unreached
   warns: true

@@ -103,7 +103,7 @@ def test_hint_for_a_generated_list_entry_deletes_the_list(tmp_path: Path) -> Non
         ("", "machine:\n  network:\n    # nameservers:\n  kubelet:\n    extraArgs:"),
         ("", "machine: {registries: {mirrors: {docker.io: {}}}}"),
         ("machine: {env: {A: b}}", "machine: {env: {A: {$patch: delete}}}"),
-        ("cluster: {apiServer: {extraArgs: {a: b}}}", "cluster: {apiServer: {extraArgs: {a: ''}}}"),
+        ("cluster: {apiServer: {extraArgs: {vmodule: a=1}}}", "cluster: {apiServer: {extraArgs: {vmodule: ''}}}"),
         (
             "machine: {kubelet: {extraConfig: {failSwapOn: true}}}",
             "machine: {kubelet: {extraConfig: {failSwapOn: false}}}",

@@ -11,6 +11,7 @@ from ruamel.yaml import YAML
 from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
+from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS as SECRETS
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.machineconfig.stacks import (
@@ -31,7 +32,9 @@ from tests.topology.stacks import clusters
 TESTED_ELSEWHERE = {
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),
     *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses"),
+    *("unknown-argument", "unverified-argument", "etcd-image", "runtime-value", "resource-quantity"),
     *SETTINGS,
+    *CHANGE_CHECKS,
 }
 """Checks without an entry in mutations.yaml, because they need a special setup. They have their own tests."""
 DNS_ENDPOINT = {"endpoint": "https://k8s.example.net:6443"}

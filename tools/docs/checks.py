@@ -6,6 +6,7 @@ from typing import Any
 from components.changes import analysis
 from talos_stacks.machineconfig.checks import CHECKS, PATCH_CHECKS, WARNING_CHECKS, docstring_summary
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
+from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS
 from talos_stacks.migration.kubeadm import preflight
 from talos_stacks.topology import rules
 from talos_stacks.topology.platforms import PLATFORMS
@@ -21,7 +22,7 @@ All findings are reported at once, before anything changes. Errors stop an updat
 | [Patches](#patches), [machine configs](#machine-configs) and [applied keys](#applied-keys) | \
 `talos-stacks check` and every preview | [Waive](../how-to/patches.md#waive-a-finding) its ID under `waivers` |
 | [The stack file](#stack-file) | `talos-stacks check` and every preview | Cannot be waived |
-| [Changes to a deployed cluster](#changes) | Every preview | Cannot be waived |
+| [Changes to a deployed cluster](#changes) | Every preview | Waive its ID under `waivers`, if it has one |
 | [A kubeadm cluster](#kubeadm-preflight) | `talos-stacks kubeadm preflight`, and before the first node is migrated | \
 Waive its ID under `kubeadm.waivers`, or with `--waive` |"""
 
@@ -34,6 +35,8 @@ def blocks() -> Iterator[str]:
     yield "## Changes"
     yield "These rules compare the stack file with the Pulumi state. See also [Effects of changes](changes.md)."
     yield _summaries(rule.check for rule in analysis.RULES if rule.severity is not analysis.Severity.NOTE)
+    yield "The findings of some rules have an ID. Waive it for one update, and then remove the waiver."
+    yield _check_table(CHANGE_CHECKS)
     yield "## kubeadm preflight"
     yield "These conditions must hold before you [migrate from kubeadm](../how-to/migrate-from-kubeadm.md)."
     rows = ((f"`{name}`", sentence(check.description)) for name, check in preflight.CHECKS.items())
@@ -47,7 +50,7 @@ def _machine_config_checks() -> Iterator[str]:
     yield _check_table(patch_ids)
     yield "## Machine configs"
     yield "These checks read the final machine configs, after the patches are merged."
-    yield _check_table(name for name in CHECKS if name not in (*patch_ids, *SETTINGS))
+    yield _check_table(name for name in CHECKS if name not in (*patch_ids, *SETTINGS, *CHANGE_CHECKS))
     yield "## Applied keys"
     yield "These checks fail if a patch, or a disabled built-in patch, keeps a stack file key from taking effect."
     yield _check_table(SETTINGS)

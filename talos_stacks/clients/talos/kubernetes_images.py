@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-_ADMISSION = "enable-admission-plugins"
+from talos_stacks.component_arguments import Setting, settings_of
 
 
 @dataclass(frozen=True)
@@ -69,6 +69,7 @@ class Argument:
     kind: str
     name: str
     path: str
+    setting: Setting | None = None
 
 
 def arguments(configuration: str) -> Iterator[Argument]:
@@ -90,20 +91,12 @@ def _arguments(document: Mapping[str, Any], component: Component) -> Iterator[Ar
         return
     for key in () if document.get("kind") else component.path:
         section = section.get(key) if isinstance(section, dict) else None
-    if not isinstance(section, dict):
+    if not isinstance(section, dict) or section.get("disabled") or section.get("enabled") is False:
         return
-    for flag, value in (section.get("extraArgs") or {}).items():
-        path = f"{prefix}extraArgs.{flag}"
-        yield Argument(component.name, "flag", flag, path)
-        values = ",".join(map(str, value)) if isinstance(value, list) else str(value)
-        for name in filter(None, values.split(",")):
-            if flag == "feature-gates":
-                yield Argument(component.name, "feature gate", name.partition("=")[0].strip(), path)
-            elif flag == _ADMISSION:
-                yield Argument(component.name, "admission plugin", name.strip(), path)
     key = "config" if document.get("kind") else "extraConfig"
-    for gate in (section.get(key) or {}).get("featureGates") or ():
-        yield Argument(component.name, "feature gate", gate, f"{prefix}{key}.featureGates.{gate}")
+    for setting in settings_of(component.name, section.get("extraArgs") or {}, section.get(key)):
+        path = f"extraArgs.{setting.flag}" if setting.flag else f"{key}.featureGates.{setting.name}"
+        yield Argument(component.name, setting.kind, setting.name, prefix + path, setting)
 
 
 def documents_in(configuration: str) -> list[yaml.MappingNode]:

@@ -128,3 +128,8 @@ def _check_config(member: NodeImages, text: str) -> Iterator[str]:
                 f"{machine}: {argument.path}: Kubernetes {removed} removed the {argument.kind} {argument.name}, so"
                 f" {argument.component} would not start; remove it and run `up` with the current version first"
             )
+        elif lock := target and argument.setting and argument.setting.conflicting_lock(target.contract):
+            yield (
+                f"{machine}: {argument.path}: Kubernetes {target} locks the {argument.kind} {argument.name} to {lock},"
+                f" so {argument.component} would not start; remove it and run `up` with the current version first"
+            )

@@ -13,6 +13,7 @@ from typing import Generic, TypeVar
 from talos_stacks.findings import Finding, merge_by_node
 from talos_stacks.machineconfig.checks import (
     addresses,
+    arguments,
     collisions,
     components,
     contract_format,
@@ -35,6 +36,7 @@ from talos_stacks.machineconfig.checks import (
     policies,
     primary_link,
     registries,
+    runtime_values,
     secrets,
     static_pods,
     structure,
@@ -54,7 +56,7 @@ from talos_stacks.machineconfig.checks.deduplicate import (
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.checks.unapplied_keys import check_stack_keys
-from talos_stacks.machineconfig.checks.waivers import check_waivers, is_waived
+from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, check_waivers, is_waived
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import finding_with_markers
 from talos_stacks.machineconfig.sources import Sources
@@ -177,6 +179,11 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("unused-credential", registries.check_unused_credentials, warning=True),
     Check("own-argument", components.check_reserved_arguments),
     Check("argument", components.check_argument_syntax),
+    Check("unknown-argument", arguments.check_known_arguments, ignores_placeholders=True),
+    Check("unverified-argument", arguments.check_unverified_arguments, warning=True, ignores_placeholders=True),
+    Check("etcd-image", arguments.check_etcd_image, ignores_placeholders=True),
+    Check("runtime-value", runtime_values.check_fixed_sets, ignores_placeholders=True),
+    Check("resource-quantity", runtime_values.check_resource_quantities, ignores_placeholders=True),
     Check("authorization", components.check_authorization_mode, ignores_placeholders=True),
     Check("etcd-members", components.check_etcd_arguments, ignores_placeholders=True),
     Check("kubelet-setting", components.check_kubelet_settings, ignores_placeholders=True),
@@ -215,6 +222,7 @@ CHECKS: Mapping[str, str] = {
     **{check.id: check.summary for check in STACK_CHECKS},
     **{check: docstring_summary(settings) for check, settings in SETTINGS.items()},
     talosctl.ID: docstring_summary(talosctl.check_with_talosctl),
+    **CHANGE_CHECKS,
 }
 """The summary of every check, by id. These are the ids that a waiver can name."""
 
@@ -312,5 +320,5 @@ def check_all(
     )
     errors = (finding for finding in unwaived if finding.check not in _WARNING_IDS)
     warnings = tuple(finding for finding in unwaived if finding.check in _WARNING_IDS)
-    completed = CHECKS.keys() if complete else ()
+    completed = CHECKS.keys() - CHANGE_CHECKS.keys() if complete else ()
     return CheckResult((*check_waivers(topology, findings, CHECKS, completed=completed), *errors), warnings)

@@ -5,6 +5,13 @@ from collections.abc import Collection, Iterable, Iterator
 from talos_stacks.findings import Finding, nearest
 from talos_stacks.topology import Topology, Waiver
 
+TOKEN_ISSUER, ETCD_UPGRADE = "token-issuer", "etcd-upgrade"
+CHANGE_CHECKS = {
+    TOKEN_ISSUER: "Reject a change that invalidates the service account tokens of running pods.",
+    ETCD_UPGRADE: "Reject a change of the etcd version that a running cluster cannot take.",
+}
+"""The summaries of the change rules that can be waived. They need the state, so only a preview or update runs them."""
+
 
 def is_waived(topology: Topology, finding: Finding) -> bool:
     """Return whether the stack file waives a finding. A finding without a check id cannot be waived."""

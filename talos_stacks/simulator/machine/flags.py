@@ -4,17 +4,11 @@ Only names and value types are checked. The error texts are those of kube-apiser
 """
 
 import re
-from collections.abc import Mapping
-from functools import cache
-from pathlib import Path
 
-import yaml
-
-from talos_stacks.kubernetes_removals import removed_in
+from talos_stacks.component_arguments import FLAG, table_of
 from talos_stacks.simulator.machine.documents import Document, section
-from talos_stacks.versions import Contract, read_version
+from talos_stacks.versions import parse_tag
 
-_FUTURE = Contract(1, 99)
 _VALUES = {
     "bool": (r"1|t|T|TRUE|true|True|0|f|F|FALSE|false|False", 'strconv.ParseBool: parsing "{}": invalid syntax'),
     "int": (r"[-+]?(0[xX][0-9a-fA-F_]+|0[bBoO][0-7_]+|[0-9_]+)", 'strconv.ParseInt: parsing "{}": invalid syntax'),
@@ -34,21 +28,16 @@ def extra_flags(component: Document) -> tuple[tuple[str, str], ...]:
 
 def flag_error(component: str, version: str, flags: tuple[tuple[str, str], ...]) -> str:
     """Return why a component of this Kubernetes version exits at once with these flags, or an empty string."""
+    table, release = table_of(component, FLAG), parse_tag(version)
+    minor = release.contract if release else max(table.releases)
     for flag, value in flags:
         name = flag.replace("_", "-")
-        kind = _types()[component].get(name)
-        if not _exists(component, version, name, listed=kind is not None):
+        kind = table.entry(name, minor)
+        if kind is None:
             return f"unknown flag: --{flag}"
         if kind in _VALUES and not re.fullmatch(_VALUES[kind][0], value):
             return f'invalid argument "{value}" for "--{name}" flag: {_value_error(kind, value)}'
     return ""
-
-
-def _exists(component: str, version: str, name: str, *, listed: bool) -> bool:
-    if removed := removed_in(component, "flag", name, _FUTURE):
-        running = read_version(version)
-        return running is not None and running.contract < removed
-    return listed
 
 
 def _value_error(kind: str, value: str) -> str:
@@ -56,12 +45,3 @@ def _value_error(kind: str, value: str) -> str:
         problem = f'unknown unit "{match[1]}"' if match[1] else "missing unit"
         return f'time: {problem} in duration "{value}"'
     return _VALUES[kind][1].format(value)
-
-
-@cache
-def _types() -> Mapping[str, Mapping[str, str]]:
-    table = yaml.safe_load(Path(__file__).with_suffix(".yaml").read_text())
-    return {
-        component: {name: kind for kind, names in kinds.items() for name in names.split()}
-        for component, kinds in table.items()
-    }

@@ -135,6 +135,10 @@ def network(**values: Any) -> Edit:
     return lambda cluster: cluster["network"].update(values)
 
 
+def waive(check: str) -> Edit:
+    return lambda cluster: cluster.update(waivers=[{"check": check, "reason": "planned"}])
+
+
 def without(*names: str) -> Edit:
     return lambda cluster: cluster.update(nodes=[node for node in cluster["nodes"] if node["name"] not in names])
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.components.changes.support import PARENT, change_of, errors_for, network, versions, warnings, warnings_for
+from tests.components.changes.support import PARENT, change_of, errors_for, network, versions, warnings
 
 
 @pytest.mark.parametrize(
@@ -32,7 +32,7 @@ def test_any_contract_is_accepted_if_the_state_has_none():
 
 
 def test_new_endpoint_warns_how_to_recreate_the_kubeconfig():
-    (warning,) = warnings_for(network(vip="127.0.10.6"))
+    (warning,) = warnings(change_of(network(vip="127.0.10.6")))
     assert warning.startswith(
         "endpoint: https://127.0.10.6:6443 is not the endpoint in the kubeconfig output (https://127.0.10.5"
     )

@@ -65,3 +65,12 @@ def test_removed_feature_gate_is_rejected_while_nodes_have_it(patches):
     )
     assert "(machine.kubelet.extraArgs.feature-gates); remove it, and run `up` with the current Kubernetes" in error
     assert errors_for(versions(kubernetes="v1.35.3"), deployed=deployed) == []
+
+
+def test_gate_that_the_new_version_locks_is_rejected(patches):
+    (patches / "controlplane/90-gate.yaml").write_text(
+        "cluster: {apiServer: {extraArgs: {feature-gates: 'kube:APIServerTracing=false'}}}\n"
+    )
+    deployed = lab_plan(versions(kubernetes="v1.33.4"), patches)
+    (error,) = errors_for(versions(kubernetes="v1.34.3"), deployed=deployed)
+    assert "the feature gate APIServerTracing of kube-apiserver, which is locked to true but has the other" in error

@@ -1,0 +1,176 @@
+"""Check that each component's version has the flags, feature gates and admission plugins that a config names."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from talos_stacks.compatibility import ETCD, FLANNEL
+from talos_stacks.component_arguments import FLAG, Setting, Table, settings_of, table_of
+from talos_stacks.findings import Finding, Path, did_you_mean, join_names, show
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS, managed_arguments, required_etcd_arguments
+from talos_stacks.machinery.contract import release_of
+from talos_stacks.versions import Contract, Version, image_version
+
+_SECTIONS = {
+    "kubelet": ("machine", "kubelet"),
+    "kube-apiserver": ("cluster", "apiServer"),
+    "kube-controller-manager": ("cluster", "controllerManager"),
+    "kube-scheduler": ("cluster", "scheduler"),
+    "kube-proxy": ("cluster", "proxy"),
+    "etcd": ("cluster", "etcd"),
+}
+_DOCUMENTS = {
+    "kube-controller-manager": "KubeControllerManagerConfig",
+    "kube-scheduler": "KubeSchedulerConfig",
+    "kube-proxy": "KubeProxyConfig",
+}
+"""The documents of the components that can be disabled."""
+_FLANNEL = ((MAIN, ("cluster", "network", "cni", "flannel", "extraArgs")), ("KubeFlannelCNIConfig", ("extraArgs",)))
+_FLANNEL_FLAG = re.compile(r"--?([A-Za-z][^=]*)")
+
+
+@dataclass(frozen=True)
+class _Use:
+    """A setting, its location, and the version of its component."""
+
+    setting: Setting
+    title: str
+    path: Path
+    version: Version | Contract | None
+    """None if the image's tag is not a version."""
+
+    @property
+    def table(self) -> Table:
+        return table_of(self.setting.component, self.setting.kind)
+
+    @property
+    def minor(self) -> Contract | None:
+        return self.version.contract if isinstance(self.version, Version) else self.version
+
+
+def check_known_arguments(final: FinalConfig) -> Iterator[Finding]:
+    """Reject a flag, feature gate or admission plugin that a component's version lacks, or a gate that it locks."""
+    for use, minor, problem, hint in _problems(final):
+        if _is_certain(use):
+            yield _finding(final, use, f"{use.setting.component} {minor} will not start: {problem}", hint)
+
+
+def check_unverified_arguments(final: FinalConfig) -> Iterator[Finding]:
+    """Warn about a suspicious flag, feature gate or admission plugin if the component's release is not known."""
+    for use, minor, problem, hint in _problems(final):
+        if not _is_certain(use):
+            subject = f"{use.setting.component} {use.version or 'with this image'}"
+            message = f"{subject} may not start: {problem} in {use.table.releases[minor]}, the closest known release"
+            yield _finding(final, use, message, f"if this release agrees, {hint}")
+
+
+def check_etcd_image(final: FinalConfig) -> Iterator[Finding]:
+    """Reject an etcd image that lacks the flags that the node's Talos version always passes."""
+    path, talos = ("cluster", "etcd", "image"), final.topology.talos_of(final.node)
+    version = image_version(final.find(*path) or "")
+    if version and final.topology.installs(final.node) and (missing := missing_etcd_flags(talos, version.contract)):
+        message = f"etcd {version} will not start: it lacks the flag {missing[0]}, which Talos {talos} passes"
+        yield final.finding(message, f"remove the image, or use etcd {ETCD.get(talos.contract)}", path=path)
+
+
+def missing_etcd_flags(talos: Version, etcd: Contract) -> list[str]:
+    """Return the flags that a Talos version passes and an etcd version does not have."""
+    required = required_etcd_arguments(release_of(str(talos)))
+    return [name for name in required if table_of("etcd", FLAG).entry(name, etcd) is None]
+
+
+def _finding(final: FinalConfig, use: _Use, message: str, hint: str) -> Finding:
+    return final.finding(message, hint, title=use.title, path=use.path, value=use.setting.name)
+
+
+def _is_certain(use: _Use) -> bool:
+    """Return whether the table decides. A later patch release may have a backport from the next minor version."""
+    if use.minor is None or use.minor not in use.table.releases:
+        return False
+    is_later = isinstance(use.version, Version) and use.version > use.table.releases[use.minor]
+    following = Contract(use.minor.major, use.minor.minor + 1)
+    return not (is_later and use.table.added_after(use.setting.name, use.minor) == following)
+
+
+def _problems(final: FinalConfig) -> Iterator[tuple[_Use, Contract, str, str]]:
+    """Yield each setting that the closest known version rejects, with that version, the problem and the hint."""
+    for use in (*_component_uses(final), *_flannel_uses(final)):
+        setting = use.setting
+        minor = use.table.closest(use.minor or _default_minor(final, setting.component))
+        subject = f"{setting.kind} {show(setting.name)}"
+        if use.table.entry(setting.name, minor) is None:
+            yield use, minor, f"unknown {subject}", _unknown_hint(setting, use.table, minor)
+        elif setting.value == "":
+            yield use, minor, f"the {subject} is neither true nor false", "set it to true or false"
+        elif lock := setting.conflicting_lock(minor):
+            yield use, minor, f"the {subject} is locked to {lock}", "remove it"
+
+
+def _unknown_hint(setting: Setting, table: Table, minor: Contract) -> str:
+    if removed := table.removed_in(setting.name, minor):
+        return f"remove it, as {removed} dropped it; in a running cluster, do that in an update before the upgrade"
+    if added := table.added_after(setting.name, minor):
+        return f"remove it, or upgrade to {added}, which adds it"
+    others = (name for name in _SECTIONS if setting.kind == FLAG and setting.name in table_of(name, FLAG).histories)
+    if owners := join_names(others, conjunction="or"):
+        return f"remove it, or move it to {owners}"
+    return f"fix the name{did_you_mean(setting.name, table.names(minor))}"
+
+
+def _default_minor(final: FinalConfig, component: str) -> Contract:
+    """Return the version that a component has unless a patch sets its image."""
+    by_talos = {"etcd": ETCD, "flannel": FLANNEL}.get(component)
+    if by_talos is None:
+        return final.topology.versions.kubernetes.contract
+    return by_talos.get(final.topology.talos_of(final.node).contract, max(by_talos.values()))
+
+
+def _component_uses(final: FinalConfig) -> Iterator[_Use]:
+    for component, section in _SECTIONS.items():
+        if not _runs(final, component):
+            continue
+        image = final.find(*section, "image")
+        version = image_version(image) if image else _default_minor(final, component)
+        title, config_path, config = _config_file(final, component)
+        for setting in settings_of(component, _unreported_arguments(final, section), config):
+            if setting.flag:
+                yield _Use(setting, MAIN, (*section, "extraArgs", setting.flag), version)
+            else:
+                yield _Use(setting, title, (*config_path, "featureGates", setting.name), version)
+
+
+def _runs(final: FinalConfig, component: str) -> bool:
+    if component == "kubelet":
+        return True
+    section = _SECTIONS[component]
+    documents = final.configuration.of_kind(_DOCUMENTS.get(component, ""))
+    is_disabled = final.find(*section, "disabled") or final.find("machine", "controlPlane", section[-1], "disabled")
+    is_disabled = is_disabled or any(document.values.get("enabled") is False for document in documents)
+    return final.node.is_controlplane and not is_disabled
+
+
+def _unreported_arguments(final: FinalConfig, section: tuple[str, str]) -> dict[str, object]:
+    """Return a component's extraArgs, without those that the checks `argument` and `own-argument` reject."""
+    arguments: dict[str, object] = final.find(*section, "extraArgs") or {}
+    if not arguments or section[-1] not in MANAGED_ARGUMENTS:
+        return arguments
+    managed = managed_arguments(section[-1], release_of(str(final.topology.talos_of(final.node))))
+    return {name: value for name, value in arguments.items() if name not in managed and not name.startswith("-")}
+
+
+def _config_file(final: FinalConfig, component: str) -> tuple[str, Path, object]:
+    """Return the document, path and content of the component's config file, if that can have feature gates."""
+    files = {
+        "kubelet": final.all_at("machine", "kubelet", "extraConfig"),
+        "kube-proxy": final.all_at("config", kinds=("KubeProxyConfig",)),
+    }
+    return next(files.get(component, iter(())), (MAIN, (), None))
+
+
+def _flannel_uses(final: FinalConfig) -> Iterator[_Use]:
+    for kind, steps in _FLANNEL if final.node.is_controlplane else ():
+        for title, path, word in final.all_at(*steps, "*", kinds=(kind,)):
+            if flag := _FLANNEL_FLAG.match(str(word)):
+                yield _Use(Setting("flannel", FLAG, flag[1]), title, path, _default_minor(final, "flannel"))
