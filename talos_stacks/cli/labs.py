@@ -8,9 +8,14 @@ from talos_stacks.cli.stack import StackRef
 from talos_stacks.pulumi_cli.processes import command_line
 
 
+def is_inside_lab(stack: StackRef) -> bool:
+    """Return whether this command runs inside the stack's lab."""
+    return os.environ.get("LAB_STACK") == stack.name
+
+
 def running_lab_hint(stack: StackRef) -> str:
     """Return a hint to append to an error about the state, or "" if no lab is running or this runs inside it."""
-    if os.environ.get("LAB_STACK") == stack.name or not _is_lab_running(stack):
+    if is_inside_lab(stack) or not _is_lab_running(stack):
         return ""
     return (
         f". A lab of {stack.name} is running with its own state; to use that, run this command in"

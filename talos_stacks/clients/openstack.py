@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -102,6 +103,16 @@ class Session:
         if response.status_code == HTTPStatus.NOT_FOUND:
             return None
         return dict(_require_object(response, "show the server")["server"])
+
+    def has_service(self, service: str) -> bool:
+        """Return whether the catalog of the last login has a service type in the region."""
+        return service in self._services
+
+    async def compute_version(self) -> str:
+        """Return Nova's newest microversion, such as ``2.95``. Requires a login."""
+        root = re.sub(r"/v2(\.1)?(/[^/]+)?$", "", self._services["compute"])  # The URL may end with a project ID.
+        response = await self._request("GET", f"{root}/v2.1/", None, {"X-Auth-Token": self._token})
+        return str(_require_object(response, "show the compute API version")["version"]["version"])
 
     async def log_in(self) -> dict[str, Any]:
         """Get a new token, and return Keystone's description of it: its project, roles and catalog."""

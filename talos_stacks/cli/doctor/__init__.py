@@ -14,6 +14,7 @@ from talos_stacks.cli.doctor.machine import (
     check_virtualenv,
 )
 from talos_stacks.cli.doctor.network import check_factory_and_clock, check_nodes
+from talos_stacks.cli.doctor.platforms import check_platform
 from talos_stacks.cli.doctor.proxy import check_proxy
 from talos_stacks.cli.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, resolve_project
@@ -31,13 +32,17 @@ _CHECKS = (
     check_proxy,
     check_factory_and_clock,
     check_nodes,
+    check_platform,
 )
 """Functions that yield diagnoses. They run concurrently, and are reported in this order."""
 _ABOUT = """Check what an update needs besides the stack file: Pulumi, its language host and provider plugins, the
 virtual environment, the state backend, secrets, proxy variables, the Image Factory, the clock, and
 connectivity to bare-metal nodes. Nothing is changed. Use `check` to validate the stack file itself.
 
-Lines with ✗ block an update. Lines with ! are notices."""
+On Proxmox VE, OpenStack and Scaleway, it logs in with the stack's secrets and checks privileges, storage,
+networks, machine sizes and quota for the resources that the stack does not have yet.
+
+Lines with ✗ block an update. Lines with ! are notices, which include what could not be checked."""
 _EPILOG = """examples:
   talos-stacks doctor
   talos-stacks doctor --stack prod

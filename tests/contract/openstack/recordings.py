@@ -1,7 +1,8 @@
 """Read and replay the recordings in `recorded/`.
 
 They come from Keystone 30, Nova 34, Neutron 29, Cinder 29 and Octavia 19 with default policies and a user with the role
-`member`. `plugin-refusals` has requests of the provider plugin 5.5.1; the others have those of this project's client.
+`member`. `plugin-refusals` has requests of the provider plugin 5.5.1, `doctor` those of that command, and the others
+those of the kubeadm removal.
 """
 
 import json
@@ -13,7 +14,7 @@ import httpx
 import pytest
 
 FOLDER = Path(__file__).with_name("recorded")
-NAMES = sorted(path.stem for path in FOLDER.glob("*.json") if path.stem != "plugin-refusals")
+NAMES = sorted(path.stem for path in FOLDER.glob("*.json") if path.stem not in ("doctor", "plugin-refusals"))
 Call = dict[str, Any]
 
 

@@ -1,0 +1,208 @@
+"""Check Proxmox VE: its version, and the hosts, datastores, bridges, IDs and PCI mappings of the VMs."""
+
+import asyncio
+import re
+from collections import Counter
+from collections.abc import AsyncIterator, Iterator, Sequence
+from http import HTTPStatus
+from typing import Any
+
+from talos_stacks.cli.doctor.platforms.base import Access, Problem, cannot_connect, choose_from, names_of, run_checks
+from talos_stacks.cli.doctor.platforms.proxmox_privileges import check_bridge_privilege, check_privileges
+from talos_stacks.cli.doctor.results import Diagnosis
+from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
+
+_TOKEN = "proxmoxApiToken"  # noqa: S105 - the name of a config key
+_MIN_VERSION = (8, 4)
+"""The first release with the content type ``import`` for disk images."""
+_GIB, _MIB = 2**30, 2**20
+
+
+async def check(topology: Topology, access: Access) -> list[Diagnosis]:
+    """Log in, and run all checks."""
+    settings, token = topology.platform, access.secrets[_TOKEN]
+    assert isinstance(settings, ProxmoxSettings)  # noqa: S101 - the caller selects this module by kind
+    if not is_token(token):
+        return cannot_connect("proxmox", f"{_TOKEN} is not USER@REALM!NAME=SECRET", access.secret_hint(_TOKEN))
+    async with Client(settings.endpoint, token, insecure=settings.insecure) as client:
+        try:
+            version = await client.get("/version")
+            hosts = await client.get("/cluster/resources", type="node")
+        except ProxmoxError as error:
+            return _login_failure(error, settings, access)
+        if not isinstance(version, dict) or not isinstance(hosts, list):
+            return cannot_connect("proxmox", f"{settings.endpoint} is not Proxmox VE", "correct platform.endpoint")
+        site = _Site(client, topology, settings, access, hosts)
+        pool = settings.pool or topology.name
+        checks = {
+            "proxmox": (_check_version(version), f"Proxmox VE {version.get('version')} at {settings.endpoint}"),
+            "privileges": (check_privileges(client, settings, pool, site.nodes), "the token has all that are needed"),
+            "hosts": (site.check_hosts(), "online, with enough cores and memory"),
+            "datastores": (site.check_datastores(), "they allow the content types, and have enough space"),
+            "bridges": (site.check_bridges(), "they exist, and the token may use them"),
+            "VM IDs": (site.check_ids(pool), "the VM IDs and the pool name are free or belong to this stack"),
+        }
+        if any(node.pci for node in site.nodes):
+            checks["PCI mappings"] = (site.check_mappings(), "they have a device on each host that needs one")
+        results = await run_checks(checks, ProxmoxError)
+    return [*results, Diagnosis("not checked", "notice", "CPU types, and whether the hosts reach the Image Factory")]
+
+
+def _login_failure(error: ProxmoxError, settings: ProxmoxSettings, access: Access) -> list[Diagnosis]:
+    if error.status == HTTPStatus.UNAUTHORIZED:
+        reason = f"{settings.endpoint} rejects {_TOKEN}: it is wrong or expired, or its user is disabled"
+        return cannot_connect("proxmox", reason, access.secret_hint(_TOKEN))
+    hint = "check platform.endpoint and the network path to it"
+    if "CERTIFICATE_VERIFY_FAILED" in str(error):
+        hint = "add the host's /etc/pve/pve-root-ca.pem to the trust store, or set platform.insecure"
+    return cannot_connect("proxmox", f"cannot query {settings.endpoint}: {error}", hint)
+
+
+async def _check_version(version: dict[str, Any]) -> AsyncIterator[Problem]:
+    major, minor = map(int, re.findall(r"\d+", version["version"])[:2])
+    if (major, minor) < _MIN_VERSION:
+        yield Problem(f"Proxmox VE {version['version']} cannot download disk images", "upgrade it to 8.4 or newer")
+
+
+class _Site:
+    """The checks of one stack's VMs against a Proxmox VE cluster. Hosts that are not online are only reported."""
+
+    def __init__(
+        self, client: Client, topology: Topology, settings: ProxmoxSettings, access: Access, hosts: Sequence[Any]
+    ) -> None:
+        self._client, self._settings = client, settings
+        self._vms, self._pools = (access.deployed("proxmoxve", kind) for kind in ("VmLegacy", "PoolLegacy"))
+        self._hosts = {host["node"]: host for host in hosts}
+        self.nodes = [node for node in topology.nodes if isinstance(node, ProxmoxNode)]
+        self._by_host: dict[str, list[ProxmoxNode]] = {}
+        for node in self.nodes:  # A VM may have been migrated.
+            host = self._vms.get(node.name, {}).get("nodeName") or settings.host_of(node)
+            self._by_host.setdefault(host, []).append(node)
+        for node in self._new(self.nodes):
+            self._by_host.setdefault(settings.image_host_of(node), [])
+
+    async def check_hosts(self) -> AsyncIterator[Problem]:
+        """Check that the hosts are online, and have the cores and memory for the VMs."""
+        for name, nodes in self._by_host.items():
+            host = self._hosts.get(name)
+            if host is None:
+                yield Problem(f"there is no host {name}", f"correct `host`; {choose_from(name, self._hosts)}")
+            elif host["status"] == "offline":
+                yield Problem(f"host {name} is offline, so it was not checked", "start it, or choose another host")
+            elif "maxcpu" not in host or "mem" not in host:
+                yield Problem(f"not checked: the capacity of {name}", f"grant Sys.Audit on /nodes/{name}", "notice")
+            else:
+                if large := [node for node in nodes if node.cores > host["maxcpu"]]:
+                    message = f"host {name} starts no VM with more than {host['maxcpu']} cores"
+                    yield Problem(message, f"reduce `cores` of {names_of(large)}")
+                needed, free = sum(map(self._added_memory, nodes)) * _MIB, host["maxmem"] - host["mem"]
+                if needed > max(free, 0):
+                    message = f"host {name} has {free / _GIB:.1f} GiB of free memory, and needs {needed / _GIB:.1f} GiB"
+                    yield Problem(message, "reduce `memory`, or use more hosts; ZFS may free its cache", "notice")
+
+    async def check_datastores(self) -> AsyncIterator[Problem]:
+        """Check the content types and free space of the datastores on each host."""
+        settings = self._settings
+        sizes, stores = Counter[tuple[str, str]](), dict[tuple[str, str], Any]()
+        for host, nodes in self._online():
+            available = {store["storage"]: store for store in await self._client.get(f"/nodes/{host}/storage")}
+            disks = [disk for node in nodes for disk in self._disks(node)]
+            uses = dict.fromkeys([(settings.image_datastore, "import"), *((name, "images") for name, _ in disks)])
+            for name, content in uses:
+                if problem := self._datastore_problem(host, name, content, available):
+                    yield problem
+            for name, size in disks:
+                if (store := available.get(name, {})).get("active"):
+                    key = (name, "" if store.get("shared") else f" on {host}")
+                    stores[key] = store
+                    sizes[key] += size
+        for key, size in sizes.items():
+            if size * _GIB > stores[key]["avail"]:
+                message = f"{''.join(key)} has {stores[key]['avail'] // _GIB} GiB free, and new disks need {size} GiB"
+                hint = "free space, reduce the disk sizes, or choose another datastore"
+                # The other types can allocate space only when it is written.
+                yield Problem(message, hint, "bad" if stores[key]["type"] == "lvm" else "notice")
+
+    async def check_bridges(self) -> AsyncIterator[Problem]:
+        """Check the bridges and SDN VNets. Proxmox VE lists only those that the token has a privilege for."""
+        settings = self._settings
+        for host, nodes in self._online():
+            listed = await self._client.get(f"/nodes/{host}/network", type="any_bridge")
+            kinds = {entry["iface"]: entry["type"] for entry in listed}
+            devices = [(settings.bridge, settings.vlan)] if nodes else []
+            devices += [(each.bridge or settings.bridge, each.vlan) for node in nodes for each in node.network_devices]
+            for bridge, vlan in dict.fromkeys(devices):
+                if bridge not in kinds:
+                    hint = f"create it, correct `bridge`, or grant SDN.Use on it; {choose_from(bridge, kinds)}"
+                    yield Problem(f"host {host} has no bridge {bridge} that the token can see", hint)
+                elif kinds[bridge] != "vnet" and (problem := await check_bridge_privilege(self._client, bridge, vlan)):
+                    yield problem
+
+    async def check_ids(self, pool: str) -> AsyncIterator[Problem]:
+        """Check that new VMs and the pool do not exist yet, and that VMs to import do."""
+        nodes = [node for node in self.nodes if self._vms.get(node.name, {}).get("vmId") != node.vm_id]
+        taken = await asyncio.gather(*(self._is_taken(node.vm_id) for node in nodes))
+        for node, is_taken in zip(nodes, taken, strict=True):
+            if is_taken and not node.adopt:
+                yield Problem(f"VM {node.vm_id} already exists", f"set another `vmId` for {node.name}")
+            elif node.adopt and not is_taken:
+                yield Problem(f"there is no VM {node.vm_id} to import", f"correct `vmId` of {node.name}")
+        is_new = all(outputs.get("poolId") != pool for outputs in self._pools.values())
+        if is_new and any(entry["poolid"] == pool for entry in await self._client.get("/pools")):
+            yield Problem(f"the pool {pool} already exists, and the stack creates it", "set another platform.pool")
+
+    async def check_mappings(self) -> AsyncIterator[Problem]:
+        """Check that each PCI resource mapping has a device on the VM's host."""
+        mappings = {entry["id"]: entry["map"] for entry in await self._client.get("/cluster/mapping/pci")}
+        for host, nodes in self._by_host.items():
+            for name in dict.fromkeys(device.mapping for node in nodes for device in node.pci):
+                if name not in mappings:
+                    hint = f"create it in Datacenter > Resource Mappings; {choose_from(name, mappings)}"
+                    yield Problem(f"there is no PCI mapping {name} that the token can see", hint)
+                elif not any(f"node={host}" in device.split(",") for device in mappings[name]):
+                    yield Problem(f"the PCI mapping {name} has no device on {host}", "add one, or change the VM's host")
+
+    def _datastore_problem(self, host: str, name: str, content: str, available: dict[str, Any]) -> Problem | None:
+        store = available.get(name)
+        if store is None:
+            hint = f"correct its name, or grant Datastore.Audit on /storage/{name}; {choose_from(name, available)}"
+            return Problem(f"host {host} has no datastore {name} that the token can see", hint)
+        if content not in store["content"].split(","):
+            hint = f"pvesm set {name} --content {store['content']},{content}; or choose another datastore"
+            return Problem(f"datastore {name} does not allow the content type {content}", hint)
+        if not store.get("active"):
+            return Problem(f"datastore {name} is not active on {host}", f"see `pvesm status` on {host}")
+        if name in self._settings.shared_datastores and not store.get("shared"):
+            return Problem(f"datastore {name} is not shared", "remove it from platform.sharedDatastores", "notice")
+        return None
+
+    def _online(self) -> Iterator[tuple[str, list[ProxmoxNode]]]:
+        for name, nodes in self._by_host.items():
+            if name in self._hosts and self._hosts[name]["status"] != "offline":
+                yield name, nodes
+
+    def _new(self, nodes: Sequence[ProxmoxNode]) -> list[ProxmoxNode]:
+        return [node for node in nodes if node.name not in self._vms and not node.adopt]
+
+    def _added_memory(self, node: ProxmoxNode) -> int:
+        current = (self._vms.get(node.name, {}).get("memory") or {}).get("dedicated", 0)
+        return 0 if node.adopt else max(node.memory - int(current), 0)
+
+    def _disks(self, node: ProxmoxNode) -> Iterator[tuple[str, int]]:
+        """Yield the datastore of each disk, and the GiB that the next update adds there."""
+        current = {disk["interface"]: disk["size"] for disk in self._vms.get(node.name, {}).get("disks") or ()}
+        data_disks = ((disk.slot, disk.datastore, disk.size) for disk in node.volumes.values())
+        for slot, datastore, size in ((0, None, node.disk_size), *data_disks):
+            added = 0 if node.adopt else max(size - int(current.get(f"scsi{slot}", 0)), 0)
+            yield datastore or self._settings.datastore, added
+
+    async def _is_taken(self, vm_id: int) -> bool:
+        """Return whether a guest has an ID. Unlike the list of VMs, this covers guests that the token cannot see."""
+        try:
+            await self._client.get("/cluster/nextid", vmid=vm_id)
+        except ProxmoxError as error:
+            if error.status == HTTPStatus.BAD_REQUEST:
+                return True
+            raise
+        return False

@@ -1,0 +1,51 @@
+"""A read-only client for the Proxmox VE API, with an API token."""
+
+import re
+import ssl
+from collections.abc import Mapping
+from typing import Any
+from urllib.parse import urljoin
+
+import httpx
+
+from talos_stacks.clients.json_api import JsonClient
+
+_TIMEOUT = 20.0  # seconds, for each request
+_MAX_MESSAGE = 200  # characters
+_TOKEN = re.compile(r"\S+@\S+!\S+=[a-zA-Z0-9-]+")
+"""The format that the Proxmox VE provider accepts."""
+
+
+class ProxmoxError(Exception):
+    """A failed Proxmox VE request. ``status`` is None if no response arrived."""
+
+    def __init__(self, status: int | None, message: str) -> None:
+        self.status = status
+        super().__init__(f"Proxmox VE: {' '.join(message.split())[:_MAX_MESSAGE]}")
+
+
+def is_token(text: str) -> bool:
+    """Return whether a text has the form ``USER@REALM!NAME=SECRET``."""
+    return _TOKEN.fullmatch(text) is not None
+
+
+class Client(JsonClient):
+    """An async context manager for Proxmox VE API requests. Every method raises ProxmoxError."""
+
+    def __init__(self, endpoint: str, token: str, *, insecure: bool) -> None:
+        """Like the provider, ignore the path of ``endpoint`` and trust the system's CAs."""
+        verify = False if insecure else ssl.create_default_context()
+        headers = {b"Authorization": f"PVEAPIToken={token}".encode()}
+        url = urljoin(endpoint, "/api2/json")
+        super().__init__(httpx.AsyncClient(base_url=url, headers=headers, verify=verify, timeout=_TIMEOUT))
+
+    async def get(self, url_path: str, /, **query: str | int) -> Any:
+        """Return the ``data`` of a response."""
+        return (await self._request_json("GET", url_path, params=query)).get("data")
+
+    async def privileges(self, path: str) -> frozenset[str]:
+        """Return the token's effective privileges on an ACL path, which need not exist yet."""
+        return frozenset((await self.get("/access/permissions", path=path)).get(path, ()))
+
+    def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> ProxmoxError:
+        return ProxmoxError(status, message)

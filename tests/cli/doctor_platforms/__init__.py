@@ -1,0 +1,1 @@
+"""Tests of the platform checks of `talos-stacks doctor`."""

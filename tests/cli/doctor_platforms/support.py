@@ -1,0 +1,52 @@
+"""Run the platform checks against an API in memory."""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import httpx
+import pytest
+
+from talos_stacks.cli.doctor.platforms import check_platform
+from talos_stacks.cli.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.stackfile import StackFile
+from talos_stacks.topology import load
+from tests.components.platforms.deployment import Deployment
+from tests.components.platforms.sites import SECRETS, Site
+
+Handler = Callable[[httpx.Request], httpx.Response]
+_CLIENT = httpx.AsyncClient
+
+
+def diagnose(
+    api: Handler, cluster: Any, state: Sequence[Any] = (), part: str = "cluster", **secrets: str
+) -> list[Diagnosis]:
+    """Return the results for a stack. The only write that ``api`` may receive is the login to Keystone."""
+    config = {**SECRETS, **secrets}
+    stack = StackFile("small", Path("Pulumi.small.yaml"), {part: cluster, **dict.fromkeys(config, "encrypted")})
+
+    def respond(request: httpx.Request) -> httpx.Response:
+        assert request.method == "GET" or request.url.path.endswith("/auth/tokens")
+        return api(request)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(httpx, "AsyncClient", partial(_CLIENT, transport=httpx.MockTransport(respond)))
+        patch.setattr("ssl.create_default_context", lambda: False)  # loading the system's CAs is slow
+        patch.setattr("talos_stacks.cli.doctor.platforms.find_tool", lambda _: Path("pulumi"))
+        patch.setattr("talos_stacks.cli.backend.secret_config", lambda _: config)
+        patch.setattr("talos_stacks.cli.backend.resources", lambda _: state)
+        return list(check_platform(CheckTarget(Path(), stack, load(cluster) if part == "cluster" else None)))
+
+
+def problems(results: Sequence[Diagnosis], state: str = "bad") -> list[str]:
+    """Return the messages in one state, without the fixed list of unchecked things. Every failure must have a fix."""
+    assert all(result.hint for result in results if result.state == "bad")
+    return [result.message for result in results if result.state == state and result.name != "not checked"]
+
+
+def deployed_state(cluster: Any, folder: Path) -> list[Any]:
+    """Return the state after a first update with the fake provider."""
+    stack = Deployment(Site(cluster["platform"]["kind"], folder, cluster))
+    stack.up(cluster)
+    return list(stack.state.values())

@@ -1,0 +1,144 @@
+"""The Proxmox VE checks, against responses shaped like those of pve-manager, pve-access-control and pve-storage 9."""
+
+import re
+
+import httpx
+import pytest
+
+from tests.cli.conftest import ROOT
+from tests.cli.doctor_platforms.support import deployed_state, diagnose, problems
+from tests.components.platforms.sites import SECRETS
+from tests.e2e.support.small import small_cluster
+
+GIB = 2**30
+ROLE = re.search(r'--privs "([^"]+)"', (ROOT / "docs/how-to/proxmox.md").read_text())[1].split()
+
+
+class Proxmox:
+    """One host, prepared as the guide says."""
+
+    def __init__(self):
+        self.version, self.guests, self.pools, self.mappings = "9.0.3", set(), [], []
+        self.acl = {"/": set(ROLE)}
+        self.host = {"node": "pve", "status": "online", "maxcpu": 8, "maxmem": 64 * GIB, "mem": 4 * GIB}
+        self.local = {"storage": "local", "type": "dir", "content": "iso,backup,import", "active": 1, "avail": 50 * GIB}
+        self.lvm = {"storage": "local-lvm", "type": "lvmthin", "content": "images", "active": 1, "avail": 500 * GIB}
+        self.bridges = [{"iface": "vmbr0", "type": "bridge"}]
+
+    def __call__(self, request):
+        assert request.headers["authorization"] == f"PVEAPIToken={SECRETS['proxmoxApiToken']}"
+        query = request.url.params
+        match request.url.path.removeprefix("/api2/json/").split("/"):
+            case ["version"]:
+                data = {"version": self.version, "release": self.version[:3], "repoid": "0123456789abcdef"}
+            case ["cluster", "resources"] if query["type"] == "node":
+                data = [self.host]
+            case ["access", "permissions"]:  # The most specific entry of the ACL replaces inherited ones.
+                nearest = max((path for path in self.acl if query["path"].startswith(path)), key=len)
+                data = {query["path"]: dict.fromkeys(self.acl[nearest], 1)}
+            case ["nodes", "pve", "storage"]:
+                data = [self.local, self.lvm]
+            case ["nodes", "pve", "network"] if query["type"] == "any_bridge":
+                data = self.bridges
+            case ["cluster", "nextid"] if int(query["vmid"]) in self.guests:
+                return httpx.Response(400, json={"errors": {"vmid": f"VM {query['vmid']} already exists"}})
+            case ["cluster", "nextid"]:
+                data = query["vmid"]
+            case ["pools"]:
+                data = [{"poolid": pool} for pool in self.pools]
+            case ["cluster", "mapping", "pci"]:
+                data = self.mappings
+            case _:
+                pytest.fail(f"unexpected request: {request.url}")
+        return httpx.Response(200, json={"data": data})
+
+
+@pytest.fixture
+def api():
+    return Proxmox()
+
+
+@pytest.fixture
+def cluster():
+    return small_cluster("proxmox")
+
+
+def test_host_prepared_as_in_the_guide_passes(api, cluster):
+    results = diagnose(api, cluster)
+    assert {result.state for result in results[:-1]} == {"good"} and results[-1].name == "not checked"
+    assert results[0].message == "Proxmox VE 9.0.3 at https://pve.example.internal:8006"
+
+
+def test_all_problems_of_a_host_are_reported_together(api, cluster):
+    api.version, api.guests, api.pools, api.local["content"] = "8.3.5", {121}, ["small"], "iso,backup"
+    api.acl["/"] -= {"Sys.AccessNetwork", "VM.Config.HWType"}
+    cluster["platform"]["bridge"], cluster["nodes"][0]["cores"] = "vmbr1", 16
+    cluster["nodes"][1]["volumes"] = {"data": {"slot": 1, "size": 10, "datastore": "tank"}}
+    results = diagnose(api, cluster)
+    assert problems(results) == [
+        "Proxmox VE 8.3.5 cannot download disk images",
+        "the token lacks Sys.AccessNetwork on /nodes/pve",
+        "the token lacks VM.Config.HWType on /vms/111 and /vms/121",
+        "host pve starts no VM with more than 8 cores",
+        "datastore local does not allow the content type import",
+        "host pve has no datastore tank that the token can see",
+        "host pve has no bridge vmbr1 that the token can see",
+        "VM 121 already exists",
+        "the pool small already exists, and the stack creates it",
+    ]
+    assert any(result.hint.startswith("pvesm set local --content iso,backup,import") for result in results)
+
+
+def test_privileges_may_come_from_the_pool_or_vlan(api, cluster):
+    cluster["platform"]["vlan"] = 20
+    api.acl = {"/": {"Sys.Audit", "Sys.Modify"}, "/pool/small": set(ROLE), "/storage": set(ROLE)}
+    assert problems(diagnose(api, cluster)) == ["the token lacks SDN.Use on /sdn/zones/localnetwork/vmbr0/20"]
+    api.acl["/sdn/zones/localnetwork/vmbr0/20"] = {"SDN.Use"}
+    assert problems(diagnose(api, cluster)) == []
+
+
+def test_token_with_privilege_separation_is_explained(api, cluster):
+    api.acl, api.host = {"/": set()}, {"node": "pve", "status": "online"}
+    results = diagnose(api, cluster)
+    assert "--privsep 0" in next(result.hint for result in results if result.name == "privileges")
+    assert problems(results, "notice") == ["not checked: the capacity of pve"]
+
+
+@pytest.mark.parametrize(
+    ("host", "message"),
+    [({"node": "pve1"}, "there is no host pve"), ({"status": "offline"}, "host pve is offline, so it was not checked")],
+)
+def test_unusable_host_is_reported_only_once(api, cluster, host, message):
+    api.host |= host
+    assert problems(diagnose(api, cluster)) == [message]
+
+
+def test_pci_mapping_needs_a_device_on_the_host(api, cluster):
+    cluster["platform"]["pciMappings"] = ["gpu0", "gpu1"]
+    cluster["nodes"][1]["pci"] = [{"mapping": "gpu0"}, {"mapping": "gpu1"}]
+    api.mappings = [{"id": "gpu0", "map": ["id=10de:2204,node=pve2,path=0000:01:00.0"]}]
+    assert problems(diagnose(api, cluster)) == [
+        "the PCI mapping gpu0 has no device on pve",
+        "there is no PCI mapping gpu1 that the token can see",
+    ]
+
+
+def test_deployed_vms_need_no_free_id_or_space(api, cluster, tmp_path):
+    api.lvm |= {"type": "lvm", "avail": 40 * GIB}
+    api.host["mem"] = 60 * GIB
+    results = diagnose(api, cluster)
+    assert problems(results) == ["local-lvm on pve has 40 GiB free, and new disks need 64 GiB"]
+    assert problems(results, "notice") == ["host pve has 4.0 GiB of free memory, and needs 8.0 GiB"]
+    state, api.guests, api.pools = deployed_state(cluster, tmp_path), {111, 121}, ["small"]
+    results = diagnose(api, cluster, state)
+    assert problems(results) == problems(results, "notice") == []
+    cluster["nodes"][1]["diskSize"] = 100
+    assert problems(diagnose(api, cluster, state)) == ["local-lvm on pve has 40 GiB free, and new disks need 68 GiB"]
+
+
+def test_failed_query_leaves_the_other_checks_running(api, cluster):
+    def respond(request):
+        return httpx.Response(500, json={"message": "timeout\n"}) if "storage" in request.url.path else api(request)
+
+    results = diagnose(respond, cluster)
+    assert problems(results, "notice") == ["not checked: Proxmox VE: timeout"] and len(problems(results, "good")) == 5
