@@ -247,7 +247,7 @@ class DataDiskArgs:
     """A data disk, mounted at /var/mnt/<name>. Talos identifies it by a serial number derived from its name."""
 
     slot: int
-    """The disk's SCSI slot, which stays the same when other disks are removed. The system disk uses slot 0."""
+    """The disk's SCSI slot, which cannot change later. The system disk uses slot 0."""
     size: int
     """The disk size in GiB. It can be increased later."""
     datastore: str | None = None
@@ -821,7 +821,7 @@ class ProxmoxSettingsArgs:
     dhcp: bool | None = None
     """Get each node's address from a DHCP reservation for its `mac`. By default, a cloud-init drive sets it."""
     pool: str | None = None
-    """The resource pool for the VMs. Defaults to a pool named after the cluster."""
+    """The resource pool to create for the VMs, which must not exist yet. Defaults to the cluster name."""
     cpu: str | None = None
     """The default CPU type for VMs, which must support x86-64-v2. A node can override it."""
     pci_mappings: Sequence[str] | None = field(default=None, metadata={"key": "pciMappings"})

@@ -53,6 +53,16 @@ def test_duplicate_vm_id_warns_only_on_the_same_proxmox(checkout: Path, run: Run
     assert run("check")[2] == ""
 
 
+def test_two_stacks_with_one_proxmox_pool_cause_a_warning(checkout: Path, run: Run) -> None:
+    shutil.copytree(ROOT / "patches/node", checkout / "patches/node")
+    pool = {"host: pve": "host: pve\n      pool: talos"}
+    copy(checkout, "homelab", **pool)
+    (checkout / "Pulumi.copy.yaml").rename(checkout / "Pulumi.homelab.yaml")
+    copy(checkout, "homelab", **pool, **{"name: homelab": "name: other", "192.168.1.12": "192.168.1.22"})
+    (line,) = run("check")[2].splitlines()
+    assert "no stack: platform.pool: talos on https://pve.example.internal" in line
+
+
 @pytest.mark.parametrize(
     "text",
     [

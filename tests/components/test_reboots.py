@@ -49,7 +49,9 @@ def test_only_changes_that_reboot_a_vm_are_reported(settings: dict[str, Any], ke
         machine("proxmox", {"volumes": {"local": DISK}, **settings}),
     )
     assert reboot_causes(old, new, PLATFORMS["proxmox"]().WORDS.reboots) == keys
-    assert bool(needs_reboot(old, new, changed_properties(old, new))) is bool(keys), "the fake provider must agree"
+    # The provider would attach or detach a volume while the VM runs, so only the program restarts the VM for that.
+    by_provider = keys - {"volumes"}
+    assert bool(needs_reboot(old, new, changed_properties(old, new))) is bool(by_provider), "the fake must agree"
 
 
 @pytest.mark.parametrize(("kind", "settings"), [("openstack", {"flavor": "m1.huge"}), ("scaleway", {"type": "PRO2-S"})])

@@ -1,5 +1,6 @@
 """The example stack ``homelab`` on a simulated Proxmox VE. The tests run in order on one cluster."""
 
+import re
 from collections.abc import Iterator
 
 import pytest
@@ -47,7 +48,7 @@ def test_every_vm_has_the_settings_that_talos_needs(homelab: Rehearsal) -> None:
         assert (vm["machine"], vm["bios"]) == ("q35", "ovmf")
         assert vm["efiDisk"] == {"datastoreId": "local-lvm", "type": "4m", "preEnrolledKeys": False}
         assert vm["cpu"]["type"] == "x86-64-v2-AES"
-        assert vm["agent"]["enabled"] is True and vm["stopOnDestroy"] is False
+        assert vm["agent"] == {"enabled": True, "waitForIp": {"disabled": True}} and vm["stopOnDestroy"] is True
         assert {key: vm["disks"][0][key] for key in ("discard", "ssd", "iothread")} == {
             "discard": "on",
             "ssd": True,
@@ -69,11 +70,11 @@ def test_only_gpu_node_has_the_device_modules_and_image(homelab: Rehearsal) -> N
     assert len(inputs(homelab, "File")) == 2, "one image for each distinct schematic"
 
 
-def test_image_is_a_qcow2_named_after_version_and_schematic(homelab: Rehearsal) -> None:
+def test_image_is_a_qcow2_named_after_cluster_version_and_schematic(homelab: Rehearsal) -> None:
     for image in inputs(homelab, "File").values():
         assert image["contentType"] == "import"
         schematic = image["url"].split("/")[4]
-        assert image["fileName"] == f"talos-v1.13.9-{schematic[:8]}-nocloud-amd64.qcow2"
+        assert re.fullmatch(rf"homelab-\w{{8}}-talos-v1.13.9-{schematic[:8]}-nocloud-amd64.qcow2", image["fileName"])
 
 
 def test_interface_has_address_and_route_and_vip_only_on_control_plane(homelab: Rehearsal) -> None:

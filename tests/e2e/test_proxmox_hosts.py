@@ -1,4 +1,4 @@
-"""A cluster across three Proxmox VE hosts that share datastores and have different devices."""
+"""Clusters on Proxmox VE hosts with different datastores and devices."""
 
 from pathlib import Path
 
@@ -64,3 +64,35 @@ def test_vms_spread_over_hosts_and_stay_where_they_were_migrated(
         assert set(rehearsal.machines_with("boot", since)) == {WORKER}
         assert store.read()["vms"]["121"]["node"] == "pve3"
         assert rehearsal.steps() == {} and rehearsal.journal("violation") == []
+
+
+def test_volumes_and_firmware_drift_change_the_vm_in_place(
+    rehearsal: Rehearsal, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    stores = {"local": {"content": ["import"]}, "local-lvm": {"content": ["images"], "hosts": ["pve"]}}
+    (tmp_path / "site.yaml").write_text(yaml.safe_dump({"datastores": stores}))
+    monkeypatch.setenv("LAB_PROXMOX_SITE", str(tmp_path / "site.yaml"))
+    rehearsal.topology = small_cluster("proxmox")
+    worker = rehearsal.node(WORKER)
+    worker["volumes"] = {"old": {"slot": 2, "size": 20, "filesystem": "none"}}
+    rehearsal.save()
+    store = Store(rehearsal.run.folder / "proxmox.json")
+    with rehearsal.deployed():
+        since = len(rehearsal.journal())
+        worker["volumes"]["new"] = {"slot": 1, "size": 30, "filesystem": "none"}
+        rehearsal.save()
+        rehearsal.up()
+        with store.transaction() as proxmox:
+            proxmox["vms"]["121"]["has"]["bios"] = "seabios"
+        rehearsal.up("--refresh")
+        vm = store.read()["vms"]["121"]["has"]
+        assert {disk["serial"]: disk["pathInDatastore"][-6:] for disk in vm["disks"][1:]} == {
+            "old": "disk-1",
+            "new": "disk-2",
+        }
+        assert vm["bios"] == "ovmf" and rehearsal.machines_with("deleted", since) == []
+        worker["host"] = "pve2"
+        rehearsal.save()
+        urn = next(resource["urn"] for resource in rehearsal.state() if resource["urn"].endswith(f"VmLegacy::{WORKER}"))
+        output = rehearsal.pulumi("preview", "--non-interactive", "--replace", urn, fails=True)
+        assert f"platform.datastore: local-lvm cannot hold the disks of {WORKER} on pve2" in output

@@ -3,6 +3,7 @@
 from ..base import PlatformMessages
 from .node import Node
 from .platform import Platform
+from .positions import check_changes
 from .provider import PROVIDER_PACKAGE, environment, lifecycle_secrets
 from .sizes import disks
 
@@ -13,6 +14,7 @@ WORDS = PlatformMessages(
     cluster_rename="the VMs get a tag with the new name, and move to a pool with that name unless platform.pool is set",
     reboots={
         "agent": "images",
+        "bios": "bios",
         "cpu.cores": "cores",
         "cpu.type": "cpu",
         "disks": "volumes",

@@ -1,11 +1,13 @@
-"""The devices of a VM: disks, cloud-init drive, network interfaces and PCI passthrough."""
+"""The devices of a VM: disks, guest agent, cloud-init drive, network interfaces and PCI passthrough."""
 
 import pulumi_proxmoxve as proxmoxve
 
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
-from talos_stacks.topology.platforms.proxmox.node import PciDevice, serial_of
+from talos_stacks.topology.platforms.proxmox.node import PciDevice, interface_of, serial_of
 
+from .deployed import DeployedVm
 from .platform import Platform
+from .positions import volume_order
 
 
 def efi_disk(node: ProxmoxNode, settings: ProxmoxSettings) -> proxmoxve.VmLegacyEfiDiskArgs | None:
@@ -18,6 +20,18 @@ def efi_disk(node: ProxmoxNode, settings: ProxmoxSettings) -> proxmoxve.VmLegacy
 def tpm(node: ProxmoxNode, settings: ProxmoxSettings) -> proxmoxve.VmLegacyTpmStateArgs | None:
     """Return the TPM state disk, or None if the node has no TPM."""
     return proxmoxve.VmLegacyTpmStateArgs(datastore_id=settings.datastore, version="v2.0") if node.tpm else None
+
+
+def agent(is_in_image: bool, deployed: DeployedVm | None) -> proxmoxve.VmLegacyAgentArgs:
+    """Return the guest agent's device. Nothing reads the addresses that it reports, so the provider must not wait.
+
+    The device stays when the extension is removed. The VM changes before the upgrade, and until then Talos would not
+    finish booting without the device.
+    """
+    return proxmoxve.VmLegacyAgentArgs(
+        enabled=is_in_image or bool(deployed and deployed.has_agent),
+        wait_for_ip=proxmoxve.VmLegacyAgentWaitForIpArgs(disabled=True),
+    )
 
 
 def system_disk(node: ProxmoxNode, settings: ProxmoxSettings, platform: Platform) -> proxmoxve.VmLegacyDiskArgs:
@@ -33,11 +47,14 @@ def system_disk(node: ProxmoxNode, settings: ProxmoxSettings, platform: Platform
     )
 
 
-def data_disks(node: ProxmoxNode, settings: ProxmoxSettings) -> list[proxmoxve.VmLegacyDiskArgs]:
-    """Return the data disks sorted by slot, which is the order that the provider uses."""
+def data_disks(
+    node: ProxmoxNode, settings: ProxmoxSettings, deployed: DeployedVm | None = None
+) -> list[proxmoxve.VmLegacyDiskArgs]:
+    """Return the data disks, with those of the ``deployed`` VM in their positions."""
+    volumes = {name: node.volumes[name] for name in volume_order(node, deployed)}
     return [
         proxmoxve.VmLegacyDiskArgs(
-            interface=f"scsi{disk.slot}",
+            interface=interface_of(disk),
             datastore_id=disk.datastore or settings.datastore,
             size=disk.size,
             serial=serial_of(name),
@@ -45,7 +62,7 @@ def data_disks(node: ProxmoxNode, settings: ProxmoxSettings) -> list[proxmoxve.V
             ssd=True,
             iothread=True,
         )
-        for name, disk in sorted(node.volumes.items(), key=lambda item: item[1].slot)
+        for name, disk in volumes.items()
     ]
 
 

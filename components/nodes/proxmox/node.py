@@ -1,14 +1,16 @@
 """One Proxmox VE virtual machine."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 import pulumi
 import pulumi_proxmoxve as proxmoxve
 
 from talos_stacks.findings import Path
+from talos_stacks.topology import ProxmoxNode
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode
 from . import devices
+from .deployed import DeployedVm
 from .platform import Platform
 from .provider import settings_of, vm_of
 
@@ -67,7 +69,9 @@ class Node(NodeComponent):
         gates = args.hooks
         if node.adopt:
             gates = args.importer.hooks(name, args.topology.place_of(node), _KEYS, _HARMLESS_INPUTS, gates)
-        agent = args.topology.image_of(node).has("qemu-guest-agent")
+        gates = pulumi.ResourceHookBinding.merge(gates, platform.preflight.hooks(node))
+        deployed = platform.deployed.get(name)
+        has_agent = args.topology.image_of(node).has("qemu-guest-agent")
         timeout = args.topology.rollout.timeout
         vm = proxmoxve.VmLegacy(
             name,
@@ -75,7 +79,7 @@ class Node(NodeComponent):
             node_name=settings.host_of(node),
             vm_id=node.vm_id,
             pool_id=platform.pool.pool_id,
-            tags=sorted(["talos", args.topology.name, node.role]),
+            tags=sorted({"talos", args.topology.name, node.role}),
             machine="q35",
             bios=node.bios,
             efi_disk=devices.efi_disk(node, settings),
@@ -85,14 +89,14 @@ class Node(NodeComponent):
             # Talos does not support memory ballooning.
             memory=proxmoxve.VmLegacyMemoryArgs(dedicated=node.memory, floating=0),
             scsi_hardware="virtio-scsi-single",
-            disks=[devices.system_disk(node, settings, platform), *devices.data_disks(node, settings)],
+            disks=[devices.system_disk(node, settings, platform), *devices.data_disks(node, settings, deployed)],
             boot_orders=["scsi0"],
             network_devices=devices.network_devices(node, settings),
             initialization=None if settings.dhcp else devices.cloud_init(args.topology, node, settings),
             hostpcis=[devices.pci(device) for device in node.pci],
-            # Each wait for a missing guest agent takes minutes, so a VM without one is stopped instead of shut down.
-            agent=proxmoxve.VmLegacyAgentArgs(enabled=agent),
-            stop_on_destroy=not agent,
+            agent=devices.agent(has_agent, deployed),
+            # The node has left the cluster by then, and the provider fails if a hung guest ignores a shutdown.
+            stop_on_destroy=True,
             on_boot=True,
             started=True,
             timeout_create=timeout,
@@ -101,9 +105,11 @@ class Node(NodeComponent):
             timeout_stop_vm=timeout,
             opts=self._options(
                 args.importer.options("VmLegacy", name, import_id),
-                ignore_changes=[*UNMANAGED_INPUTS, *TIMEOUT_INPUTS],
-                # An installed system boots only with the firmware that it was installed with.
-                replace_on_changes=[] if node.adopt else ["bios"],
+                ignore_changes=[*UNMANAGED_INPUTS, *TIMEOUT_INPUTS, *_kept_inputs(node, deployed, has_agent)],
+                # An installed system boots only with the firmware that it was installed with. The trigger follows the
+                # stack file alone, so drift is corrected in place. A VM that has no trigger yet needs the input.
+                replacement_trigger=None if node.adopt else node.bios,
+                replace_on_changes=[] if node.adopt or (deployed and deployed.requested_bios) else ["bios"],
                 hooks=gates,
                 protect=args.protected or None,  # None inherits the option
                 delete_before_replace=True,
@@ -111,3 +117,13 @@ class Node(NodeComponent):
             ),
         )
         self.provisioned = ProvisionedNode(name, str(node.address), resources=(vm,), component=self)
+
+
+def _kept_inputs(node: ProxmoxNode, deployed: DeployedVm | None, has_agent: bool) -> Iterator[str]:
+    """Yield the inputs that an existing VM keeps, although a new VM gets another value."""
+    if deployed:
+        yield "stopOnDestroy"  # not worth an update of every older VM
+    if node.adopt or (deployed and deployed.has_agent == has_agent):
+        yield "agent.waitForIp"  # the provider powers the VM off for any change in ``agent``
+    if node.tpm and (node.adopt or (deployed and deployed.outputs.get("tpmState"))):
+        yield "tpmState.version"  # another version would replace the VM

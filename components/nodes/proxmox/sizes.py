@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.platforms.proxmox.node import interface_of
 
 from ..base import OutputsLookup, ResizableDisk
 from .provider import vm_of
@@ -13,8 +14,8 @@ def disks(topology: Topology, node: Node, known: OutputsLookup) -> Iterator[Resi
     vm, outputs = vm_of(node), known("VmLegacy", node.name)
     if (outputs.get("vmId"), outputs.get("bios")) != (vm.vm_id, vm.bios):  # the VM is new or will be replaced
         return
-    sizes = {disk["interface"]: disk["size"] for disk in outputs["disks"]}
+    sizes = {disk.get("interface"): disk.get("size") for disk in outputs["disks"] if disk}
     location = topology.place_of(node)
     yield ResizableDisk((*location, "diskSize"), vm.disk_size, sizes.get("scsi0"))
     for name, disk in vm.volumes.items():
-        yield ResizableDisk((*location, "volumes", name, "size"), disk.size, sizes.get(f"scsi{disk.slot}"))
+        yield ResizableDisk((*location, "volumes", name, "size"), disk.size, sizes.get(interface_of(disk)))

@@ -206,7 +206,7 @@ def _new_inputs(request: proto.DiffRequest | proto.UpdateRequest) -> Properties:
     The bridge drops ignored properties from its plan: ``newIgnoreChanges`` in pkg/tfbridge/diff.go.
     """
     ignored = {name: value for name, value in _state(request.olds).items() if name in request.ignoreChanges}
-    return without_nulls(ignored) | without_nulls(decode(request.news))
+    return {**without_nulls(ignored), **without_nulls(decode(request.news))}
 
 
 def _actual_state(struct: Struct) -> Properties:

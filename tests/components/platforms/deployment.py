@@ -1,5 +1,6 @@
 """Deploy the standard program to a fake platform, with a state that lasts from one update to the next."""
 
+import asyncio
 import copy
 import shutil
 from collections.abc import Collection
@@ -69,7 +70,7 @@ class Deployment:
             patch.object(_CallbackServicer, "register_resource_hook", lambda _, hook: engine.add_hook(hook)),
         ):
             run_program(
-                standard_program,
+                _program,
                 config={"talos-stacks:cluster": cluster},
                 secrets={f"talos-stacks:{key}": value for key, value in SECRETS.items()},
                 stack=self.name,
@@ -78,3 +79,9 @@ class Deployment:
             )
         engine.delete_obsolete()
         return engine.steps
+
+
+async def _program() -> None:
+    # A failed step also fails the outputs of every dependent. The test gets the first error, and nobody reads the rest.
+    asyncio.get_running_loop().set_exception_handler(lambda loop, context: None)
+    await standard_program()

@@ -75,9 +75,9 @@ async def test_pci_mapping_has_only_the_devices_it_lists(proxmox: Plugin, factor
     error = await error_of(proxmox.create(VM, machine(hostpcis=two)))
     assert "PCI mapping 'gpu0' has no free device on pve for VM talos-worker-01: it has too few there" in error
     await proxmox.create(FILE, image(factory, nodeName="pve2"))
-    error = await error_of(proxmox.create(VM, machine(hostpcis=two[:1], nodeName="pve2")))
+    error = await error_of(proxmox.create(VM, machine(hostpcis=two[:1], vmId=123, nodeName="pve2")))
     assert "no free device on pve2" in error
-    await proxmox.create(VM, machine(hostpcis=two[:1]))
+    await proxmox.create(VM, machine(hostpcis=two[:1], vmId=124))
 
 
 async def test_disk_cannot_shrink(proxmox: Plugin, factory: str) -> None:

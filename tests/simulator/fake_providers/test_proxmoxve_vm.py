@@ -59,6 +59,8 @@ async def test_preview_leaves_only_computed_values_unknown(proxmox: Plugin, mach
         ({"disks": [{"interface": "scsi0", "size": 80, "importFrom": "local:import/nocloud-amd64.qcow2"}]}, None),
         ({"memory": {"dedicated": 4096}, "rebootAfterUpdate": False}, None),
         ({"started": False}, "off"),
+        ({"agent": {"waitForIp": {"disabled": True}}}, "cycle"),
+        ({"disks": [*machine()["disks"], {"interface": "scsi1"}]}, "on"),
     ],
 )
 async def test_update_reboots_when_the_real_provider_does(
@@ -129,6 +131,40 @@ async def test_guest_agent_missing_from_the_image_causes_a_warning(
     assert state["ipv4Addresses"] == []
     assert "the guest agent is enabled but not in the image" in proxmox.warnings[0]
     assert machines.calls == [("create", "talos-worker-01")]
+
+
+@pytest.mark.parametrize("disabled", [False, True])
+async def test_update_that_adds_the_agent_waits_unless_disabled(proxmox: Plugin, factory: str, disabled: bool) -> None:
+    await download_image(proxmox, factory)
+    resource_id, state = await proxmox.create(VM, machine())
+    await proxmox.update(VM, resource_id, state, machine(agent={"enabled": True, "waitForIp": {"disabled": disabled}}))
+    assert len(proxmox.warnings) == (0 if disabled else 1)
+
+
+async def test_new_disk_gets_the_volume_at_its_position(proxmox: Plugin, factory: str) -> None:
+    await download_image(proxmox, factory)
+    system, (first, second, third) = machine()["disks"][0], ({"interface": f"scsi{slot}"} for slot in (1, 2, 3))
+    resource_id, state = await proxmox.create(VM, machine(disks=[system, second]))
+    state = await proxmox.update(VM, resource_id, state, machine(disks=[system, first, second, third]))
+    assert [disk["pathInDatastore"] for disk in state["disks"]] == [f"vm-122-disk-{number}" for number in (0, 1, 1, 2)]
+
+
+async def test_repeated_tag_is_a_permanent_diff_but_order_is_not(proxmox: Plugin, factory: str) -> None:
+    await download_image(proxmox, factory)
+    _, state = await proxmox.create(VM, machine(tags=["talos", "talos", "worker"]))
+    assert list((await proxmox.diff(VM, state, machine(tags=["talos", "talos", "worker"]))).diffs) == ["tags"]
+    assert list((await proxmox.diff(VM, state, machine(tags=["worker", "talos"]))).diffs) == []
+
+
+async def test_shutdown_of_a_hung_vm_fails_the_first_deletion(proxmox: Plugin, factory: str, tmp_path: Path) -> None:
+    await download_image(proxmox, factory)
+    resource_id, state = await proxmox.create(VM, machine(agent={"enabled": True}))
+    store = Store(tmp_path / "proxmox.json")
+    with store.transaction() as stored:
+        stored["vms"][resource_id]["hung"] = True
+    assert "timeout while waiting for task" in await error_of(proxmox.delete(VM, resource_id, state))
+    await proxmox.delete(VM, resource_id, state)
+    assert store.read()["vms"] == {}
 
 
 async def test_vm_is_imported_by_host_and_vmid(proxmox: Plugin, factory: str) -> None:

@@ -3,6 +3,7 @@
 from talos_stacks.simulator.fake_providers.machines import Machines, SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import package, session
 from talos_stacks.simulator.fake_providers.proxmoxve.download import File
+from talos_stacks.simulator.fake_providers.proxmoxve.functions import functions
 from talos_stacks.simulator.fake_providers.proxmoxve.pool import PciMapping, Pool
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
@@ -30,6 +31,7 @@ class Proxmoxve(Provider):
             PciMapping(package.PCI, self._session),
             PciMapping(package.PCI_LEGACY, self._session),
         )
+        self.functions = functions(self._session)
 
     def check_configuration(self, config: Properties) -> list[Failure]:
         """Reject a missing endpoint or missing credentials."""

@@ -1,4 +1,4 @@
-"""The hosts, datastores and PCI devices that exist in the fake Proxmox VE before any update.
+"""The hosts, datastores, containers and PCI devices that exist in the fake Proxmox VE before any update.
 
 By default, everything that the stack file names exists, and a datastore's name implies its type and content types. A
 site description, in the file that LAB_PROXMOX_SITE names, lists them explicitly instead.
@@ -6,7 +6,7 @@ site description, in the file that LAB_PROXMOX_SITE names, lists them explicitly
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -45,11 +45,9 @@ def storage_scope(node: str, datastore: str) -> str:
 
 def check_datastore(node: str, datastore: str, content: str, subject: str) -> None:
     """Raise Proxmox VE's error for a missing host or datastore, or an unsupported content type for ``subject``."""
-    hosts, storage = _read_description().get("hosts"), _datastore(datastore)
-    reason = ""
-    if hosts and node not in hosts:
-        reason = f"there is no node '{node}' in this cluster, which has {', '.join(hosts)}"
-    elif storage is None:
+    _check_host(node, subject)
+    storage, reason = _datastore(datastore), ""
+    if storage is None:
         reason = f"storage '{datastore}' does not exist"
     elif storage.hosts is not None and node not in storage.hosts:
         reason = f"storage '{datastore}' is not available on node '{node}', but on {', '.join(sorted(storage.hosts))}"
@@ -68,6 +66,32 @@ def pci_device_counts(mapping: str) -> Mapping[str, int] | None:
     """Return a PCI mapping's device count by host, or None if the site description does not list mappings."""
     mappings = _read_description().get("pciMappings")
     return None if mappings is None else (mappings.get(mapping) or {})
+
+
+def memory_of(node: str) -> int | None:
+    """Return the MiB that a host has for running VMs, or None if it is unlimited."""
+    limit: int | None = (_read_description().get("memory") or {}).get(node)
+    return limit
+
+
+def containers() -> Mapping[int, str]:
+    """Return the host of each container by its ID, which no VM can have."""
+    return _read_description().get("containers") or {}
+
+
+def datastores_of(node: str) -> Mapping[str, Datastore]:
+    """Return a host's datastores. By default, they are the installer's and those that the lab's stack file names."""
+    _check_host(node, "listing datastores")
+    names = _read_description().get("datastores") or sorted({*_LOCAL_DATASTORES, *_named_datastores(_lab_cluster())})
+    stores = {name: _datastore(name) for name in names}
+    return {name: store for name, store in stores.items() if store and node in (store.hosts or (node,))}
+
+
+def _check_host(node: str, subject: str) -> None:
+    hosts = _read_description().get("hosts")
+    if hosts and node not in hosts:
+        reason = f"there is no node '{node}' in this cluster, which has {', '.join(hosts)}"
+        raise ProviderError(f"received an HTTP 500 response - Reason: {subject}: {reason}")
 
 
 def _datastore(name: str) -> Datastore | None:
@@ -106,12 +130,27 @@ def _read_description() -> Mapping[str, Any]:
 
 def _declared_shared() -> frozenset[str]:
     """Return the datastores that the lab's stack file declares as shared."""
-    home, stack = os.environ.get("LAB_HOME"), os.environ.get("LAB_STACK")
-    if not home or not stack:
-        return frozenset()
-    try:
-        platform = read(stack, Path(home) / stack / "project").cluster.get("platform")
-    except StackError:
-        return frozenset()
+    platform = _lab_cluster().get("platform")
     shared = platform.get("sharedDatastores") if isinstance(platform, dict) else None
     return frozenset(map(str, shared)) if isinstance(shared, list) else frozenset()
+
+
+def _named_datastores(value: object) -> Iterator[str]:
+    """Yield the value of each ``datastore`` key in a part of a stack file."""
+    if isinstance(value, dict):
+        yield from [value["datastore"]] if isinstance(value.get("datastore"), str) else []
+        value = list(value.values())
+    if isinstance(value, list):
+        for item in value:
+            yield from _named_datastores(item)
+
+
+def _lab_cluster() -> Mapping[str, Any]:
+    """Return the cluster in the lab's stack file, or {} outside a lab."""
+    home, stack = os.environ.get("LAB_HOME"), os.environ.get("LAB_STACK")
+    if not home or not stack:
+        return {}
+    try:
+        return read(stack, Path(home) / stack / "project").cluster
+    except StackError:
+        return {}

@@ -1,13 +1,14 @@
 """``VmLegacy``: a VM. One that starts from a Talos image becomes a simulated machine."""
 
+from collections import Counter
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.machines import Machines
-from talos_stacks.simulator.fake_providers.proxmoxve import vm_changes, vm_rules, vm_state
+from talos_stacks.simulator.fake_providers.proxmoxve import vm_changes, vm_disks, vm_rules, vm_state
 from talos_stacks.simulator.fake_providers.proxmoxve.machines import hardware
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
-from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource, get, warn
+from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, Resource, get, warn
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 
@@ -24,7 +25,9 @@ _TOO_OLD = frozenset({"qemu32", "qemu64", "kvm32", "kvm64", "486", "pentium", "p
 
 
 class Vm(Resource):
-    """A VM. Its id is its VMID."""
+    """A VM. Its id is its VMID. The source is proxmoxtf/resource/vm/vm.go in bpg/terraform-provider-proxmox."""
+
+    stores_failed_plan = True
 
     def __init__(self, schema: ResourceSchema, session: Session, machines: Machines) -> None:
         self.schema = schema
@@ -38,30 +41,47 @@ class Vm(Resource):
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Fill in defaults. The VMID, MAC addresses and guest agent data are computed."""
         computed = {name: state[name] for name in _COMPUTED if name in state} if state else {}
-        return {**_DEFAULTS, **dict.fromkeys(_COMPUTED, UNKNOWN), **computed, **inputs}
+        planned = {**_DEFAULTS, **dict.fromkeys(_COMPUTED, UNKNOWN), **computed, **inputs}
+        if "disks" in inputs:
+            planned["disks"] = vm_disks.plan(state, inputs["disks"])
+        tags, previous = inputs.get("tags"), get(state, "tags", default=[])
+        if isinstance(tags, list) and Counter(tags) == Counter(previous):  # The order is ignored, but not the number.
+            planned["tags"] = previous
+        return planned
 
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
         """Return the changed properties that replace the VM."""
         return vm_changes.replacements(state, planned, changed)
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Create the VM, and boot it if ``started`` is set."""
+        """Create the VM, and boot it if ``started`` is set. ``vmCreateCustom`` keeps a VM that fails to start."""
         self._session.authorize()
         self._check_token_permissions(planned)
         with self._session.store.transaction() as state:
             number = vm_state.allocate_vmid(planned, state)
             vm = vm_state.with_computed({**planned, "vmId": number})
+            if "disks" in vm:
+                vm["disks"], _ = vm_disks.attach(vm, [], [])
             image = vm_state.boot_image(vm, state)
-            vm_state.check_references(vm, number, state)
-            state["vms"][str(number)] = vm_state.store_entry(vm)
+            vm_state.check_references(vm, state)
+            state["vms"][str(number)] = {**vm_state.store_entry(vm), "running": False, "image": image}
         try:
             if vm["started"] and not vm["template"]:
+                self._claim_host_resources(vm)
                 await self._boot(vm, image)
-        except ProviderError:
-            with self._session.store.transaction() as state:
-                state["vms"].pop(str(number), None)
-            raise
+        except ProviderError as error:
+            self._mark_stopped(str(number))
+            raise PartialCreateError(str(error), str(number), vm) from error
         return str(number), vm
+
+    def _claim_host_resources(self, vm: Properties) -> None:
+        with self._session.store.transaction() as state:
+            vm_state.check_start(vm, state)
+            state["vms"][str(vm["vmId"])]["running"] = True
+
+    def _mark_stopped(self, resource_id: str) -> None:
+        with self._session.store.transaction() as state:
+            state["vms"][resource_id]["running"] = False
 
     async def _boot(self, vm: Properties, image: dict[str, Any] | None) -> None:
         """Create the simulated machine when a VM starts for the first time."""
@@ -71,18 +91,20 @@ class Vm(Resource):
         elif cpu in _TOO_OLD:
             await warn(f"VM {vm['name']} will be unreachable: Talos halts on CPU type {cpu}, which lacks x86-64-v2")
         else:
-            if vm_state.lacks_guest_agent(vm, image):
-                vm.update(vm_state.NO_AGENT_DATA)
-                await warn(f"VM {vm['name']}: the guest agent is enabled but not in the image: every wait times out")
+            await _wait_for_agent(vm, image)
             await self._machines.create(hardware(vm_state.machine_uuid(vm), vm, image))
             with self._session.store.transaction() as state:
                 state["vms"][str(vm["vmId"])]["machine"] = True
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
-        """Return the state with the VM's current host, if the VM still exists."""
+        """Return the VM's current configuration, host and power state, if it still exists."""
         self._session.authorize()
         stored = self._session.store.read()["vms"].get(resource_id)
-        return {**state, "nodeName": stored["node"]} if stored else None
+        if stored is None:
+            return None
+        configuration = {name: value for name, value in stored["has"].items() if name not in (*_COMPUTED, "disks")}
+        disks = {"disks": vm_disks.read(state, stored["has"]["disks"])} if "disks" in state else {}
+        return {**state, **configuration, **disks, "nodeName": stored["node"], "started": stored["running"]}
 
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Import a VM by ``HOST/VMID``. Like the real provider, it ignores HOST and looks up the actual one."""
@@ -96,50 +118,73 @@ class Vm(Resource):
         return number, {**_DEFAULTS, **stored["has"], "nodeName": stored["node"]}
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Update the VM, and reboot it if the real provider would."""
+        """Update the VM, and reboot it if the real provider would. A VM that then fails to start stays off."""
         self._session.authorize()
         self._check_token_permissions(planned)
         vm_changes.check_update(state, planned)
         vm = vm_state.with_computed(planned)
+        before = self._session.store.read()
+        stored = before["vms"].get(resource_id)
+        if stored is None:
+            raise ProviderError(f"VM {resource_id} does not exist")
+        vm_changes.check_host(resource_id, stored["node"], state["nodeName"])
+        vm_state.check_references(vm, before)
+        disks, unused = vm_disks.attach(vm, stored["has"]["disks"], stored.get("unused", []))
+        vm |= {"disks": disks} if "disks" in vm else {}
+        try:
+            if vm["started"]:
+                self._claim_host_resources(vm)
+        except ProviderError:
+            self._mark_stopped(resource_id)
+            if stored["machine"]:
+                await self._machines.power(stored["uuid"], "off")
+            raise
         with self._session.store.transaction() as store:
-            stored = store["vms"].get(resource_id)
-            if stored is None:
-                raise ProviderError(f"VM {resource_id} does not exist")
-            vm_changes.check_host(resource_id, stored["node"], state["nodeName"])
-            vm_state.check_references(vm, int(resource_id), store)
-            image = None if stored["machine"] or not vm["started"] else vm_state.boot_image(vm, store)
             fixed = {name: stored[name] for name in ("uuid", "machine")}
-            store["vms"][resource_id] = {**vm_state.store_entry(vm), **fixed}
-        await self._apply_power_state(state, vm, stored, image)
+            store["vms"][resource_id] = {**stored, **vm_state.store_entry(vm), **fixed, "unused": unused}
+        await self._apply_power_state(state, vm, stored)
         return vm
 
-    async def _apply_power_state(
-        self, state: Properties, vm: Properties, stored: dict[str, Any], image: dict[str, Any] | None
-    ) -> None:
+    async def _apply_power_state(self, state: Properties, vm: Properties, stored: dict[str, Any]) -> None:
         """Power the machine on or off, or reboot it, as the update requires."""
-        reboot = vm_changes.needs_reboot(state, vm, changed_properties(state, vm))
+        changed = changed_properties(state, vm)
+        reboot = vm_changes.needs_reboot(state, vm, changed)
         if not stored["machine"]:
             if vm["started"]:
-                await self._boot(vm, image)
+                await self._boot(vm, stored.get("image"))
         elif stored["running"] != vm["started"]:
             await self._machines.power(stored["uuid"], "on" if vm["started"] else "off")
         elif stored["running"] and reboot and vm["rebootAfterUpdate"]:
             await self._machines.power(stored["uuid"], "cycle")
         elif stored["running"] and reboot:
             await warn(f"VM {vm['name']}: a reboot is required to apply {', '.join(reboot)}")
+        elif stored["running"] and vm_changes.may_follow_shutdown(state, vm, changed):
+            await self._machines.power(stored["uuid"], "on")
+        if "agent" in changed and stored["machine"] and stored.get("image"):
+            await _wait_for_agent(vm, stored["image"])
 
     async def delete(self, resource_id: str, state: Properties) -> None:
-        """Delete the VM and its machine, unless the VM is protected."""
+        """Delete the VM and its machine, unless the VM is protected.
+
+        ``hung: true`` in the VM's entry of the state file simulates a guest that ignores a shutdown. Proxmox VE stops
+        it after the timeout, which is when ``vmDelete`` gives up.
+        """
         self._session.authorize()
         if state.get("protection") is True:
             raise ProviderError(
                 f"VM {resource_id} is protected: can't remove VM {resource_id} - protection mode enabled"
             )
+        stored = self._session.store.read()["vms"].get(resource_id)
+        if stored is None:
+            return
+        vm_changes.check_host(resource_id, stored["node"], state["nodeName"])
+        shuts_down = stored["running"] and get(state, "agent", "enabled") and not state.get("stopOnDestroy")
+        if shuts_down and stored.get("hung"):
+            self._mark_stopped(resource_id)
+            raise ProviderError("VM shutdown: timeout while waiting for task")
         with self._session.store.transaction() as store:
-            stored = store["vms"].pop(resource_id, None)
-            if stored:
-                vm_changes.check_host(resource_id, stored["node"], state["nodeName"])
-        if stored and stored["machine"]:
+            del store["vms"][resource_id]
+        if stored["machine"]:
             await self._machines.delete(stored["uuid"])
 
     def _check_token_permissions(self, planned: Properties) -> None:
@@ -154,3 +199,10 @@ class Vm(Resource):
         for name, option in _ROOT_ONLY.items():
             if planned.get(name):
                 raise ProviderError(f"received an HTTP 500 response - Reason: only root can set '{option}' config")
+
+
+async def _wait_for_agent(vm: Properties, image: dict[str, Any]) -> None:
+    """Warn where the real provider would wait for 15 minutes, and then warn."""
+    if vm_state.lacks_guest_agent(vm, image):
+        vm.update(vm_state.NO_AGENT_DATA)
+        await warn(f"VM {vm['name']}: the guest agent is enabled but not in the image: every wait times out")

@@ -1,7 +1,7 @@
 """Classify changes to a VM: replacement, reboot or live update.
 
-As in the real provider, network devices, names and tags change live, and a disk grows live. Memory and CPU changes need
-a reboot.
+As in ``vmUpdate`` of the real provider, network devices, names and tags change live, and a disk is added, detached and
+grown live. Any change to the memory, the CPU or the guest agent's settings powers the VM off.
 """
 
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
@@ -14,8 +14,8 @@ _LIVE = frozenset(
     | {"ipv6Addresses", "networkInterfaceNames", "timeoutClone", "timeoutCreate", "timeoutMigrate", "timeoutMoveDisk"}
     | {"timeoutReboot", "timeoutShutdownVm", "timeoutStartVm", "timeoutStopVm"}
 )
-#: The disk properties that can change without a reboot. ``importFrom`` only matters at creation.
-_LIVE_DISK = frozenset({"size", "importFrom", "pathInDatastore"})
+#: The disk properties that the provider changes without a reboot. ``importFrom`` only matters at creation.
+_LIVE_DISK = frozenset({"size", "importFrom", "pathInDatastore", "serial"})
 _CLOUD_INIT_FILES = ("vendorDataFileId", "userDataFileId", "networkDataFileId", "metaDataFileId", "type")
 
 
@@ -34,6 +34,14 @@ def replacements(state: Properties, planned: Properties, changed: list[str]) -> 
     if any(before[name].get("fileId") != after[name].get("fileId") for name in before.keys() & after.keys()):
         names.add("disks")
     return [name for name in changed if name in names]
+
+
+def may_follow_shutdown(state: Properties, planned: Properties, changed: list[str]) -> bool:
+    """Return whether a live update may find the guest shut down: a retry, or one that adds or detaches a disk.
+
+    ``vmFinalizePowerState`` starts a stopped VM after every update. The fake cannot see the power state.
+    """
+    return not changed or _disks(state).keys() != _disks(planned).keys()
 
 
 def needs_reboot(state: Properties, planned: Properties, changed: list[str]) -> list[str]:
@@ -64,9 +72,8 @@ def check_host(resource_id: str, host: str, state_host: str) -> None:
 
 def _disks_need_reboot(state: Properties, planned: Properties) -> bool:
     before, after = _disks(state), _disks(planned)
-    return before.keys() != after.keys() or any(
-        _without_live_keys(before[name]) != _without_live_keys(after[name]) for name in before
-    )
+    kept = before.keys() & after.keys()
+    return any(_without_live_keys(before[name]) != _without_live_keys(after[name]) for name in kept)
 
 
 def _without_live_keys(disk: Properties) -> Properties:

@@ -28,6 +28,9 @@ def allocate_vmid(planned: Properties, state: State) -> int:
     requested = planned["vmId"]
     if requested is UNKNOWN or requested == -1:
         return next(number for number in range(100, 1_000_000) if str(number) not in state["vms"])
+    if host := site.containers().get(requested):
+        message = f"unable to create VM {requested} - CT {requested} already exists on node '{host}'"
+        raise ProviderError(f"received an HTTP 500 response - Reason: {message}")
     if str(requested) in state["vms"]:
         owner = state["vms"][str(requested)]
         message = f"unable to create VM {requested} - VM {requested} already exists on node '{owner['node']}'"
@@ -35,15 +38,24 @@ def allocate_vmid(planned: Properties, state: State) -> int:
     return int(requested)
 
 
-def check_references(vm: Properties, number: int, state: State) -> None:
-    """Raise ProviderError for a missing pool, an unsuitable datastore or a PCI mapping without a free device."""
+def check_references(vm: Properties, state: State) -> None:
+    """Raise ProviderError for a missing pool or an unsuitable datastore."""
     pool, node = vm.get("poolId"), vm["nodeName"]
     if pool and pool not in state["pools"]:
         raise ProviderError(f"received an HTTP 500 response - Reason: pool '{pool}' does not exist")
     disks = {f"disks[{index}]": disk for index, disk in enumerate(get(vm, "disks", default=[]))}
     for subject, disk in {**disks, **{name: vm[name] for name in _OTHER_DISKS if vm.get(name)}}.items():
         site.check_disk(node, disk.get("datastoreId", _DATASTORE), subject)
-    others = [entry for other, entry in state["vms"].items() if other != str(number) and entry["node"] == node]
+
+
+def check_start(vm: Properties, state: State) -> None:
+    """Raise ProviderError if the host lacks memory or a PCI device. ``vm_start_nolock`` in qemu-server claims both."""
+    node, number = vm["nodeName"], str(vm["vmId"])
+    others = [entry for other, entry in state["vms"].items() if other != number and entry["node"] == node]
+    others = [entry for entry in others if entry["running"]]
+    memory = sum(get(each, "memory", "dedicated", default=512) for each in (vm, *(entry["has"] for entry in others)))
+    if memory > (site.memory_of(node) or memory):
+        raise ProviderError(f"VM start: start failed: QEMU exited with code 1: {node} cannot allocate the memory")
     required = Counter(device.get("mapping") for device in get(vm, "hostpcis", default=[]))
     for name in filter(None, required):
         used = sum(entry["mappings"].count(name) for entry in others)
@@ -91,9 +103,11 @@ def with_computed(planned: Properties) -> Properties:
         [str(address).partition("/")[0] for address in [get(planned, *_CONFIG, family, "address")] if address]
         for family in ("ipv4", "ipv6")
     )
-    agent = get(planned, "agent", "enabled") is True and planned["started"] is True
+    agent = waits_for_agent(planned) and planned["started"] is True
     return {
         **planned,
+        # ``get_unique_tags`` in qemu-server's API drops repeated tags.
+        **({"tags": sorted(set(planned["tags"]))} if planned.get("tags") else {}),
         "name": name,
         "macAddresses": macs,
         "ipv4Addresses": [["127.0.0.1"], ipv4] if agent else [],
@@ -105,7 +119,12 @@ def with_computed(planned: Properties) -> Properties:
 def lacks_guest_agent(vm: Properties, image: dict[str, Any]) -> bool:
     """Return whether the provider would wait for a guest agent that the image does not contain."""
     extensions = image.get("extensions")
-    return get(vm, "agent", "enabled") is True and extensions is not None and _AGENT not in extensions
+    return waits_for_agent(vm) and extensions is not None and _AGENT not in extensions
+
+
+def waits_for_agent(vm: Properties) -> bool:
+    """Return whether each create and update ends with a wait for the guest agent (``ReadNetworkValues``)."""
+    return get(vm, "agent", "enabled") is True and get(vm, "agent", "waitForIp", "disabled") is not True
 
 
 def machine_uuid(vm: Properties) -> str:

@@ -31,5 +31,5 @@ PLATFORM = PlatformKind(
         Rule(rules.check_volume_slots_and_serials),
     ),
     secrets=("proxmoxApiToken",),
-    claims=rules.vm_ids,
+    claims=rules.exclusive_resources,
 )

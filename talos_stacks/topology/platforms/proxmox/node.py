@@ -101,7 +101,7 @@ class DataDisk(Model):
     """A data disk, mounted at /var/mnt/<name>. Talos identifies it by a serial number derived from its name."""
 
     slot: Annotated[Integer, Field(ge=1, le=30)] = Field(examples=[1])
-    """The disk's SCSI slot, which stays the same when other disks are removed. The system disk uses slot 0."""
+    """The disk's SCSI slot, which cannot change later. The system disk uses slot 0."""
     size: Annotated[Integer, Field(ge=1)] = Field(examples=[100])
     """The disk size in GiB. It can be increased later."""
     datastore: Text | None = None
@@ -119,6 +119,11 @@ class NetworkDevice(Model):
     """The VLAN tag. By default, the device is untagged."""
     mac: Mac | None = None
     """The device's MAC address. By default, Proxmox VE generates one."""
+
+
+def interface_of(disk: DataDisk) -> str:
+    """Return the name of a disk in the VM's configuration, such as scsi1."""
+    return f"scsi{disk.slot}"
 
 
 def serial_of(name: str) -> str:

@@ -83,6 +83,14 @@ def vm_ids(topology: Topology) -> Mapping[str, Sequence[str]]:
     return {"nodes.vmId": [f"{node.vm_id} on {endpoint}" for _, node in _nodes(topology)]}
 
 
+def exclusive_resources(topology: Topology) -> Mapping[str, Sequence[str]]:
+    """Return the VM IDs and the explicitly named pool, which no other stack in the Proxmox cluster can have."""
+    settings = topology.platform
+    if not isinstance(settings, ProxmoxSettings) or settings.pool is None:
+        return vm_ids(topology)
+    return {**vm_ids(topology), "platform.pool": [f"{settings.pool} on {settings.endpoint.rstrip('/')}"]}
+
+
 def check_shared_datastores(topology: Topology) -> Iterator[Finding]:
     """Reject a shared datastore that holds neither the images nor the disks."""
     settings = topology.platform

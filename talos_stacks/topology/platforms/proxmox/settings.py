@@ -56,7 +56,7 @@ class ProxmoxSettings(Platform):
     dhcp: Flag = False
     """Get each node's address from a DHCP reservation for its `mac`. By default, a cloud-init drive sets it."""
     pool: Text | None = None
-    """The resource pool for the VMs. Defaults to a pool named after the cluster."""
+    """The resource pool to create for the VMs, which must not exist yet. Defaults to the cluster name."""
     cpu: Cpu = "x86-64-v2-AES"
     """The default CPU type for VMs, which must support x86-64-v2. A node can override it."""
     pci_mappings: Annotated[tuple[Mapping, ...], AfterValidator(distinct)] = ()
@@ -66,6 +66,10 @@ class ProxmoxSettings(Platform):
     def leases(self) -> bool:
         """Whether ``dhcp`` is set."""
         return self.dhcp
+
+    def pool_of(self, cluster_name: str) -> str:
+        """Return the name of the stack's resource pool."""
+        return self.pool or cluster_name
 
     def host_of(self, node: Node) -> str:
         """Return the Proxmox host that a VM is created on."""

@@ -1,0 +1,46 @@
+"""The VMs in the Pulumi state."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from talos_stacks.pulumi_state import resource_kind, resource_name
+from talos_stacks.topology import ProxmoxNode
+
+
+@dataclass(frozen=True)
+class DeployedVm:
+    """A VM as the last update or refresh left it."""
+
+    inputs: Mapping[str, Any]
+    outputs: Mapping[str, Any]
+    requested_bios: str | None
+    """The firmware that the stack file had, which a refresh does not overwrite. None for an imported or older VM."""
+
+    @property
+    def vm_id(self) -> int:
+        """The VM ID."""
+        return int(self.outputs.get("vmId") or 0)
+
+    @property
+    def has_agent(self) -> bool:
+        """Whether the VM has the device for the guest agent."""
+        return bool((self.inputs.get("agent") or {}).get("enabled"))
+
+    def devices(self, name: str) -> list[Mapping[str, Any]]:
+        """Return a list such as ``disks``. A disk that was removed in Proxmox VE leaves an empty item."""
+        return [device or {} for device in self.outputs.get(name) or ()]
+
+    def is_replaced_by(self, node: ProxmoxNode) -> bool:
+        """Return whether the stack file asks for a new VM."""
+        bios = self.requested_bios or self.outputs.get("bios")
+        return not node.adopt and (self.vm_id, bios) != (node.vm_id, node.bios)
+
+
+def deployed_vms(state: Sequence[Mapping[str, Any]]) -> dict[str, DeployedVm]:
+    """Return the VMs by node name, without those that a failed replacement has already deleted."""
+    return {
+        resource_name(vm): DeployedVm(vm.get("inputs") or {}, vm["outputs"], vm.get("replacementTrigger"))
+        for vm in state
+        if resource_kind(vm) == "VmLegacy" and vm.get("outputs") and not vm.get("pendingReplacement")
+    }

@@ -1,0 +1,76 @@
+"""Download boot images under file names that no other stack uses."""
+
+import hashlib
+
+import pulumi
+from pulumi_proxmoxve import download
+
+from talos_stacks.machineconfig import DiskImage, disk_image
+from talos_stacks.pulumi_state import resource_kind, resource_name
+from talos_stacks.topology import Node
+
+from ..base import PlatformArgs
+from .provider import settings_of
+
+
+class Images:
+    """Downloads each image once per host, or once in total if the image datastore is shared.
+
+    A file's name has a digest of the stack's pool, which is unique in the Proxmox cluster, and of all inputs that
+    replace the file. So a replacement never meets its predecessor. ``delete_before_replace`` is no alternative, because
+    Pulumi would then also replace the VMs whose ``disks`` refer to the file.
+    """
+
+    def __init__(self, args: PlatformArgs, opts: pulumi.ResourceOptions) -> None:
+        """``opts`` must depend on the pool, whose creation fails if another stack has it."""
+        self._args, self._opts, self._settings = args, opts, settings_of(args.topology)
+        self._deployed = {
+            resource_name(file): file.get("inputs") or {} for file in args.state if resource_kind(file) == "File"
+        }
+        self.files: dict[str, download.File] = {}
+
+    def file(self, node: Node) -> download.File:
+        """Return a node's boot image, and download it unless its host or shared datastore already gets it."""
+        settings, boot = self._settings, self._disk_image(node)
+        location = settings.image_datastore if settings.shares_images else settings.host_of(node)
+        name = f"{location}-{boot.file_name}"
+        if name not in self.files:
+            host, registered = settings.image_host_of(node), self._args.registered[self._args.schematics[node.name]]
+            file_name = self._file_name(name, location, host, boot)
+            self.files[name] = download.File(
+                name,
+                node_name=host,
+                datastore_id=settings.image_datastore,
+                content_type=boot.content_type,
+                file_name=file_name,
+                # The Image Factory serves an image only after its schematic is registered.
+                url=registered.apply(lambda _: boot.url),
+                # Otherwise a rebuilt image of another size would replace the file under the same name.
+                overwrite=False,
+                # A file with this stack's name is what an interrupted download left.
+                overwrite_unmanaged=file_name != boot.file_name or None,
+                opts=pulumi.ResourceOptions.merge(self._opts, pulumi.ResourceOptions(ignore_changes=["overwrite"])),
+            )
+        return self.files[name]
+
+    def _file_name(self, name: str, location: str, host: str, boot: DiskImage) -> str:
+        """Return a unique name. A file from an earlier release keeps its plain name until it is downloaded again."""
+        topology, datastore = self._args.topology, self._settings.image_datastore
+        plain = {"fileName": boot.file_name, "nodeName": host, "datastoreId": datastore, "url": boot.url}
+        if plain.items() <= self._deployed.get(name, {}).items():
+            return boot.file_name
+        pool = self._settings.pool_of(topology.name)
+        identity = " ".join((pool, location, host, datastore, boot.url))
+        return f"{topology.name}-{hashlib.sha256(identity.encode()).hexdigest()[:8]}-{boot.file_name}"
+
+    def _disk_image(self, node: Node) -> DiskImage:
+        topology = self._args.topology
+        return disk_image(
+            topology.image_factory,
+            self._settings.image_platform,
+            self._args.schematics[node.name],
+            topology.talos_of(node),
+            image_format=self._settings.image_format,
+            architecture=topology.architecture_of(node),
+            secure_boot=topology.image_of(node).secure_boot,
+        )

@@ -1,0 +1,47 @@
+"""The provider's functions that list guests and datastores."""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+
+from talos_stacks.simulator.fake_providers.proxmoxve import site
+from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
+from talos_stacks.simulator.fake_providers.values import Properties
+
+
+def functions(session: Session) -> Mapping[str, Callable[[Properties], Properties]]:
+    """Return the functions by token. Their filters are not simulated."""
+    return {
+        "proxmoxve:index/getVmsLegacy:getVmsLegacy": partial(_vms, session),
+        "proxmoxve:index/getContainersLegacy:getContainersLegacy": partial(_containers, session),
+        "proxmoxve:index/getDatastores:getDatastores": partial(_datastores, session),
+    }
+
+
+def _vms(session: Session, _: Properties) -> Properties:
+    session.authorize()
+    vms = session.store.read()["vms"].items()
+    return {"vms": [{"vmId": int(number), "name": vm["name"], "nodeName": vm["node"]} for number, vm in vms]}
+
+
+def _containers(session: Session, _: Properties) -> Properties:
+    session.authorize()
+    containers = site.containers().items()
+    return {"containers": [{"vmId": number, "name": f"CT{number}", "nodeName": host} for number, host in containers]}
+
+
+def _datastores(session: Session, arguments: Properties) -> Properties:
+    session.authorize()
+    host = arguments["nodeName"]
+    return {
+        "nodeName": host,
+        "datastores": [
+            {
+                "id": name,
+                "nodeName": host,
+                "contentTypes": sorted(store.content),
+                "shared": store.shared,
+                "active": True,
+            }
+            for name, store in site.datastores_of(host).items()
+        ],
+    }

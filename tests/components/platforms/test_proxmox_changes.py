@@ -1,0 +1,239 @@
+"""Changes to a cluster that is deployed on a fake Proxmox VE."""
+
+import copy
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import pulumi
+import pytest
+import yaml
+
+from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from tests.components.platforms.deployment import Deployment
+from tests.components.platforms.engine import Step
+from tests.components.platforms.plugin import StepError
+from tests.components.platforms.sites import Site
+from tests.e2e.support.small import small_cluster
+
+WORKER = "small-worker"
+UPDATE, REPLACE = Step("update", "VmLegacy", WORKER), Step("replace", "VmLegacy", WORKER)
+AGENT = {"default": {"extensions": ["siderolabs/qemu-guest-agent"]}}
+VOLUMES = {"data": {"slot": 2, "size": 100}, "logs": {"slot": 4, "size": 200}}
+
+
+def cluster(platform: dict[str, Any] | None = None, **worker: Any) -> Any:
+    topology = small_cluster("proxmox") | {"images": copy.deepcopy(AGENT), "manifests": {}}
+    topology["platform"] |= {"imageDatastore": "nfs", **(platform or {})}
+    topology["nodes"][1] |= {
+        "tpm": True,
+        "volumes": VOLUMES,
+        "networkDevices": [{"mac": "bc:24:11:00:00:02"}],
+        **worker,
+    }
+    return topology
+
+
+@pytest.fixture(scope="module")
+def deployed(tmp_path_factory: pytest.TempPathFactory) -> Deployment:
+    stack = Deployment(Site("proxmox", tmp_path_factory.mktemp("proxmox")))
+    stack.up(cluster())
+    return stack
+
+
+@pytest.fixture
+def stack(deployed: Deployment, tmp_path: Path) -> Deployment:
+    return deployed.copy(tmp_path)
+
+
+@pytest.fixture
+def describe_site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
+    def describe(**description: Any) -> None:
+        (tmp_path / "site.yaml").write_text(yaml.safe_dump(description))
+        monkeypatch.setenv("LAB_PROXMOX_SITE", str(tmp_path / "site.yaml"))
+
+    return describe
+
+
+@contextmanager
+def worker_vm(stack: Deployment) -> Iterator[dict[str, Any]]:
+    """Yield the worker's VM in Proxmox VE, to read it or to change it behind Pulumi's back."""
+    with Store(stack.site.path).transaction() as proxmox:
+        yield proxmox["vms"]["121"]
+
+
+def files(stack: Deployment) -> list[str]:
+    return [key.rpartition("/")[2] for key in Store(stack.site.path).read()["files"]]
+
+
+def as_released(stack: Deployment) -> None:
+    """Change the stack and its site to what earlier releases created."""
+    with Store(stack.site.path).transaction() as proxmox:
+        for resource in stack.state.values():
+            if resource["type"].endswith(":VmLegacy"):
+                del resource["replacementTrigger"]
+                for values in (resource["inputs"], resource["outputs"]):
+                    values |= {"agent": {"enabled": True}, "stopOnDestroy": False}
+                proxmox["vms"][resource["id"]]["has"]["agent"] = {"enabled": True}
+            elif resource["type"].endswith(":File"):
+                unique = resource["inputs"]["fileName"]
+                plain = unique[unique.index("talos-") :]
+                resource["id"] = resource["id"].replace(unique, plain)
+                resource["inputs"] = {key: value for key, value in resource["inputs"].items() if "overwrite" not in key}
+                resource["inputs"]["fileName"] = plain
+                resource["outputs"] |= {"fileName": plain, "overwrite": True, "overwriteUnmanaged": False}
+                proxmox["files"] = {key.replace(unique, plain): file for key, file in proxmox["files"].items()}
+
+
+@pytest.mark.parametrize(
+    ("worker", "errors"),
+    [
+        (
+            {"volumes": {"files": VOLUMES["data"], "logs": {"slot": 5, "size": 200}}},
+            [
+                "nodes[1].volumes.files.slot: 2 is the slot of the volume data on small-worker, so files would get",
+                "nodes[1].volumes.logs.slot: 5 is not the slot of this volume on small-worker",
+            ],
+        ),
+        (
+            {
+                "volumes": {"logs": VOLUMES["logs"], "spool": {"slot": 9, "size": 5}},
+                "networkDevices": [{"vlan": 7}, {"mac": "bc:24:11:00:00:02"}],
+            },
+            [
+                "nodes[1].volumes.spool: cannot be added to small-worker while removing data",
+                "nodes[1].networkDevices[1].mac: bc:24:11:00:00:02 is the MAC address that eth1 of small-worker keeps",
+            ],
+        ),
+    ],
+)
+def test_device_cannot_take_over_another_device(stack: Deployment, worker: dict[str, Any], errors: list[str]) -> None:
+    with pytest.raises(pulumi.RunError, match="2 errors; nothing was changed") as caught:
+        stack.up(cluster(**worker))
+    assert [error for error in errors if error not in str(caught.value)] == []
+
+
+def test_disk_removed_in_proxmox_is_created_again_empty(stack: Deployment) -> None:
+    with worker_vm(stack) as vm:
+        vm["unused"] = [vm["has"]["disks"].pop(1)["pathInDatastore"]]
+    stack.refresh()
+    assert stack.up(cluster()) == [UPDATE]
+    with worker_vm(stack) as vm:
+        paths = {disk["serial"]: disk["pathInDatastore"] for disk in vm["has"]["disks"][1:]}
+    assert paths == {"data": "vm-121-disk-3", "logs": "vm-121-disk-2"}
+
+
+def test_drift_of_attributes_that_force_replacement_replaces_nothing(stack: Deployment) -> None:
+    with worker_vm(stack) as vm:
+        vm["node"] = "pve2"
+        vm["has"] |= {"bios": "seabios", "amdSev": {"type": "std"}}
+        vm["has"]["tpmState"]["version"] = "v1.2"
+        vm["has"]["efiDisk"]["type"] = "2m"
+        vm["has"]["initialization"]["userDataFileId"] = "local:snippets/user.yaml"
+    stack.refresh()
+    assert stack.up(cluster()) == [UPDATE]
+    with worker_vm(stack) as vm:
+        assert (vm["has"]["bios"], vm["has"]["tpmState"]["version"], vm["node"]) == ("ovmf", "v1.2", "pve2")
+
+
+@pytest.mark.parametrize("is_released", [False, True])
+def test_firmware_change_in_the_stack_file_replaces_vm(stack: Deployment, is_released: bool) -> None:
+    if is_released:
+        as_released(stack)
+    assert stack.up(cluster(bios="seabios", volumes={"files": VOLUMES["data"]})) == [REPLACE]
+    inputs = stack.resource("VmLegacy", WORKER)["inputs"]
+    assert inputs["stopOnDestroy"] and inputs["agent"]["waitForIp"] == {"disabled": True}
+
+
+def test_released_stack_keeps_its_vms_and_image_file(stack: Deployment) -> None:
+    as_released(stack)
+    before = files(stack)
+    assert stack.up(cluster()) == [] and files(stack) == before
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda topology: topology["platform"].update(sharedDatastores=["nfs"]),
+        lambda topology: topology.update(imageFactory="https://factory.example.net"),
+    ],
+    ids=["sharedDatastores", "imageFactory"],
+)
+def test_image_is_downloaded_again_without_touching_a_vm(stack: Deployment, change: Any) -> None:
+    before, topology = files(stack), cluster()
+    change(topology)
+    assert {step.kind for step in stack.up(topology)} == {"File"}
+    assert len(files(stack)) == 1 and files(stack) != before
+
+
+def test_download_that_the_state_missed_is_repeated(stack: Deployment) -> None:
+    stack.state = {urn: resource for urn, resource in stack.state.items() if not resource["type"].endswith(":File")}
+    assert [(step.operation, step.kind) for step in stack.up(cluster())] == [("create", "File")]
+
+
+@pytest.mark.parametrize(
+    ("vm_id", "owner"), [(111, "small-controlplane on pve"), (500, "CT500 on pve2")], ids=["vm", "container"]
+)
+def test_vm_stays_if_its_new_id_is_taken(stack: Deployment, describe_site: Any, vm_id: int, owner: str) -> None:
+    describe_site(containers={500: "pve2"})
+    topology = cluster(vmId=vm_id)
+    topology["nodes"][0]["vmId"] = 112
+    with pytest.raises(pulumi.RunError, match=rf"nodes\[1\].vmId: {vm_id} already exists as {owner}; set a free vmId"):
+        stack.up(topology)
+    assert stack.site.machines.calls == []
+
+
+def test_second_stack_with_the_same_vm_ids_fails_its_preview(stack: Deployment) -> None:
+    with pytest.raises(pulumi.RunError, match=r"nodes\[1\].vmId: 121 already exists as small-worker on pve"):
+        Deployment(stack.site, "other").preview(cluster() | {"name": "other"})
+
+
+def test_vm_is_not_replaced_on_a_host_without_its_datastore(stack: Deployment, describe_site: Any) -> None:
+    stores = {"nfs": {"content": ["import"]}, "local-lvm": {"content": ["images"], "hosts": ["pve"]}}
+    describe_site(hosts=["pve", "pve2"], datastores=stores)
+    error = "platform.datastore: local-lvm cannot hold the disks of small-worker on pve2"
+    with pytest.raises(pulumi.RunError, match=error):
+        stack.preview(cluster(host="pve2"), replace=[stack.resource("VmLegacy", WORKER)["urn"]])
+    with pytest.raises(pulumi.RunError, match=r"cannot check that small-worker can be created again: .*no node 'pve9'"):
+        stack.up(cluster(host="pve9", vmId=500))
+    assert stack.site.machines.calls == []
+
+
+def test_vm_that_cannot_start_is_replaced_next_time(stack: Deployment, describe_site: Any) -> None:
+    topology = cluster()
+    topology["nodes"].append(small_cluster("proxmox")["nodes"][1] | {"name": "added", "address": "10.30.0.122"})
+    describe_site(memory={"pve": 8192})
+    with pytest.raises(StepError, match="pve cannot allocate the memory"):
+        stack.up(topology)
+    describe_site(memory={"pve": 16384})
+    assert stack.up(topology) == [Step("replace", "VmLegacy", "added")]
+    assert stack.site.machines.calls == [("create", "added")]
+
+
+def test_hung_vm_is_deleted_at_the_first_attempt(stack: Deployment) -> None:
+    with worker_vm(stack) as vm:
+        vm["hung"] = True
+    stack.destroy()
+    assert Store(stack.site.path).read()["vms"] == {}
+
+
+def test_cluster_named_talos_has_no_permanent_diff(tmp_path: Path) -> None:
+    stack, topology = Deployment(Site("proxmox", tmp_path)), cluster() | {"name": "talos"}
+    stack.up(topology)
+    assert stack.preview(topology) == []
+
+
+def test_added_guest_agent_is_not_waited_for(tmp_path: Path) -> None:
+    stack = Deployment(Site("proxmox", tmp_path))
+    stack.up(cluster() | {"images": {}})
+    assert UPDATE in stack.up(cluster())
+    assert stack.resource("VmLegacy", WORKER)["outputs"]["agent"] == {"enabled": True, "waitForIp": {"disabled": True}}
+
+
+@pytest.mark.parametrize("is_released", [False, True])
+def test_agent_device_outlives_the_extension_without_a_wait(stack: Deployment, is_released: bool) -> None:
+    if is_released:
+        as_released(stack)
+    assert (UPDATE in stack.up(cluster() | {"images": {}})) is is_released
+    assert stack.resource("VmLegacy", WORKER)["outputs"]["agent"] == {"enabled": True, "waitForIp": {"disabled": True}}
