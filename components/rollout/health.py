@@ -132,8 +132,12 @@ class HealthProbe:
         await wait([(node, [READY])], await self._credentials(), wait_options=self._wait_options)
 
     async def wait_for_cluster(self) -> None:
-        """Wait until every node is healthy and every control plane votes."""
+        """Wait until every node is healthy and every control plane votes.
+
+        If the first update is resumed much later, the control planes that it configured no longer try to join.
+        """
         topology, credentials = self._topology, await self._credentials()
+        await etcd.retry_failed_joins(topology.controlplanes, credentials, wait_options=self._wait_options)
         kubeadm = topology.move.control_planes if topology.move else ()
         await wait_for_healthy_cluster(
             topology.controlplanes, topology.workers, credentials, wait_options=self._wait_options, leaving=kubeadm

@@ -1,6 +1,7 @@
 """Query the control planes about etcd: whether it has been bootstrapped, and who its members are."""
 
 import asyncio
+import contextlib
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
@@ -18,6 +19,8 @@ from talos_stacks.clients.talos.quorum import Decision, MemberOperation
 
 DATA = "/var/lib/etcd/member/snap/db"
 WAITS_FOR_QUORUM = "etcd fails its health check and serves no clients, as it does after starting without quorum"
+_JOIN_FAILURE = "failed to build initial etcd cluster"
+"""The error of a service that has tried to join for 30 minutes (Talos: services/etcd.go, EtcdJoinTimeout)."""
 
 
 @dataclass(frozen=True)
@@ -167,6 +170,26 @@ def failed_before_start(service: Service) -> bool:
     Its volume is mounted by then, so a missing data file means that there is no data. Talos does not retry.
     """
     return service.state == "Failed" and "pre stage" in service.message
+
+
+async def retry_failed_joins(
+    control_planes: Sequence[Machine], credentials: Credentials, *, wait_options: WaitOptions
+) -> None:
+    """Reboot the control planes that have given up joining etcd, since Talos tries again only at the next boot.
+
+    They run no member, so quorum is not affected. A node that does not respond is skipped.
+    """
+
+    async def retry(node: Machine) -> None:
+        with contextlib.suppress(TalosError):
+            client = await client_pool.client(node)
+            service = (await client.services()).get("etcd")
+            if service and failed_before_start(service) and _JOIN_FAILURE in service.message:
+                wait_options.report(f"{label(node)}: it has stopped trying to join etcd; rebooting it")
+                await client.reboot()
+
+    async with wait_options.client_pool(credentials) as client_pool:
+        await asyncio.gather(*map(retry, control_planes))
 
 
 @dataclass(frozen=True)

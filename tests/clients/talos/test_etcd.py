@@ -144,3 +144,16 @@ async def test_down_member_gets_time_to_recover_when_others_are_down() -> None:
             await may_go_down(cluster, third, backoff=ONE_POLL)
         decision = await may_go_down(cluster, third, timeout=8.0, backoff=Backoff(0.5, 1.0, 0.5))
         assert decision.allowed and decision.while_down
+
+
+async def test_only_control_planes_that_gave_up_joining_are_rebooted() -> None:
+    reasons = ["failed to build initial etcd cluster: timeout"] * 2 + ["error verifying snapshot: invalid database"]
+    async with machines.cluster(4) as cluster:
+        for machine, reason in zip(cluster.machines, reasons, strict=False):
+            machine.services["etcd"], machine.service_message = ("Failed", False), f"Failed to run pre stage: {reason}"
+        cluster.machines[0].before = down
+        lines: list[str] = []
+        options = wait_options(cluster, report=lines.append, attempts=1)
+        await etcd.retry_failed_joins(cluster.machines, cluster.credentials, wait_options=options)
+    assert ["Reboot" in machine.calls for machine in cluster.machines] == [False, True, False, False]
+    assert lines == ["cp-2 (127.7.0.2): it has stopped trying to join etcd; rebooting it"]
