@@ -3,13 +3,14 @@
 import contextlib
 import json
 import re
-import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any
 
 import httpx
+
+from talos_stacks.clients.json_api import provider_verification
 
 _TIMEOUT = 20.0  # seconds, for each request
 _MAX_MESSAGE = 300  # characters
@@ -73,8 +74,7 @@ class Session:
         self.cloud = cloud
         self._services: dict[str, str] = {}
         self._token = ""
-        # Use the system's CAs, like the OpenStack provider. The bundle of httpx lacks the CA of a private cloud.
-        self._verify = False if cloud.insecure else ssl.create_default_context()
+        self._verify = provider_verification(insecure=cloud.insecure)
 
     async def call(self, service: str, method: str, path: str, body: Mapping[str, Any] | None = None) -> httpx.Response:
         """Return a service's response, whatever its status. An expired token is renewed once.

@@ -1,14 +1,13 @@
 """A read-only client for the Proxmox VE API, with an API token."""
 
 import re
-import ssl
 from collections.abc import Mapping
 from typing import Any
 from urllib.parse import urljoin
 
 import httpx
 
-from talos_stacks.clients.json_api import JsonClient
+from talos_stacks.clients.json_api import JsonClient, provider_verification
 
 _TIMEOUT = 20.0  # seconds, for each request
 _MAX_MESSAGE = 200  # characters
@@ -33,8 +32,8 @@ class Client(JsonClient):
     """An async context manager for Proxmox VE API requests. Every method raises ProxmoxError."""
 
     def __init__(self, endpoint: str, token: str, *, insecure: bool) -> None:
-        """Like the provider, ignore the path of ``endpoint`` and trust the system's CAs."""
-        verify = False if insecure else ssl.create_default_context()
+        """Like the provider, ignore the path of ``endpoint``."""
+        verify = provider_verification(insecure=insecure)
         headers = {b"Authorization": f"PVEAPIToken={token}".encode()}
         url = urljoin(endpoint, "/api2/json")
         super().__init__(httpx.AsyncClient(base_url=url, headers=headers, verify=verify, timeout=_TIMEOUT))

@@ -1,5 +1,6 @@
 """Run the platform checks against an API in memory."""
 
+import ssl
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
@@ -32,7 +33,7 @@ def diagnose(
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(httpx, "AsyncClient", partial(_CLIENT, transport=httpx.MockTransport(respond)))
-        patch.setattr("ssl.create_default_context", lambda: False)  # loading the system's CAs is slow
+        patch.setattr("ssl.create_default_context", partial(ssl.SSLContext, ssl.PROTOCOL_TLS_CLIENT))  # loads no CAs
         patch.setattr("talos_stacks.cli.doctor.platforms.find_tool", lambda _: Path("pulumi"))
         patch.setattr("talos_stacks.cli.backend.secret_config", lambda _: config)
         patch.setattr("talos_stacks.cli.backend.resources", lambda _: state)

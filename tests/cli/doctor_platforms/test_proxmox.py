@@ -130,6 +130,7 @@ def test_deployed_vms_need_no_free_id_or_space(api, cluster, tmp_path):
     assert problems(results) == ["local-lvm on pve has 40 GiB free, and new disks need 64 GiB"]
     assert problems(results, "notice") == ["host pve has 4.0 GiB of free memory, and needs 8.0 GiB"]
     state, api.guests, api.pools = deployed_state(cluster, tmp_path), {111, 121}, ["small"]
+    next(resource for resource in state if resource["type"].endswith(":VmLegacy"))["outputs"]["disks"].append(None)
     results = diagnose(api, cluster, state)
     assert problems(results) == problems(results, "notice") == []
     cluster["nodes"][1]["diskSize"] = 100

@@ -34,7 +34,7 @@ async def check(topology: Topology, access: Access) -> list[Diagnosis]:
         if not isinstance(version, dict) or not isinstance(hosts, list):
             return cannot_connect("proxmox", f"{settings.endpoint} is not Proxmox VE", "correct platform.endpoint")
         site = _Site(client, topology, settings, access, hosts)
-        pool = settings.pool or topology.name
+        pool = settings.pool_of(topology.name)
         checks = {
             "proxmox": (_check_version(version), f"Proxmox VE {version.get('version')} at {settings.endpoint}"),
             "privileges": (check_privileges(client, settings, pool, site.nodes), "the token has all that are needed"),
@@ -191,7 +191,8 @@ class _Site:
 
     def _disks(self, node: ProxmoxNode) -> Iterator[tuple[str, int]]:
         """Yield the datastore of each disk, and the GiB that the next update adds there."""
-        current = {disk["interface"]: disk["size"] for disk in self._vms.get(node.name, {}).get("disks") or ()}
+        deployed = filter(None, self._vms.get(node.name, {}).get("disks") or ())  # A removed disk leaves a gap.
+        current = {disk.get("interface"): disk.get("size", 0) for disk in deployed}
         data_disks = ((disk.slot, disk.datastore, disk.size) for disk in node.volumes.values())
         for slot, datastore, size in ((0, None, node.disk_size), *data_disks):
             added = 0 if node.adopt else max(size - int(current.get(f"scsi{slot}", 0)), 0)
