@@ -81,7 +81,11 @@ def test_severity_prefix_is_printed_once(checkout, tmp_path, monkeypatch):
     (tmp_path / "preview.json").write_text(json.dumps({"diagnostics": diagnostics}))
     use_fake_pulumi(tmp_path / "preview.json", tmp_path, monkeypatch)
     summary = Preview.of("lab", run_preview(read("lab", checkout)))
-    assert list(lines(summary)) == ["error: a message", "warning: a message"]
+    assert list(lines(summary)) == [
+        "error: a message",
+        "warning: a message",
+        "refused: fix the errors above before you run `up` in lab",
+    ]
 
 
 @pytest.mark.parametrize("kind", DIAGNOSTICS)

@@ -10,7 +10,7 @@ _DRIFT_HINT = "add the edit to a patch, or revert it with `talosctl edit machine
 
 
 def lines(preview: Preview) -> Iterator[str]:
-    """Yield the errors, the warnings, the changes in rollout order, and the notes."""
+    """Yield the errors, the warnings, the changes in rollout order, the notes, and whether it is rejected."""
     for error in preview.errors:
         yield f"{colorize('error:', 'red')} {error}"
     for warning in preview.warnings:
@@ -20,7 +20,10 @@ def lines(preview: Preview) -> Iterator[str]:
         yield from (f"   {_format_config_change(row) if isinstance(row, ValueChange) else row}" for row in rows)
     for note in preview.notes:
         yield f"{colorize('note:', 'bold')} {note}"
-    if not (preview.errors or preview.has_changes):
+    if preview.errors:
+        # Scripts look for a line that starts with this word, which is also the key of the errors in the JSON.
+        yield f"{colorize('refused:', 'red')} fix the errors above before you run `up` in {preview.stack}"
+    elif not preview.has_changes:
         yield f"no changes in {preview.stack}"
 
 
