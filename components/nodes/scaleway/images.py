@@ -121,7 +121,7 @@ def _architecture(name: str) -> str:
 def images_in_use(state: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, str]]:
     """Yield the name and URL of each image in the state that an Instance in the state was created from."""
     servers, images, files = (_by_name(kind, state) for kind in ("Server", "Image", "ImageFile"))
-    used = {server["inputs"].get("image") for server in servers.values()}
+    used = {server.get("inputs", {}).get("image") for server in servers.values()}
     for name, image in images.items():
         if image.get("id") in used and name in files:
             yield name, files[name]["inputs"]["url"]
