@@ -1,6 +1,8 @@
 """VMs on every platform: a creation that fails, a change that powers them off, and an early retirement."""
 
+import re
 from dataclasses import dataclass
+from itertools import groupby
 from typing import Any
 
 import pytest
@@ -19,13 +21,13 @@ class Platform:
     reason: str
     """The platform's reason why it cannot run a VM that it has created."""
     resize: dict[str, Any]
-    power_off: str | None = None
-    """The reason in the journal when a machine goes off for the resize. None means that the platform stops it."""
+    shuts_down: bool = False
+    """Whether Talos is shut down over its API before the resize."""
 
 
 PLATFORMS = {
     "openstack": Platform("Quota exceeded for instances", {"flavor": "m1.xlarge"}),
-    "proxmox": Platform("cannot allocate the memory", {"memory": 8192}, "shut down"),
+    "proxmox": Platform("cannot allocate the memory", {"memory": 8192}, shuts_down=True),
     "scaleway": Platform("out of stock", {"type": "PRO2-XS"}),
 }
 CONTROL_PLANE, WORKER = "small-controlplane", "small-worker"
@@ -37,7 +39,10 @@ def start(rehearsal: Rehearsal, kind: str, *, more_control_planes: int = 0, work
     first, *workers = topology["nodes"]
     more = [{**first, "name": f"small-cp{n}", "address": f"10.30.0.11{n}"} for n in range(2, 2 + more_control_planes)]
     topology["nodes"] = [first, *more, *(workers if worker else ())]
-    if more and kind != "scaleway":  # which has a load balancer
+    if more and kind == "scaleway":
+        topology |= {"endpoint": "https://10.30.0.100:6443", "apiServer": {"loadBalancers": ["10.30.0.100"]}}
+        topology["platform"]["loadBalancer"] = "LB-S"
+    elif more:
         topology["network"]["vip"] = "10.30.0.100"
     rehearsal.save()
     rehearsal.start()
@@ -70,14 +75,17 @@ def test_failed_vm_is_replaced_then_vms_are_resized_and_retired(rehearsal: Rehea
     rehearsal.node(retiring)["retire"] = True
     resize(rehearsal, kind, *staying, WORKER)
     output = rehearsal.up()
-    assert output.count("its machine is powered off for this change; draining it first") >= 3
+    drained = re.findall(r"(\S+) \(\S+\): its machine is powered off for this change; draining it first", output)
+    assert set(drained) == {*staying, WORKER}
     assert "protect" not in output
     entries = [entry for entry in rehearsal.journal()[since:] if entry["machine"] != retiring]
-    steps = [(entry["machine"], entry["event"]) for entry in entries if entry["event"] in ("power-off", "boot")]
+    events = ((entry["machine"], entry["event"]) for entry in entries if entry["event"] in ("power-off", "boot"))
+    steps = [step for step, _ in groupby(events)]  # the platform also stops a machine that has shut down
     order = [name for name, _ in steps[::2]]
     assert steps == [(name, event) for name in order for event in ("power-off", "boot")]
     assert (sorted(order[:2]), order[2:]) == (sorted(staying), [WORKER])
-    assert {entry.get("why") for entry in entries if entry["event"] == "power-off"} == {PLATFORMS[kind].power_off}
+    shut_down = {entry["machine"] for entry in entries if entry.get("method") == "Shutdown"}
+    assert shut_down == (set(order) if PLATFORMS[kind].shuts_down else set())
     assert_settled(rehearsal, *staying, WORKER)
 
 

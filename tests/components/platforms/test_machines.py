@@ -65,7 +65,7 @@ def test_retiring_vm_is_registered_only_to_lift_its_protection(kind, is_protecte
     cluster["nodes"].append({**cluster["nodes"][0], "name": "old", "address": "10.30.0.112", "retire": True})
     cluster["endpoint"] = "https://k8s.example.net:6443"
     node, vm = f"urn:pulumi:small::talos-stacks::talos-stacks:{kind}:Node", f"{kind}:index:{key[0]}"
-    state = [{"urn": f"{node}${vm}::old", "type": vm, "parent": f"{node}::old", "protect": is_protected}]
+    state = [{"urn": f"{node}${vm}::old", "type": vm, "parent": f"{node}::old", "protect": is_protected, "inputs": {}}]
     with patch.object(PreviousState, "resources", state):
         resources = requests(cluster, secrets=SECRETS, preview=True)
     assert (key in resources) is is_protected and ("Membership", "old") not in resources
