@@ -34,8 +34,9 @@ def plan_attachments(topology: Topology, node: ScalewayNode, deployed: Deployed)
     by_id = names_by_id(topology, node, deployed)
     added = [name for name in names if name not in {by_id.get(volume) for volume in attached}]
     root, deployed_root = settings_of(topology).root_volume_of(node), deployed.root_volume(node.name)
-    is_replaced = root.type != deployed_root.get("volumeType")
-    is_sent = not is_replaced and (bool(added) or root.size != deployed_root.get("sizeInGb"))
+    is_managed = not deployed.has_swapped_root(node.name, root.type)
+    is_replaced = is_managed and root.type != deployed_root.get("volumeType")
+    is_sent = not is_replaced and (bool(added) or (is_managed and root.size != deployed_root.get("sizeInGb")))
     kept = [by_id[volume] for volume in (_by_slot(attached) if is_sent else attached) if volume in by_id]
     return Attachments([*kept, *added], is_sent, is_left_alone=not is_sent and len(kept) < len(attached))
 

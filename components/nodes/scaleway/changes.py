@@ -34,6 +34,8 @@ def is_created(topology: Topology, node: ScalewayNode, deployed: Deployed) -> bo
     if node.name not in deployed.servers or node.name in deployed.failed:
         return node.adopt is None
     root, old = settings_of(topology).root_volume_of(node), deployed.root_volume(node.name)
+    if deployed.has_swapped_root(node.name, root.type):
+        return False
     return root.type != old.get("volumeType") or (root.type == "l_ssd" and root.size != old.get("sizeInGb"))
 
 

@@ -30,6 +30,14 @@ class Deployed:
         """Return the root volume of a node's Instance; empty for a new node."""
         return self.servers.get(node, {}).get("rootVolume") or {}
 
+    def has_swapped_root(self, node: str, desired_type: str) -> bool:
+        """Return whether the root volume has another type because it was swapped outside the stack.
+
+        A refresh overwrites the inputs, so the option ``replacement_trigger`` records the type in the stack file.
+        """
+        triggers = (item.get("replacementTrigger") for item in self._state if resource_name(item) == node)
+        return desired_type in triggers and self.root_volume(node).get("volumeType") != desired_type
+
     def attached(self, node: str) -> Sequence[str]:
         """Return the IDs of the other volumes of a node's Instance, including those that the stack does not manage."""
         return self.servers.get(node, {}).get("additionalVolumeIds") or ()

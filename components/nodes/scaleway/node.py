@@ -55,6 +55,8 @@ class Node(NodeComponent):
         volumes = {name: self._volume(name, key_path, volume) for name, key_path, volume in volume_entries(node)}
         attachments = plan_attachments(args.topology, node, deployed)
         ignored = ["image", "placementGroupId", "cloudInit", "userData"]
+        if deployed.has_swapped_root(self._name, root.type):
+            ignored.append("rootVolume")
         import_id = locality.zoned(node.adopt.id) if node.adopt else None
         return instance.Server(
             self._name,
@@ -73,6 +75,8 @@ class Node(NodeComponent):
             opts=self._options(
                 args.importer.options("Server", self._name, import_id),
                 ignore_changes=[*ignored, "additionalVolumeIds"] if attachments.is_left_alone else ignored,
+                # Only a record: it has one value, and gaining or losing a trigger replaces nothing.
+                replacement_trigger=root.type if root.type == "sbs_volume" else None,
                 hooks=self._server_hooks(),
                 protect=args.protected or None,  # None inherits the option
                 delete_before_replace=True,

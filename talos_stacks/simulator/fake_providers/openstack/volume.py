@@ -24,7 +24,7 @@ class Volume(CloudResource):
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Keep the zone and the type that Cinder chose."""
-        computed = {name: state[name] for name in ("availabilityZone", "volumeType") if state and name in state}
+        computed = {name: value for name, value in (state or {}).items() if name in ("availabilityZone", "volumeType")}
         return {**self.defaults, **computed, **await super().plan(state, inputs)}
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:

@@ -1,0 +1,126 @@
+"""On every platform, a machine is replaced only when the stack file asks for it."""
+
+import json
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from talos_stacks.pulumi_state import resource_kind
+from tests.components.platforms.deployment import Deployment
+from tests.components.platforms.sites import KINDS, Site
+from tests.e2e.support.small import small_cluster
+from tests.shared import shared
+
+OTHER = "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a09"
+WORKER = {
+    "openstack": {
+        "availabilityZone": "az1",
+        "bootVolume": {"size": 40},
+        "volumes": {"data": {"size": 100, "availabilityZone": "az1"}},
+    },
+    "proxmox": {"tpm": True},
+    "scaleway": {"ephemeral": {"size": 100}},
+}
+"""The keys that give the worker every kind of resource whose replacement would reset its node."""
+
+DRIFT: Mapping[str, Mapping[str, Mapping[str, Any]]] = {
+    "openstack": {
+        "Instance": {
+            "availabilityZone": "az2",
+            "flavorName": "",  # deleted, which the provider's CustomizeDiff turns into a replacement
+            "keyPair": "admin",
+            "networks": [],
+        },
+        "Volume": {"availabilityZone": "az2", "backupId": OTHER, "snapshotId": OTHER, "sourceVolId": OTHER},
+    },
+    "proxmox": {
+        "VmLegacy": {
+            "amdSev": {"type": "std"},
+            "bios": "seabios",
+            "efiDisk.type": "2m",
+            "initialization.type": "configdrive2",
+            **{
+                f"initialization.{name}DataFileId": "local:snippets/a" for name in ("meta", "network", "user", "vendor")
+            },
+            "nodeName": "pve2",
+            "tpmState.version": "v1.2",
+        }
+    },
+    "scaleway": {"Server": {"image": f"fr-par-1/{OTHER}", "rootVolume.volumeType": "l_ssd"}},
+}
+"""What a refresh can find, for each attribute that forces a replacement in the schema or in the provider's code."""
+
+STABLE = {
+    "openstack": {
+        "Instance": "availabilityZoneHints blockDevices configDrive hypervisorHostname networkMode region"
+        " schedulerHints userData",
+        "Port": "deviceId deviceOwner macAddress networkId region tenantId valueSpecs",
+        "Volume": "consistencyGroupId imageId region schedulerHints sourceReplica",
+        "VolumeAttach": "instanceId multiattach region tag vendorOptions volumeId",
+    },
+    "proxmox": {"VmLegacy": "clone disks.fileId"},
+    "scaleway": {
+        "Ip": "address isIpv6 projectId region",
+        "PrivateNic": "ipIds ipamIpIds privateNetworkId serverId zone",
+        "Server": "privateNetworks projectId zone",
+        "Volume": "instanceVolumeId projectId zone",
+    },
+}
+"""The other such attributes. The provider never reads them, the platform cannot change them, or they are computed and
+the program does not set them."""
+
+
+def cluster(kind: str) -> Any:
+    result = small_cluster(kind)
+    result["nodes"][1] |= WORKER[kind]
+    return result
+
+
+@pytest.fixture(scope="module", params=KINDS)
+def deployed(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Deployment:
+    deployment = Deployment(Site(request.param, tmp_path_factory.mktemp(request.param), cluster(request.param)))
+    deployment.up(cluster(request.param))
+    return deployment
+
+
+def test_computed_values_change_nothing_after_a_refresh(deployed: Deployment, tmp_path: Path) -> None:
+    stack = deployed.copy(tmp_path)
+    stack.refresh()
+    assert stack.preview(cluster(stack.site.kind)) == []
+
+
+def test_drift_never_plans_a_replacement(deployed: Deployment, tmp_path: Path) -> None:
+    stack = deployed.copy(tmp_path)
+    for kind, values in DRIFT[stack.site.kind].items():
+        resource = stack.resource(kind, "small-worker-data" if kind == "Volume" else "small-worker")
+        for path, value in values.items():
+            *parents, key = path.split(".")
+            outputs, inputs = resource["outputs"], resource["inputs"]
+            for parent in parents:
+                outputs, inputs = outputs[parent], inputs.get(parent, {})
+            outputs[key] = value
+            if key in inputs:  # a refresh overwrites only the inputs that are set
+                inputs[key] = value
+    assert [step for step in stack.preview(cluster(stack.site.kind)) if step.operation != "update"] == []
+
+
+def forcing_attributes(schema: Any, properties: Mapping[str, Any]) -> Iterator[str]:
+    for name, declared in properties.items():
+        if declared.get("willReplaceOnChanges"):
+            yield name
+        nested = schema["types"].get(declared.get("items", declared).get("$ref", "").removeprefix("#/types/"), {})
+        yield from (f"{name}.{inner}" for inner in forcing_attributes(schema, nested.get("properties", {})))
+
+
+def test_tables_cover_the_real_provider_schema(deployed: Deployment) -> None:
+    platform = deployed.site.kind
+    schema = json.loads(shared(f"providers/{deployed.plugin.package}.json").read_text())
+    resources = {item["type"]: resource_kind(item) for item in deployed.state.values()}
+    types = {token: kind for token, kind in resources.items() if kind in STABLE[platform]}
+    assert set(types.values()) == STABLE[platform].keys()
+    for token, kind in types.items():
+        covered = {*DRIFT[platform].get(kind, ()), *STABLE[platform][kind].split()}
+        attributes = forcing_attributes(schema, schema["resources"][token]["inputProperties"])
+        assert [name for name in attributes if not covered & {name, name.partition(".")[0]}] == [], token
