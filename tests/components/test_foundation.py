@@ -7,6 +7,7 @@ from typing import Any
 import pulumi
 import pytest
 
+from components.state.previous import PreviousState
 from tests.components.mocked import Request, plain, registered, requests
 from tests.components.test_scaleway import SECRETS, of_kind
 from tests.topology.stacks import ROOT, cluster, valid
@@ -133,3 +134,12 @@ def test_foundation_and_cluster_errors_are_reported_together() -> None:
     with pytest.raises(pulumi.RunError) as caught:
         registered(invalid, foundation=staging(lambda raw: raw.pop("zone")), secrets=SECRETS)
     assert "foundation.zone: is missing" in str(caught.value) and "versions.talos: is missing" in str(caught.value)
+
+
+def test_failed_update_of_a_foundation_needs_a_refresh(monkeypatch: pytest.MonkeyPatch) -> None:
+    kind = "scaleway:databases/instance:Instance"
+    urn = f"urn:pulumi:staging::talos-stacks::{kind}::database"
+    failed = {"urn": urn, "type": kind, "initErrors": [f"updating {urn}: 1 error occurred:\n\t* over quota\n\n"]}
+    monkeypatch.setattr(PreviousState, "resources", [failed])
+    with pytest.raises(pulumi.RunError, match="Instance database: over quota\nfix the cause"):
+        registered(None, foundation=staging(), secrets=SECRETS)
