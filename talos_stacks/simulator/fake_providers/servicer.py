@@ -206,7 +206,11 @@ def _new_inputs(request: proto.DiffRequest | proto.UpdateRequest) -> Properties:
     The bridge drops ignored properties from its plan: ``newIgnoreChanges`` in pkg/tfbridge/diff.go.
     """
     ignored = {name: value for name, value in _state(request.olds).items() if name in request.ignoreChanges}
-    return {**without_nulls(ignored), **without_nulls(decode(request.news))}
+    inputs: Properties = without_nulls(decode(request.news))
+    for name, stored in without_nulls(ignored).items():
+        declared = inputs.get(name, stored)
+        inputs[name] = stored | declared if isinstance(stored, dict) and isinstance(declared, dict) else declared
+    return inputs
 
 
 def _actual_state(struct: Struct) -> Properties:
