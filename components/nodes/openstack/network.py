@@ -41,7 +41,9 @@ def get_or_create_network(topology: Topology, opts: pulumi.ResourceOptions) -> N
     if settings.network:
         subnet_ids = {4: settings.network.subnet, 6: settings.network.ipv6_subnet}
         return Network(settings.network.id, {family: subnet for family, subnet in subnet_ids.items() if subnet})
-    created = networking.Network("network", name=topology.name, region=region, opts=opts)
+    # Nova caches the name until a server reboots, and the provider cannot refresh a server whose cached name is stale.
+    keep_name = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(ignore_changes=["name"]))
+    created = networking.Network("network", name=topology.name, region=region, opts=keep_name)
     router = networking.Router(
         "router", name=topology.name, region=region, external_network_id=settings.external_network, opts=opts
     )

@@ -32,6 +32,13 @@ class Network(CloudResource):
     schema, kind = package.NETWORK, "network"
     replaced_by = frozenset({"availabilityZoneHints", "region", "tenantId", "transparentVlan", "valueSpecs"})
 
+    async def read(self, resource_id: str, state: Properties) -> Properties | None:
+        """Return the name that Neutron reports."""
+        if await super().read(resource_id, state) is None:
+            return None
+        with self._cloud.transaction() as inventory:
+            return {**state, "name": inventory[resource_id]["name"]}
+
 
 class Subnet(CloudResource):
     """A subnet. Its allocation pools must not contain the gateway."""
