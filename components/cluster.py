@@ -220,8 +220,12 @@ class Cluster(pulumi.ComponentResource):
             )
         )
         if self._machines and self._record.is_bootstrapped and not pulumi.runtime.is_dry_run():
-            self._bring_up.kubeconfig.apply(lambda _: self._rollout.remove_leftover_cordons())
+            _: pulumi.Output[None] = pulumi.Output.from_input(self._uncordon_after_rollout())  # Pulumi awaits outputs
         self._set_outputs()
+
+    async def _uncordon_after_rollout(self) -> None:
+        await self._bring_up.kubeconfig.future()
+        await self._rollout.remove_leftover_cordons()
 
     def _set_outputs(self) -> None:
         self.endpoint = pulumi.Output.from_input(self._plan.topology.endpoint.url)

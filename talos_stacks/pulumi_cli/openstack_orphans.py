@@ -26,7 +26,8 @@ def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
         return ""
     resources = stack.deployment().get("resources", [])
     known_ids = {str(item.get("id")) for item in resources}
-    provider = next((item for item in resources if f"{item['urn']}::{item.get('id')}" == resource.get("provider")), {})
+    by_reference = {f"{item['urn']}::{item.get('id')}": item for item in resources}
+    provider = by_reference.get(resource.get("provider", ""), {})
     groups = inputs.get("securityGroupIds") or [hints.get("group") for hints in inputs.get("schedulerHints") or ()]
     group = next((group for group in groups if group in known_ids), None)
     secret = stack.config("--show-secrets").get(_SECRET_CONFIG, {}).get("value")
