@@ -62,7 +62,7 @@ def machines_by_node(resources: Iterable[Resource]) -> dict[str, Resource]:
     return {
         resource_name(resource): resource
         for resource in resources
-        if _MACHINE_URN.search(resource["urn"])
+        if _MACHINE_URN.search(resource.get("urn", ""))
         and not resource.get("delete")
         and not resource.get("pendingReplacement")
     }
