@@ -46,7 +46,7 @@ from .state.deployed import DeployedState
 from .state.endpoint_migration import EndpointMigration
 from .state.failed_creates import replace_failed_creates
 from .state.failed_updates import require_refresh_after_failure
-from .state.previous import PreviousState
+from .state.previous import PreviousState, renamed_cluster_error
 from .state.protected_machines import keep_unchanged, protected_retiring_nodes
 
 
@@ -163,9 +163,16 @@ class Cluster(pulumi.ComponentResource):
         await self._bring_up.urn.future()
         if self._renewal.has_renewed:
             pulumi.log.info("renewing a client certificate in the state: less than a third of its lifetime is left")
+        if self._platform_module.WORDS.cluster_rename and self._record.nodes and not self._previous.resources:
+            # A component that is not named after its cluster has an old name that only the user knows.
+            is_renamed = self._record.cluster_name != self._plan.topology.name
+            raise renamed_cluster_error(
+                str(await self.urn.future()), self._record.cluster_name if is_renamed else "OLD_NAME"
+            )
         require_refresh_after_failure(self._previous.resources)
         self._machines = machines_by_node(self._previous.resources)
         self._record.machines = set(self._machines)
+        self._record.protected_machines = {name for name, machine in self._machines.items() if machine.get("protect")}
         check_changes(
             StackChange(self._record, self._plan, self._platform_module.WORDS, self._plan.secrets_source),
             [

@@ -41,7 +41,7 @@ def check_name(change: StackChange) -> Iterator[Finding]:
 
     `config_impact` reports the machine config's field.
     """
-    old, new = next((node.cluster_name for node in change.state.nodes.values()), ""), change.topology.name
+    old, new = change.state.cluster_name, change.topology.name
     if change.platform.cluster_rename and old not in ("", new):
         message = f"is not the name that this cluster was created with ({old}): {change.platform.cluster_rename}"
         yield Finding.at(("name",), new, message, f"restore {old}, unless this is intended")

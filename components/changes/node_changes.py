@@ -37,7 +37,9 @@ def check_missing_nodes(change: StackChange) -> Iterator[Finding]:
 def check_retiring_nodes(change: StackChange) -> Iterator[Finding]:
     """Reject retiring a node without a Membership, because deleting that resource is what removes the node."""
     for node in change.topology.retiring:
-        if node.name in change.state.nodes and node.name not in change.state.memberships:
+        # An imported VM is a running node, even if its update failed before the state had a config for it.
+        is_imported = getattr(node, "adopt", False) and node.name in change.state.protected_machines
+        if (node.name in change.state.nodes or is_imported) and node.name not in change.state.memberships:
             yield Finding.at(
                 (*change.topology.place_of(node), "retire"),
                 True,

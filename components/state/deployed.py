@@ -141,6 +141,8 @@ class DeployedState:
     """The nodes whose old machine has left the cluster in a replacement that then failed or was interrupted."""
     machines: set[str] = field(default_factory=set)
     """The nodes that have a VM. ``Cluster`` fills this in, because the VMs are not children of ``BringUp``."""
+    protected_machines: set[str] = field(default_factory=set)
+    """Those of ``machines`` whose VM is protected."""
     reset_nodes: set[str] = field(default_factory=set)
     """The nodes that a refresh found reset or reverted to kubeadm. They rejoin as new machines."""
     removed_kubeadm_nodes: set[str] = field(default_factory=set)
@@ -229,6 +231,11 @@ class DeployedState:
     def joined(self) -> frozenset[str]:
         """The nodes that are configured, and that no refresh found reset."""
         return frozenset(self.nodes.keys() - self.reset_nodes)
+
+    @property
+    def cluster_name(self) -> str:
+        """The cluster's name in the applied configs. It is empty before the first one."""
+        return next((node.cluster_name for node in self.nodes.values()), "")
 
     @property
     def configured(self) -> frozenset[str]:

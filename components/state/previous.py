@@ -1,10 +1,11 @@
 """The raw resources that the previous update left in the state."""
 
+import shlex
 from collections.abc import Callable, Sequence
 
 import pulumi
 
-from talos_stacks.pulumi_state import Resource, of_type
+from talos_stacks.pulumi_state import Resource, of_type, urn_name
 
 MACHINE_SECRETS = "talos:machine/secrets:Secrets"
 
@@ -29,3 +30,16 @@ class PreviousState:
     def has_secrets(self) -> bool:
         """Whether the state has the machine secrets."""
         return any(resource.get("outputs") for resource in of_type(self.resources, MACHINE_SECRETS))
+
+
+def renamed_cluster_error(urn: str, old_name: str) -> pulumi.RunError:
+    """Return the error for a component whose VMs are in the state below its previous name.
+
+    Pulumi passes a component only its own state, and an alias would need the old name before any state can be read.
+    """
+    prefix, name = urn.removesuffix(urn_name(urn)), urn_name(urn)
+    command = shlex.join(["pulumi", "state", "rename", prefix + old_name, name])
+    return pulumi.RunError(
+        f"nothing was changed: the state has this cluster's VMs under another name than {name}, so their disks cannot"
+        f" be compared with the stack file; restore the previous name, or first run: {command}"
+    )

@@ -41,8 +41,13 @@ def run(options: argparse.Namespace) -> int:
         hint = f"available nodes: {', '.join(sorted(urns))}" if urns else f"run `make up STACK={stack.name}` first"
         raise CliError(f"node {options.node} is not in the state of {stack.name}; {hint}")
     replace_flags = [word for urn in urns[options.node] for word in ("--replace", urn)]
-    pulumi.migrate_state(stack)
     flags = ["--refresh"] if any(map(update_error, resources)) else []  # which the program demands in that case
+    if flags and options.yes:
+        raise CliError(
+            f"an earlier update of {stack.name} failed, so this one must refresh the state, which can change other"
+            f" nodes too; repeat without --yes to review that, or first run `pulumi refresh --stack {stack.name}`"
+        )
+    pulumi.migrate_state(stack)
     if options.yes:
         # Only a preview can tell that the platform would reject the new VM while the old one still exists.
         flags += ["--yes", "--non-interactive", *([] if machines_by_node(resources) else ["--skip-preview"])]

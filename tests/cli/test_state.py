@@ -211,3 +211,12 @@ def test_corrupt_secrets_are_reported_but_not_shown(engine: Path, checkout: Path
     with pytest.raises(CliError, match="cannot be read") as caught:
         state.read(read("lab", checkout))
     assert "hunter2" not in str(caught.value)
+
+
+def test_unconfirmed_replace_does_not_refresh_the_stack(engine: Path, checkout: Path, run) -> None:
+    urn = "urn:pulumi:lab::talos-stacks::talos-stacks:openstack:Node$openstack:compute/instance:Instance::worker"
+    server = {"urn": urn, "type": "openstack:compute/instance:Instance", "initErrors": [f"updating {urn}: no quota"]}
+    (engine / "stack").write_text(json.dumps({"version": 3, "deployment": {"resources": [server]}}))
+    code, _, err = run("replace", "worker", "--yes", "--project", str(checkout), "--stack", "lab")
+    assert code == 1 and "repeat without --yes" in err
+    assert not any(line.startswith("up") for line in (engine / "arguments").read_text().splitlines())

@@ -1,6 +1,7 @@
 """The example stack ``homelab`` on a simulated Proxmox VE. The tests run in order on one cluster."""
 
 import re
+import shlex
 from collections.abc import Iterator
 
 import pytest
@@ -196,6 +197,17 @@ def test_retired_nodes_are_announced_and_their_vms_deleted(homelab: Rehearsal) -
     assert "its Node is deleted, and its VM is deleted" in output
     assert retiring.isdisjoint(inputs(homelab, "VmLegacy"))
     assert homelab.steps() == {} and homelab.journal("violation") == []
+
+
+def test_renamed_cluster_keeps_its_vms_after_a_state_rename(homelab: Rehearsal) -> None:
+    homelab.topology["name"] = "renamed"
+    homelab.save()
+    output = homelab.pulumi("preview", "--non-interactive", fails=True)
+    command = re.search(r"first run: pulumi (state rename \S+ renamed)", output)
+    assert command, output
+    homelab.pulumi(*shlex.split(command[1]), "--yes")
+    steps = homelab.steps()
+    assert {steps[f"VmLegacy {name}"] for name in inputs(homelab, "VmLegacy")} == {"update"}
 
 
 def test_pulumi_destroy_is_blocked_and_destroy_command_succeeds(homelab: Rehearsal) -> None:

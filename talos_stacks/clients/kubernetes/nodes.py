@@ -30,11 +30,14 @@ class Node:
     kubelet: str
     system: str
     """The OS image that the kubelet reports."""
+    cordon_annotations: frozenset[str] | None = None
+    """The annotations of the field manager that cordoned the Node, or None if managedFields names no such manager."""
 
     @classmethod
     def of(cls, found: Mapping[str, Any]) -> "Node":
         """Parse a Node object."""
         metadata, status = found["metadata"], found.get("status") or {}
+        info = status.get("nodeInfo") or {}
         return cls(
             metadata["name"],
             frozenset(address["address"] for address in status.get("addresses") or ()),
@@ -42,7 +45,9 @@ class Node:
             bool((found.get("spec") or {}).get("unschedulable")),
             _has_ready_status(status, "True"),
             _has_ready_status(status, "True", "False"),
-            *(str((status.get("nodeInfo") or {}).get(key, "")) for key in ("kubeletVersion", "osImage")),
+            str(info.get("kubeletVersion", "")),
+            str(info.get("osImage", "")),
+            _cordon_annotations(metadata),
         )
 
     @property
@@ -50,9 +55,21 @@ class Node:
         """Whether the kubelet reports an operating system other than Talos."""
         return bool(self.system) and "Talos" not in self.system
 
+    def has_foreign_cordon(self, owner: str) -> bool:
+        """Return whether the cordon is known not to come from the field manager that set the annotation ``owner``."""
+        return self.cordon_annotations is not None and owner not in self.cordon_annotations
+
     def is_at(self, address: str, name: str) -> bool:
         """Return whether the Node has this address or this name."""
         return address in self.addresses or name == self.name
+
+
+def _cordon_annotations(metadata: Mapping[str, Any]) -> frozenset[str] | None:
+    for entry in metadata.get("managedFields") or ():
+        fields = entry.get("fieldsV1") or {}
+        if "f:unschedulable" in fields.get("f:spec", ()):
+            return frozenset(key.removeprefix("f:") for key in fields.get("f:metadata", {}).get("f:annotations", ()))
+    return None
 
 
 def _has_ready_status(status: Mapping[str, Any], *values: str) -> bool:

@@ -23,7 +23,12 @@ async def remove_leftover_cordons(
         async with _QUICK_PROBE.client_pool(credentials) as client_pool:
             api = await ready_api(client_pool, control_planes, control_planes[-1], _QUICK_PROBE)
             for node in await nodes.nodes(api):
-                if marker_and_cordon(node) == (None, True) and not node.addresses.isdisjoint(addresses):
+                if marker_and_cordon(node) != (None, True) or node.addresses.isdisjoint(addresses):
+                    continue
+                # `kubectl uncordon` leaves our annotation, and the user may have cordoned the Node again since.
+                if not node.unschedulable or node.has_foreign_cordon(CORDON):
+                    await nodes.annotate(api, node.name, {CORDON: None})
+                else:
                     await nodes.uncordon(api, node.name, CORDON)
                     report(f"{node.name}: removed the cordon that an earlier update left")
     except (NotReady, KubernetesError):

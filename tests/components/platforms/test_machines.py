@@ -4,8 +4,13 @@ from unittest.mock import patch
 
 import pytest
 
+from components.changes.change import StackChange
+from components.changes.node_changes import check_retiring_nodes
+from components.state.deployed import DeployedState
 from components.state.previous import PreviousState
+from talos_stacks.machineconfig import make_plan
 from talos_stacks.pulumi_state import creation_error, machines_by_node, resource_kind
+from tests.components.changes.support import PLATFORM, ROOT
 from tests.components.mocked import requests
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
@@ -71,3 +76,15 @@ def test_retiring_vm_is_registered_only_to_lift_its_protection(kind, is_protecte
     assert (key in resources) is is_protected and ("Membership", "old") not in resources
     if is_protected:
         assert not resources[key].protect and "*" in resources[key].ignoreChanges
+
+
+def test_imported_vm_without_a_membership_cannot_retire():
+    cluster = small_cluster("proxmox")
+    worker = cluster["nodes"][1] | {"adopt": True, "vmId": 222, "retire": True}
+    plan = make_plan(cluster | {"nodes": [cluster["nodes"][0], worker]}, patches=ROOT / "patches")
+    state = DeployedState()
+    state.machines = {worker["name"]}
+    assert list(check_retiring_nodes(StackChange(state, plan, PLATFORM, None))) == []  # it has left the cluster
+    state.protected_machines = {worker["name"]}
+    (error,) = check_retiring_nodes(StackChange(state, plan, PLATFORM, None))
+    assert "the state has no Membership resource" in str(error)

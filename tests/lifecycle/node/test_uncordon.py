@@ -153,6 +153,18 @@ async def test_update_ends_by_removing_only_our_stale_cordons(cluster, annotatio
     assert sorted(leftovers) == left
 
 
+@pytest.mark.parametrize(("manager", "left"), [("ours", []), ("kubectl", ["unschedulable"])])
+async def test_stale_annotation_does_not_lift_a_later_cordon(cluster, manager, left):
+    fields = {"ours": {"f:metadata": {"f:annotations": {f"f:{CORDON}": {}}}}, "kubectl": {}}
+    fields[manager]["f:spec"] = {"f:unschedulable": {}}
+    managed = [{"manager": name, "operation": "Update", "fieldsV1": owned} for name, owned in fields.items()]
+    nodes = (await api(cluster)).nodes
+    await nodes.patch("w1", {**CORDONED, "metadata": {"annotations": {CORDON: "true"}, "managedFields": managed}})
+    await new_rollout(cluster).remove_leftover_cordons()
+    await nodes.patch("w1", {"metadata": {"managedFields": None}})
+    assert await TalosUpgrade(cluster, "w1").leftovers() == left
+
+
 async def test_simulated_kubelet_registration_keeps_a_concurrent_uncordon(cluster):
     worker, nodes = TalosUpgrade(cluster, "w1"), (await api(cluster)).nodes
     for _ in range(10):
