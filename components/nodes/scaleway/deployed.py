@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from talos_stacks.pulumi_state import Resource, resource_kind, resource_name
+from talos_stacks.pulumi_state import Resource, creation_error, machines_by_node, resource_kind, resource_name
 
 Outputs = Mapping[str, Any]
 """A resource's outputs, with its ``id``."""
@@ -15,7 +15,7 @@ class Deployed:
     def __init__(self, state: Sequence[Resource]) -> None:
         self._state = [item for item in state if item["type"].startswith("scaleway:") and not item.get("delete")]
         self.servers = self._of_kind("Server")
-        self.failed = {resource_name(item) for item in self._state if _is_failed_server(item)}
+        self.failed = {name for name, server in machines_by_node(state).items() if creation_error(server)}
         """The nodes whose Instance exists, but could not be started when it was created."""
         self.volumes = self._of_kind("Volume")
         self.nics = self._of_kind("PrivateNic")
@@ -48,8 +48,3 @@ class Deployed:
             for item in self._state
             if resource_kind(item) == kind
         }
-
-
-def _is_failed_server(resource: Resource) -> bool:
-    errors = resource.get("initErrors") or ()
-    return resource_kind(resource) == "Server" and any(error.startswith("creating ") for error in errors)

@@ -162,6 +162,6 @@ def _check_new_node(topology: Topology, node: ScalewayNode, servers: Mapping[str
 
 
 def _is_own_node(topology: Topology, server: Server) -> bool:
-    """Return whether an Instance is a node of this cluster. After the component is renamed, its state looks empty."""
+    """Return whether an Instance is a node of this cluster, judging by its tags and its private NIC."""
     is_ours = CLUSTER_TAG not in server.tags or stack_from_tags(server.tags) == pulumi.get_stack()
     return server.has_private_nic and {"talos", topology.name} <= {*server.tags} and is_ours
