@@ -1,5 +1,6 @@
 """Locate the user's project and the data files that ship with the package."""
 
+import os
 import re
 from pathlib import Path
 
@@ -11,6 +12,11 @@ PACKAGE = Path(__file__).resolve().parent
 """The folder of the installed package."""
 DATA = PACKAGE / "data" if (PACKAGE / "data").is_dir() else PACKAGE.parent
 """The folder with the shipped patches, docs and pipelines: ``data/`` in a wheel, the root of a checkout."""
+
+
+def is_simulated() -> bool:
+    """Return whether this process runs inside a lab, whose stack files still name the real platform."""
+    return bool(os.environ.get("LAB_STACK"))
 
 
 def is_project(folder: Path) -> bool:

@@ -43,6 +43,12 @@ def of_type(resources: Iterable[Resource], type_token: str) -> Iterator[Resource
     return (resource for resource in resources if resource.get("type") == type_token)
 
 
+def provider_inputs(resource: Resource, resources: Iterable[Resource]) -> Mapping[str, Any]:
+    """Return the inputs of a resource's provider, in which Pulumi stores every plain value as a string."""
+    providers = (item for item in resources if f"{item['urn']}::{item.get('id')}" == resource.get("provider"))
+    return next((provider.get("inputs") or {} for provider in providers), {})
+
+
 def is_secret(value: Any) -> bool:
     """Return whether a value is a secret envelope."""
     return isinstance(value, dict) and SIGNATURE_KEY in value

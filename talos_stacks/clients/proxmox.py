@@ -1,9 +1,11 @@
-"""A read-only client for the Proxmox VE API, with an API token."""
+"""A client for the Proxmox VE API, with an API token."""
 
+import asyncio
 import re
 from collections.abc import Mapping
+from http import HTTPStatus
 from typing import Any
-from urllib.parse import urljoin
+from urllib.parse import quote, urljoin
 
 import httpx
 
@@ -11,6 +13,7 @@ from talos_stacks.clients.json_api import JsonClient, provider_verification
 
 _TIMEOUT = 20.0  # seconds, for each request
 _MAX_MESSAGE = 200  # characters
+_TASK_SUCCESS = re.compile(r"OK|WARNINGS: \d+")
 _TOKEN = re.compile(r"\S+@\S+!\S+=[a-zA-Z0-9-]+")
 """The format that the Proxmox VE provider accepts."""
 
@@ -45,6 +48,14 @@ class Client(JsonClient):
     async def privileges(self, path: str) -> frozenset[str]:
         """Return the token's effective privileges on an ACL path, which need not exist yet."""
         return frozenset((await self.get("/access/permissions", path=path)).get(path, ()))
+
+    async def run_task(self, host: str, method: str, url_path: str, poll_interval: float) -> None:
+        """Send a request that starts a task on a host, and wait until the task has succeeded."""
+        task = quote((await self._request_json(method, url_path))["data"], safe="")
+        while (status := await self.get(f"/nodes/{host}/tasks/{task}/status"))["status"] == "running":
+            await asyncio.sleep(poll_interval)
+        if not _TASK_SUCCESS.fullmatch(status["exitstatus"]):
+            raise ProxmoxError(HTTPStatus.OK, status["exitstatus"])
 
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> ProxmoxError:
         return ProxmoxError(status, message)

@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 from talos_stacks.clients.openstack import Cloud, CloudError, Session, credential_auth, password_auth, require_success
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_state import Resource, resource_kind
+from talos_stacks.pulumi_state import Resource, provider_inputs, resource_kind
 
 _SECRET_CONFIG = f"{PROJECT}:openstackSecret"
 _POLL_INTERVAL, _DELETE_TIMEOUT = 1.0, 300.0  # seconds
@@ -26,23 +26,22 @@ def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
         return ""
     resources = stack.deployment().get("resources", [])
     known_ids = {str(item.get("id")) for item in resources}
-    by_reference = {f"{item['urn']}::{item.get('id')}": item for item in resources}
-    provider = by_reference.get(resource.get("provider", ""), {})
+    provider = provider_inputs(resource, resources)
     groups = inputs.get("securityGroupIds") or [hints.get("group") for hints in inputs.get("schedulerHints") or ()]
     group = next((group for group in groups if group in known_ids), None)
     secret = stack.config("--show-secrets").get(_SECRET_CONFIG, {}).get("value")
-    if not group or not secret or "authUrl" not in provider.get("inputs", {}):
+    if not group or not secret or "authUrl" not in provider:
         return ""
     delete = _delete_servers if kind == "Instance" else _delete_ports
     try:
-        count = asyncio.run(delete(Session(_cloud(provider["inputs"], secret)), group, inputs["name"], known_ids))
+        count = asyncio.run(delete(Session(_cloud(provider, secret)), group, inputs["name"], known_ids))
     except CloudError as error:
         return f"it may exist in OpenStack and could not be deleted: {error}"
     return "it existed in OpenStack and was deleted" if count else "it does not exist in OpenStack"
 
 
 def _cloud(provider: Mapping[str, str], secret: str) -> Cloud:
-    """Return the connection settings from the provider's inputs, in which Pulumi stores every value as a string."""
+    """Return the connection settings from the provider's inputs."""
     if user := provider.get("userName"):
         auth = password_auth(user, provider.get("tenantName", ""), provider.get("userDomainName", ""), secret)
     else:

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 _ABOUT = """Make a stack usable again after an interrupted update.
 
 Removes the stale lock, clears pending operations and closes gateway ports that were left open. No resource is dropped
-from the state. On OpenStack and Scaleway, a machine that the update created but did not record is deleted. Aborts if
-the lock is, or may be, held by a running update.
+from the state. A VM that the update created but did not record is deleted. Aborts if the lock is, or may be,
+held by a running update.
 
 If the state is corrupt or missing, lists the backups that Pulumi kept; --restore restores one."""
 _IDEMPOTENT_TYPES = ("pulumi:", "talos-stacks:", "talos:")
@@ -177,9 +177,13 @@ def clean_up_operation(stack: PulumiStack, operation: dict[str, Any]) -> list[st
 
 
 def _handle_orphan(stack: PulumiStack, resource: dict[str, Any]) -> str:
-    from talos_stacks.pulumi_cli import openstack_orphans, orphans  # slow to import
+    from talos_stacks.pulumi_cli import openstack_orphans, orphans, proxmox_orphans  # slow to import
 
-    deleters = {"openstack": openstack_orphans.delete_orphan, "scaleway": orphans.delete_orphan}
+    deleters = {
+        "openstack": openstack_orphans.delete_orphan,
+        "proxmoxve": proxmox_orphans.delete_orphan,
+        "scaleway": orphans.delete_orphan,
+    }
     delete = deleters.get(resource["type"].partition(":")[0])
     if delete and (outcome := delete(stack, resource)):
         return outcome

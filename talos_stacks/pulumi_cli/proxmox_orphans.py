@@ -1,0 +1,86 @@
+"""Delete a Proxmox VE VM that an interrupted update created but did not record in the state.
+
+It would hold the node's VM ID, so that every later update fails. It is deleted only if it has the pending resource's
+host, ID, name, tags and pool, the stack has created that pool, and neither the state nor an import claims the ID.
+It holds no data, because a node is configured only after its VM is in the state.
+"""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.machinery.values import get
+from talos_stacks.project import PROJECT, is_simulated
+from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_state import Resource, provider_inputs, resource_kind, resource_name
+
+_POLL_INTERVAL, _TIMEOUT = 1.0, 600.0  # seconds
+_IDENTITY = ("nodeName", "vmId", "name", "poolId", "tags")
+"""The inputs that identify the VM."""
+
+
+def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
+    """Delete the orphan of a pending ``resource`` and describe the outcome. Return "" if it cannot be identified."""
+    inputs = resource.get("inputs") or {}
+    # A lab has no Proxmox VE API, and its state has the real endpoint.
+    if is_simulated() or resource_kind(resource) != "VmLegacy" or not all(inputs.get(key) for key in _IDENTITY):
+        return ""
+    resources, config = stack.deployment().get("resources", []), stack.config("--show-secrets")
+    if not _is_unclaimed(inputs, resources) or _is_adopted(resource, config):
+        return ""
+    provider = provider_inputs(resource, resources)
+    endpoint, token = provider.get("endpoint"), get(config, f"{PROJECT}:proxmoxApiToken", "value") or ""
+    if not isinstance(endpoint, str) or not is_token(token):
+        return ""
+    try:
+        return asyncio.run(_delete(Client(endpoint, token, insecure=provider.get("insecure") == "true"), inputs))
+    except ProxmoxError as error:
+        reason = str(error)
+    except TimeoutError:
+        reason = f"it is still busy after {_TIMEOUT:.0f} s"
+    return f"it may exist in Proxmox VE as VM {int(inputs['vmId'])} and could not be deleted: {reason}"
+
+
+def _is_unclaimed(inputs: Mapping[str, Any], resources: Sequence[Resource]) -> bool:
+    """Return whether the state has the VM's pool, and no VM with its ID but one that a replacement has deleted."""
+    existing = [item for item in resources if not item.get("pendingReplacement") or item.get("retainOnDelete")]
+    known = {(resource_kind(item), item.get("id")) for item in existing}
+    return ("PoolLegacy", inputs["poolId"]) in known and ("VmLegacy", str(int(inputs["vmId"]))) not in known
+
+
+def _is_adopted(resource: Resource, config: Mapping[str, Any]) -> bool:
+    """Return whether the stack file imports the node's VM, or a VM with its ID."""
+    nodes = get(config, f"{PROJECT}:cluster", "objectValue", "nodes") or ()
+    name, vm_id = resource_name(resource), resource["inputs"]["vmId"]
+    return any(get(node, "adopt") and (node.get("name") == name or node.get("vmId") == vm_id) for node in nodes)
+
+
+async def _delete(client: Client, inputs: Mapping[str, Any]) -> str:
+    """Stop and delete the VM if it is the orphan. The calls are those of PVE/API2/Qemu.pm in qemu-server."""
+    host, vm_id = inputs["nodeName"], int(inputs["vmId"])
+    path = f"/nodes/{host}/qemu/{vm_id}"
+    async with client, asyncio.timeout(_TIMEOUT):
+        # The creation outlives Pulumi. Until the disks are copied, the VM has a lock, and no name, tags or pool.
+        while (guest := await _find_guest(client, vm_id)) and guest.get("lock") == "create":
+            await asyncio.sleep(_POLL_INTERVAL)
+        if not guest:
+            return "it does not exist in Proxmox VE"
+        is_in_place = (guest["type"], guest["node"], guest.get("pool")) == ("qemu", host, inputs["poolId"])
+        if not is_in_place or not _is_as_created(await client.get(f"{path}/config"), inputs):
+            return f"guest {vm_id} in Proxmox VE is not the VM that the update asked for, and was not deleted"
+        # Stopping a stopped VM does nothing, and the listed status may be out of date.
+        await client.run_task(host, "POST", f"{path}/status/stop", _POLL_INTERVAL)
+        await client.run_task(host, "DELETE", path, _POLL_INTERVAL)
+    return "it existed in Proxmox VE and was deleted"
+
+
+async def _find_guest(client: Client, vm_id: int) -> Mapping[str, Any] | None:
+    """Return the VM or container with an ID, on any host."""
+    return next((guest for guest in await client.get("/cluster/resources", type="vm") if guest["vmid"] == vm_id), None)
+
+
+def _is_as_created(config: Mapping[str, Any], inputs: Mapping[str, Any]) -> bool:
+    """Compare the name and the tags, which Proxmox VE may store in lowercase. A new VM is never protected."""
+    has_tags = set(config.get("tags", "").lower().split(";")) == {tag.lower() for tag in inputs["tags"]}
+    return has_tags and config.get("name") == inputs["name"] and not config.get("protection")
