@@ -211,6 +211,23 @@ def test_vm_that_cannot_start_is_replaced_next_time(stack: Deployment, describe_
     assert stack.site.machines.calls == [("create", "added")]
 
 
+def test_resize_that_leaves_the_vm_off_fails_until_it_fits(stack: Deployment, describe_site: Any) -> None:
+    larger = cluster(memory=16384)
+    describe_site(memory={"pve": 16384})
+    with pytest.raises(StepError, match="pve cannot allocate the memory"):
+        stack.up(larger)
+    with pytest.raises(pulumi.RunError, match=r"(?s)nothing was changed.*pve cannot allocate the memory"):
+        stack.up(larger)
+    stack.refresh()
+    with pytest.raises(StepError, match="pve cannot allocate the memory"):
+        stack.up(larger)
+    describe_site(memory={"pve": 32768})
+    stack.refresh()
+    assert stack.up(larger) == [UPDATE]
+    with worker_vm(stack) as vm:
+        assert vm["running"] and vm["has"]["memory"]["dedicated"] == 16384
+
+
 def test_hung_vm_is_deleted_at_the_first_attempt(stack: Deployment) -> None:
     with worker_vm(stack) as vm:
         vm["hung"] = True
