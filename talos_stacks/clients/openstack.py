@@ -14,6 +14,15 @@ from talos_stacks.clients.json_api import provider_verification
 
 _TIMEOUT = 20.0  # seconds, for each request
 _MAX_MESSAGE = 300  # characters
+_LIMIT_KEYS = {
+    "servers": ("maxTotalInstances", "totalInstancesUsed"),
+    "cores": ("maxTotalCores", "totalCoresUsed"),
+    "MiB of memory": ("maxTotalRAMSize", "totalRAMUsed"),
+    "server groups": ("maxServerGroups", "totalServerGroupsUsed"),
+    "volumes": ("maxTotalVolumes", "totalVolumesUsed"),
+    "GiB of volumes": ("maxTotalVolumeGigabytes", "totalGigabytesUsed"),
+}
+"""The keys of the limit and of the usage in the ``limits`` of Nova and Cinder."""
 
 
 class CloudError(Exception):
@@ -104,6 +113,20 @@ class Session:
             return None
         return dict(_require_object(response, "show the server")["server"])
 
+    async def flavors(self) -> dict[str, Any]:
+        """Return the project's flavors by name."""
+        listed = await self.get("compute", "/flavors/detail", "list flavors")
+        return {flavor["name"]: flavor for flavor in listed["flavors"]}
+
+    async def limits(self, service: str) -> dict[str, int]:
+        """Return the project's limits and usage in Nova or Cinder."""
+        return dict((await self.get(service, "/limits", "show the quota"))["limits"]["absolute"])
+
+    @property
+    def volume_service(self) -> str:
+        """Cinder's service type in the catalog of the last login."""
+        return "volumev3" if self.has_service("volumev3") else "block-storage"
+
     def has_service(self, service: str) -> bool:
         """Return whether the catalog of the last login has a service type in the region."""
         return service in self._services
@@ -140,6 +163,12 @@ class Session:
             except httpx.HTTPError as error:
                 host = httpx.URL(url).host
                 raise CloudError(f"OpenStack at {host}: {str(error) or type(error).__name__}") from None
+
+
+def quotas(limits: Mapping[str, int]) -> dict[str, tuple[int, int]]:
+    """Return the limit and the usage of each thing in ``limits``, such as ``cores``. A negative limit is unlimited."""
+    known = {what: keys for what, keys in _LIMIT_KEYS.items() if limits.keys() >= {*keys}}
+    return {what: (limits[limit], limits[used]) for what, (limit, used) in known.items()}
 
 
 def server_fault(server: Mapping[str, Any]) -> str:

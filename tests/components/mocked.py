@@ -16,6 +16,7 @@ from pulumi.runtime.stack import run_pulumi_func
 
 from components.rollout.health import HealthProbe
 from components.stack import assemble
+from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import to_properties
@@ -109,6 +110,7 @@ def run_program(
     try:
         with (
             patch("talos_stacks.clients.scaleway.client.API", "nowhere:"),  # never contact the real API
+            patch.object(Session, "log_in", AsyncMock(side_effect=CloudError("OpenStack is not mocked"))),
             patch.object(HealthProbe, "etcd_exists", AsyncMock(return_value=None)),  # no control plane responds
         ):
             asyncio.run(run())

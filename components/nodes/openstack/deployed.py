@@ -56,6 +56,21 @@ class DeployedServer:
         """The requested boot volume."""
 
     @property
+    def exists(self) -> bool:
+        """Whether there is a server, which is not so after a replacement that failed to create the new one."""
+        return bool(self.id) and not self._value("pendingReplacement")
+
+    @property
+    def current_flavor(self) -> str:
+        """The name of the flavor that Nova reports."""
+        return self._value("outputs", "flavorName") or ""
+
+    @property
+    def current_boot_volume_size(self) -> int:
+        """The size of the boot volume in GiB, or 0 without one."""
+        return int((self._value("inputs", "blockDevices") or [{}])[0].get("volumeSize") or 0)
+
+    @property
     def current_zone(self) -> str:
         """The zone that Nova reports. It is empty for a server without a host."""
         return self._value("outputs", "availabilityZone") or ""

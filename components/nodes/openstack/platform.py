@@ -33,7 +33,7 @@ class Platform(pulumi.ComponentResource):
         self._args, topology = args, args.topology
         self.provider = provider(name, settings_of(topology), args.config, self)
         self.deployed = DeployedResources(args.state)
-        self.preflight = Preflight(topology, self.deployed, self.provider)
+        self.preflight = Preflight(topology, args.config, self.deployed, self.provider)
         self.preflight.check()
         for warning in describe_unapplied(topology, self.deployed):
             pulumi.log.warn(str(warning))

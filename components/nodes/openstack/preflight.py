@@ -13,6 +13,7 @@ from talos_stacks.topology import Topology
 from ...sdk_patches import run_blocking
 from .deployed import DeployedResources, DeployedServer
 from .provider import settings_of
+from .quota import QuotaCheck
 
 _MIN_DISK_GIB = 10
 _NO_SINGLE_MATCH = ("Your query returned", "No openstack_networking_port_v2 found")
@@ -20,20 +21,23 @@ _NO_SINGLE_MATCH = ("Your query returned", "No openstack_networking_port_v2 foun
 
 
 class Preflight:
-    """Checks flavors, availability zones and ports with the provider's read-only functions.
+    """Checks flavors, availability zones and ports with the provider's read-only functions, and the quota.
 
-    It cannot know whether the quota and the hosts suffice.
+    It cannot know whether the hosts have room.
     """
 
-    def __init__(self, topology: Topology, resources: DeployedResources, provider: pulumi.ProviderResource) -> None:
+    def __init__(
+        self, topology: Topology, config: pulumi.Config, resources: DeployedResources, provider: pulumi.ProviderResource
+    ) -> None:
         self._topology, self._provider = topology, provider
         self._servers = {node.name: DeployedServer(topology, node, resources) for node in topology.nodes}
+        self._quota = QuotaCheck(topology, config, self._servers.values(), resources)
         self._queries: dict[str, asyncio.Task[Mapping[str, Any] | None]] = {}
 
     def check(self) -> None:
         """Raise ``pulumi.RunError`` if a change in the stack file cannot succeed. Other updates send no query."""
         if changed := [server for server in self._servers.values() if server.is_replaced or server.changes_flavor]:
-            run_blocking(self._check(changed))
+            run_blocking(self._check(changed, [server for server in changed if server.is_replaced]))
 
     @cached_property
     def hook(self) -> pulumi.ResourceHook:
@@ -41,14 +45,16 @@ class Preflight:
 
         async def check_in_preview(args: pulumi.ResourceHookArgs) -> None:
             if pulumi.runtime.is_dry_run():  # in an update, the old server is already deleted
-                await self._check([self._servers[args.name]])
+                await self._check([self._servers[args.name]], [self._servers[args.name]])
 
         options = pulumi.ResourceHookOptions(on_dry_run=True)
         return pulumi.ResourceHook("a server can be created again", check_in_preview, options)
 
-    async def _check(self, servers: Iterable[DeployedServer]) -> None:
+    async def _check(self, servers: Iterable[DeployedServer], replaced: Iterable[DeployedServer]) -> None:
         checks = (self._check_flavor, self._check_zone, self._check_port)
         errors = dict.fromkeys([str(error) for server in servers for check in checks async for error in check(server)])
+        for server in replaced:
+            errors |= dict.fromkeys(await self._quota.errors(server))
         if errors:
             summary = f"{plural(len(errors), 'error')}; no server was changed"
             raise pulumi.RunError("\n".join([summary, *(f"  {error}" for error in errors)]))

@@ -73,7 +73,7 @@ async def _check_services(project: Project) -> AsyncIterator[Problem]:
     settings, session = project.settings, project.session
     needed = {"image": "boot images", "network": "ports"}
     if any(project.new_volumes()):
-        needed[project.volume_service] = "`bootVolume` and `volumes`"
+        needed[session.volume_service] = "`bootVolume` and `volumes`"
     if settings.load_balancer or settings.load_balancer_pool:
         needed["load-balancer"] = "`loadBalancer` and `loadBalancerPool`"
     for service, purpose in needed.items():
@@ -122,7 +122,8 @@ async def _check_zones(project: Project) -> AsyncIterator[Problem]:
 
 
 async def _check_volume_types(project: Project, types: set[str]) -> AsyncIterator[Problem]:
-    listed = (await project.session.get(project.volume_service, "/types", "list volume types"))["volume_types"]
+    session = project.session
+    listed = (await session.get(session.volume_service, "/types", "list volume types"))["volume_types"]
     names = {entry["name"] for entry in listed}
     for name in sorted(types - names - {entry["id"] for entry in listed}):
         yield Problem(f"the project has no volume type {name}", f"correct `type`; {choose_from(name, names)}")

@@ -21,7 +21,6 @@ class Project:
         self._access, self._servers = access, access.deployed("openstack", "Instance")
         self.nodes = [node for node in topology.nodes if isinstance(node, OpenStackNode)]
         self.new_nodes = [node for node in self.nodes if node.name not in self._servers and not node.adopt]
-        self.volume_service = "volumev3" if session.has_service("volumev3") else "block-storage"
 
     def deployed(self, kind: str) -> Mapping[str, Mapping[str, Any]]:
         """Return the outputs of the stack's resources of one kind, by name."""
@@ -33,7 +32,7 @@ class Project:
 
     async def flavors(self) -> dict[str, Any]:
         """Return the flavors by name."""
-        return {flavor["name"]: flavor for flavor in (await self._flavor_list)["flavors"]}
+        return await self._flavors
 
     def new_volumes(self) -> Iterator[tuple[int, BootVolume | DataVolume]]:
         """Yield the volumes that the next update creates or grows, each after its current size."""
@@ -46,5 +45,5 @@ class Project:
                     yield current, volume
 
     @cached_property
-    def _flavor_list(self) -> asyncio.Future[dict[str, Any]]:
-        return asyncio.ensure_future(self.session.get("compute", "/flavors/detail", "list flavors"))
+    def _flavors(self) -> asyncio.Future[dict[str, Any]]:
+        return asyncio.ensure_future(self.session.flavors())

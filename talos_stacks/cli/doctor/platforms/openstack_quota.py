@@ -5,17 +5,9 @@ from collections.abc import AsyncIterator, Iterator
 
 from talos_stacks.cli.doctor.platforms.base import Checks, Problem
 from talos_stacks.cli.doctor.platforms.openstack_project import Project
+from talos_stacks.clients.openstack import quotas
 from talos_stacks.machineconfig.security_groups import security_group_rules
 
-_LIMIT_KEYS = {
-    "servers": ("maxTotalInstances", "totalInstancesUsed"),
-    "cores": ("maxTotalCores", "totalCoresUsed"),
-    "MiB of memory": ("maxTotalRAMSize", "totalRAMUsed"),
-    "server groups": ("maxServerGroups", "totalServerGroupsUsed"),
-    "volumes": ("maxTotalVolumes", "totalVolumesUsed"),
-    "GiB of volumes": ("maxTotalVolumeGigabytes", "totalGigabytesUsed"),
-}
-"""The keys of the limit and of the usage in the ``limits`` of Nova and Cinder."""
 _EGRESS_RULES = 2
 """The rules that Neutron adds to each new security group."""
 _HINT = "free some, ask for a larger quota, or make the cluster smaller"
@@ -41,7 +33,7 @@ async def _check_compute(project: Project) -> AsyncIterator[Problem]:
         if wanted and (current or node in project.new_nodes):
             for what, key in (("cores", "vcpus"), ("MiB of memory", "ram")):
                 needed[what] += max(wanted[key] - (current[key] if current else 0), 0)
-    limits = await _limits(project, "compute")
+    limits = await project.session.limits("compute")
     for problem in _compare_limits(needed, limits):
         yield problem
     for role in dict.fromkeys(node.role for node in project.new_nodes):
@@ -54,7 +46,7 @@ async def _check_volumes(project: Project) -> AsyncIterator[Problem]:
     needed = Counter[str]()
     for current_size, volume in project.new_volumes():
         needed.update({"volumes": 0 if current_size else 1, "GiB of volumes": volume.size - current_size})
-    for problem in _compare_limits(needed, await _limits(project, project.volume_service)):
+    for problem in _compare_limits(needed, await project.session.limits(project.session.volume_service)):
         yield problem
 
 
@@ -87,13 +79,9 @@ async def _check_load_balancer(project: Project) -> AsyncIterator[Problem]:
         yield problem
 
 
-async def _limits(project: Project, service: str) -> dict[str, int]:
-    return dict((await project.session.get(service, "/limits", "show the quota"))["limits"]["absolute"])
-
-
 def _compare_limits(needed: Counter[str], limits: dict[str, int]) -> Iterator[Problem]:
     for what, count in needed.items():
-        yield from _compare(what, count, *(limits[key] for key in _LIMIT_KEYS[what]))
+        yield from _compare(what, count, *quotas(limits)[what])
 
 
 def _compare(what: str, needed: int, limit: int, used: int) -> Iterator[Problem]:
