@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from talos_stacks.machineconfig.ingress import Ingress, Opening, Subnets
-from talos_stacks.topology import Node, OpenStackSettings, Topology
+from talos_stacks.topology import Node, Topology
 
 
 @dataclass(frozen=True)
@@ -17,15 +17,14 @@ class IngressRule:
     subnet: str
 
 
-def security_group_rules(topology: Topology, node: Node) -> list[IngressRule]:
-    """Return the distinct rules for a node's machine type."""
-    return list(dict.fromkeys(_rules(topology, node)))
+def security_group_rules(topology: Topology, node: Node, *, routes_pods: bool) -> list[IngressRule]:
+    """Return the distinct rules for a node's machine type. ``routes_pods`` admits unencapsulated pod traffic."""
+    return list(dict.fromkeys(_rules(topology, node, routes_pods)))
 
 
-def _rules(topology: Topology, node: Node) -> Iterator[IngressRule]:
+def _rules(topology: Topology, node: Node, routes_pods: bool) -> Iterator[IngressRule]:
     for subnet in topology.network.nodes:
         yield IngressRule(f"icmp-{subnet}", "icmp" if subnet.version == 4 else "ipv6-icmp", (None, None), str(subnet))
-    routes_pods = isinstance(topology.platform, OpenStackSettings) and topology.platform.routes_pods
     for pods in topology.network.pod_subnets if routes_pods else ():
         yield IngressRule(f"pods-{pods}", None, (None, None), str(pods))
     for opening in Ingress(topology, node).openings:

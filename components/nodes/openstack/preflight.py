@@ -9,13 +9,13 @@ import pulumi
 
 from talos_stacks.findings import Finding, Path, plural
 from talos_stacks.topology import Topology
+from talos_stacks.topology.platforms.openstack.node import MIN_DISK_GIB
 
 from ...sdk_patches import run_blocking
 from .deployed import DeployedResources, DeployedServer
 from .provider import settings_of
 from .quota import QuotaCheck
 
-_MIN_DISK_GIB = 10
 _NO_SINGLE_MATCH = ("Your query returned", "No openstack_networking_port_v2 found")
 """The errors of the provider's functions for a name or an ID that does not identify one object."""
 
@@ -65,8 +65,8 @@ class Preflight:
         gets_new_disk = not server.boot_volume and (server.changes_flavor or server.changes_boot_volume)
         if flavor is None:
             yield Finding.at(path, name, "is not the name of exactly one flavor", "see `openstack flavor list`")
-        elif gets_new_disk and flavor.get("disk", _MIN_DISK_GIB) < _MIN_DISK_GIB:
-            message = f"has a disk of {flavor['disk']:.0f} GiB, and Talos needs {_MIN_DISK_GIB}"
+        elif gets_new_disk and flavor.get("disk", MIN_DISK_GIB) < MIN_DISK_GIB:
+            message = f"has a disk of {flavor['disk']:.0f} GiB, and Talos needs {MIN_DISK_GIB}"
             yield Finding.at(path, name, message, "use another flavor, or set bootVolume")
 
     async def _check_zone(self, server: DeployedServer) -> AsyncIterator[Finding]:

@@ -34,7 +34,7 @@ def _group(topology: Topology, node: Node, deployed: DeployedResources, opts: pu
     kind, region = node.machine_type, settings_of(topology).region
     group = networking.SecGroup(kind, name=f"{topology.name}-{kind}", region=region, opts=opts)
     deployed_names, rules = _deployed_names(kind, deployed), []
-    for rule in security_group_rules(topology, node):
+    for rule in security_group_rules(topology, node, routes_pods=settings_of(topology).routes_pods):
         name = f"{kind}-{rule.name}"
         aliases = [pulumi.Alias(name=old) for old in {deployed_names.get(rule, name)} - {name}]
         rules.append(

@@ -20,10 +20,10 @@ from talos_stacks.cli.doctor.results import Diagnosis
 from talos_stacks.clients.openstack import Cloud, CloudError, Session, credential_auth, password_auth
 from talos_stacks.findings import join_names
 from talos_stacks.topology import OpenStackSettings, Topology
+from talos_stacks.topology.platforms.openstack.node import MIN_DISK_GIB
 
 _SECRET = "openstackSecret"  # noqa: S105 - the name of a config key
 _PORT_SECURITY = "port_security_enabled"
-_MIN_DISK = 10  # GiB
 _UNCHECKED = "whether enough hosts have room for the servers, and the quota of images and of each volume type"
 
 
@@ -107,8 +107,8 @@ async def _check_flavors(project: Project) -> AsyncIterator[Problem]:
             continue
         for problem in check_machine_size(f"flavor {name}", nodes, flavor["vcpus"], flavor["ram"] * 2**20):
             yield problem
-        if flavor["disk"] < _MIN_DISK and (local := [n for n in nodes if not project.settings.boot_volume_of(n)]):
-            message = f"flavor {name} has a disk of {flavor['disk']} GiB, and Talos needs {_MIN_DISK}"
+        if flavor["disk"] < MIN_DISK_GIB and (local := [n for n in nodes if not project.settings.boot_volume_of(n)]):
+            message = f"flavor {name} has a disk of {flavor['disk']} GiB, and Talos needs {MIN_DISK_GIB}"
             yield Problem(message, f"set `bootVolume`, or choose another flavor for {names_of(local)}")
 
 

@@ -55,7 +55,10 @@ async def _check_network(project: Project) -> AsyncIterator[Problem]:
     networks, subnets = (0, 0) if settings.network else (1, len(topology.network.nodes))
     ports = sum(not node.port for node in project.nodes) + bool(topology.network.vip and not settings.vip_port)
     groups = {node.machine_type: node for node in project.nodes if settings.has_security_groups}
-    rules = sum(len(security_group_rules(topology, node)) + _EGRESS_RULES for node in groups.values())
+    rules = sum(
+        len(security_group_rules(topology, node, routes_pods=settings.routes_pods)) + _EGRESS_RULES
+        for node in groups.values()
+    )
     wanted = {
         "network": (networks, ("Network",)),
         "router": (networks, ("Router",)),

@@ -9,11 +9,14 @@ from talos_stacks.topology.node import Node
 from talos_stacks.topology.types import Integer, OpenStackId, Text
 from talos_stacks.topology.volume import VolumeName
 
+MIN_DISK_GIB = 10
+"""The smallest system disk that Talos supports."""
+
 
 class BootVolume(Model):
     """A boot volume, for flavors that have no disk or whose disk is lost with the host."""
 
-    size: Annotated[Integer, Field(ge=10)] = Field(examples=[40])
+    size: Annotated[Integer, Field(ge=MIN_DISK_GIB)] = Field(examples=[40])
     """The volume size in GiB. Talos needs at least 10."""
     type: Text | None = None
     """The volume type. Defaults to the cloud's default type."""
