@@ -13,7 +13,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
     ResetRequest,
     UpgradeRequest,
 )
-from talos_stacks.simulator.machine.etcd_client import EtcdError
+from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
 from talos_stacks.simulator.machine.services.etcd_process import EtcdProcess
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.test_cluster import CONTROL_PLANES, healthy_again, members
@@ -32,9 +32,16 @@ async def test_defragment_and_alarms_work_on_control_planes_only(cluster: Lab) -
     assert error.value.status is Status.UNIMPLEMENTED
 
 
-async def test_member_that_left_rejoins_after_reboot(cluster: Lab) -> None:
-    machine = cluster.named("cp3")
+async def test_member_that_left_rejoins_after_reboot(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    machine, remove = cluster.named("cp3"), EtcdClient.remove
+
+    async def respond_after_exit(client: EtcdClient, member: int) -> None:
+        await remove(client, member)
+        await until(lambda: not machine.session.etcd.alive, "the exit of the removed member")
+
+    monkeypatch.setattr(EtcdClient, "remove", respond_after_exit)
     await cluster.call(machine, "EtcdLeaveCluster")
+    assert cluster.events("etcd-left")[-1]["n"] < cluster.events("etcd-down", "cp3")[-1]["n"]
     assert sorted(await members(cluster)) == ["cp1", "cp2"]
     assert machine.session and machine.session.etcd
     assert (machine.session.etcd.state, machine.session.etcd.process.has_data) == ("Finished", False)

@@ -43,6 +43,7 @@ class Etcd:
         self._bootstrap = asyncio.Event()
         self.bootstrap_failed = False
         self._recover = self._skip_hash_check = self._left = False
+        self._leaving = asyncio.Lock()
         self._http: Client | None = None
         self._learner = 0
         self._membership = MembershipRecorder(self._machine, self._simulation.members, session.settings.etcd_ca)
@@ -103,6 +104,9 @@ class Etcd:
             watch = asyncio.gather(self._watch_health(), self._promote(), stall)
             try:
                 code = await self.process.wait()
+                # A removed member exits, possibly before `leave` has its response. It is no lost voter by then.
+                async with self._leaving:
+                    pass
             finally:
                 watch.cancel()
                 await asyncio.gather(watch, return_exceptions=True)
@@ -123,9 +127,10 @@ class Etcd:
 
     async def leave(self) -> None:
         """Leave the cluster, stop, and delete the data. Raises EtcdError if the cluster rejects the removal."""
-        if self.member:
-            await self._remove_self()
-        self._left = True
+        async with self._leaving:
+            if self.member:
+                await self._remove_self()
+            self._left = True
         await self.stop(power_loss=False)
         self.process.wipe()
         self._machine.member = 0
