@@ -2,6 +2,7 @@
 
 import re
 from decimal import Decimal
+from fnmatch import fnmatchcase
 from ipaddress import ip_address
 
 _UNITS = {"ns": 1, "us": 10**3, "µs": 10**3, "μs": 10**3, "ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
@@ -63,3 +64,8 @@ def format_address(text: str) -> str:
     mapped = getattr(address, "ipv4_mapped", None)
     zone = text.partition("%")[2]
     return f"::ffff:{mapped}{f'%{zone}' if zone else ''}" if mapped else str(address)
+
+
+def matches_glob(pattern: str, text: str) -> bool:
+    """Match as ryanuber/go-glob does, which Talos's selectors use: ``*`` is the only wildcard."""
+    return fnmatchcase(text, re.sub(r"[?\[]", r"[\g<0>]", pattern))

@@ -128,7 +128,7 @@ DISK = {"serial": "A", "rotational": True, "symlinks": ("/dev/disk/by-id/a",), "
         ("disk.size > 100u * GB", None),
         ('disk.serial == "A" && disk.size > 1u', None),
         ('disk.serial.startsWith("B")', False),
-        ('glob("A*", disk.serial)', None),
+        ('glob("A*", disk.serial)', True),
         ("disk.rotational ? true : false", None),
         ("system_disk", False),
         ("disk.serial ==", None),

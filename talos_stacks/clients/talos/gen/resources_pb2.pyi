@@ -571,20 +571,454 @@ class VolumeStatusSpec(_message.Message):
 
     DESCRIPTOR: _descriptor.Descriptor
 
+    class _Phase:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _PhaseEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[VolumeStatusSpec._Phase.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        WAITING: VolumeStatusSpec._Phase.ValueType  # 0
+        FAILED: VolumeStatusSpec._Phase.ValueType  # 1
+        MISSING: VolumeStatusSpec._Phase.ValueType  # 2
+        LOCATED: VolumeStatusSpec._Phase.ValueType  # 3
+        PROVISIONED: VolumeStatusSpec._Phase.ValueType  # 4
+        PREPARED: VolumeStatusSpec._Phase.ValueType  # 5
+        READY: VolumeStatusSpec._Phase.ValueType  # 6
+        CLOSED: VolumeStatusSpec._Phase.ValueType  # 7
+
+    class Phase(_Phase, metaclass=_PhaseEnumTypeWrapper): ...
+    WAITING: VolumeStatusSpec.Phase.ValueType  # 0
+    FAILED: VolumeStatusSpec.Phase.ValueType  # 1
+    MISSING: VolumeStatusSpec.Phase.ValueType  # 2
+    LOCATED: VolumeStatusSpec.Phase.ValueType  # 3
+    PROVISIONED: VolumeStatusSpec.Phase.ValueType  # 4
+    PREPARED: VolumeStatusSpec.Phase.ValueType  # 5
+    READY: VolumeStatusSpec.Phase.ValueType  # 6
+    CLOSED: VolumeStatusSpec.Phase.ValueType  # 7
+
+    class _EncryptionProvider:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _EncryptionProviderEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[VolumeStatusSpec._EncryptionProvider.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        NONE: VolumeStatusSpec._EncryptionProvider.ValueType  # 0
+        LUKS2: VolumeStatusSpec._EncryptionProvider.ValueType  # 1
+
+    class EncryptionProvider(_EncryptionProvider, metaclass=_EncryptionProviderEnumTypeWrapper): ...
+    NONE: VolumeStatusSpec.EncryptionProvider.ValueType  # 0
+    LUKS2: VolumeStatusSpec.EncryptionProvider.ValueType  # 1
+
+    class _Filesystem:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _FilesystemEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[VolumeStatusSpec._Filesystem.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        NO_FILESYSTEM: VolumeStatusSpec._Filesystem.ValueType  # 0
+        XFS: VolumeStatusSpec._Filesystem.ValueType  # 1
+        VFAT: VolumeStatusSpec._Filesystem.ValueType  # 2
+        EXT4: VolumeStatusSpec._Filesystem.ValueType  # 3
+        ISO9660: VolumeStatusSpec._Filesystem.ValueType  # 4
+        SWAP: VolumeStatusSpec._Filesystem.ValueType  # 5
+        VIRTIOFS: VolumeStatusSpec._Filesystem.ValueType  # 6
+        BTRFS: VolumeStatusSpec._Filesystem.ValueType  # 7
+
+    class Filesystem(_Filesystem, metaclass=_FilesystemEnumTypeWrapper): ...
+    NO_FILESYSTEM: VolumeStatusSpec.Filesystem.ValueType  # 0
+    XFS: VolumeStatusSpec.Filesystem.ValueType  # 1
+    VFAT: VolumeStatusSpec.Filesystem.ValueType  # 2
+    EXT4: VolumeStatusSpec.Filesystem.ValueType  # 3
+    ISO9660: VolumeStatusSpec.Filesystem.ValueType  # 4
+    SWAP: VolumeStatusSpec.Filesystem.ValueType  # 5
+    VIRTIOFS: VolumeStatusSpec.Filesystem.ValueType  # 6
+    BTRFS: VolumeStatusSpec.Filesystem.ValueType  # 7
+
+    PHASE_FIELD_NUMBER: _builtins.int
     LOCATION_FIELD_NUMBER: _builtins.int
+    ERROR_MESSAGE_FIELD_NUMBER: _builtins.int
+    PARENT_LOCATION_FIELD_NUMBER: _builtins.int
     SIZE_FIELD_NUMBER: _builtins.int
+    FILESYSTEM_FIELD_NUMBER: _builtins.int
+    ENCRYPTION_PROVIDER_FIELD_NUMBER: _builtins.int
+    ENCRYPTION_FAILED_SYNCS_FIELD_NUMBER: _builtins.int
+    CONFIGURED_ENCRYPTION_KEYS_FIELD_NUMBER: _builtins.int
+    phase: Global___VolumeStatusSpec.Phase.ValueType
     location: _builtins.str
+    error_message: _builtins.str
+    parent_location: _builtins.str
     size: _builtins.int
+    filesystem: Global___VolumeStatusSpec.Filesystem.ValueType
+    encryption_provider: Global___VolumeStatusSpec.EncryptionProvider.ValueType
+    @_builtins.property
+    def encryption_failed_syncs(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def configured_encryption_keys(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
         self,
         *,
+        phase: Global___VolumeStatusSpec.Phase.ValueType = ...,
         location: _builtins.str = ...,
+        error_message: _builtins.str = ...,
+        parent_location: _builtins.str = ...,
         size: _builtins.int = ...,
+        filesystem: Global___VolumeStatusSpec.Filesystem.ValueType = ...,
+        encryption_provider: Global___VolumeStatusSpec.EncryptionProvider.ValueType = ...,
+        encryption_failed_syncs: _abc.Iterable[_builtins.str] | None = ...,
+        configured_encryption_keys: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["location", b"location", "size", b"size"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["configured_encryption_keys", b"configured_encryption_keys", "encryption_failed_syncs", b"encryption_failed_syncs", "encryption_provider", b"encryption_provider", "error_message", b"error_message", "filesystem", b"filesystem", "location", b"location", "parent_location", b"parent_location", "phase", b"phase", "size", b"size"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___VolumeStatusSpec: _TypeAlias = VolumeStatusSpec  # noqa: Y015
+
+@_typing.final
+class DiskSpec(_message.Message):
+    """runtime: Disks.block.talos.dev, by kernel name. Disk selectors use these field names."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SIZE_FIELD_NUMBER: _builtins.int
+    IO_SIZE_FIELD_NUMBER: _builtins.int
+    SECTOR_SIZE_FIELD_NUMBER: _builtins.int
+    READONLY_FIELD_NUMBER: _builtins.int
+    MODEL_FIELD_NUMBER: _builtins.int
+    SERIAL_FIELD_NUMBER: _builtins.int
+    MODALIAS_FIELD_NUMBER: _builtins.int
+    WWID_FIELD_NUMBER: _builtins.int
+    BUS_PATH_FIELD_NUMBER: _builtins.int
+    SUB_SYSTEM_FIELD_NUMBER: _builtins.int
+    TRANSPORT_FIELD_NUMBER: _builtins.int
+    ROTATIONAL_FIELD_NUMBER: _builtins.int
+    CDROM_FIELD_NUMBER: _builtins.int
+    DEV_PATH_FIELD_NUMBER: _builtins.int
+    PRETTY_SIZE_FIELD_NUMBER: _builtins.int
+    SECONDARY_DISKS_FIELD_NUMBER: _builtins.int
+    UUID_FIELD_NUMBER: _builtins.int
+    SYMLINKS_FIELD_NUMBER: _builtins.int
+    FIRMWARE_VERSION_FIELD_NUMBER: _builtins.int
+    size: _builtins.int
+    io_size: _builtins.int
+    sector_size: _builtins.int
+    readonly: _builtins.bool
+    model: _builtins.str
+    serial: _builtins.str
+    modalias: _builtins.str
+    wwid: _builtins.str
+    bus_path: _builtins.str
+    sub_system: _builtins.str
+    transport: _builtins.str
+    rotational: _builtins.bool
+    cdrom: _builtins.bool
+    dev_path: _builtins.str
+    pretty_size: _builtins.str
+    uuid: _builtins.str
+    firmware_version: _builtins.str
+    @_builtins.property
+    def secondary_disks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def symlinks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        size: _builtins.int = ...,
+        io_size: _builtins.int = ...,
+        sector_size: _builtins.int = ...,
+        readonly: _builtins.bool = ...,
+        model: _builtins.str = ...,
+        serial: _builtins.str = ...,
+        modalias: _builtins.str = ...,
+        wwid: _builtins.str = ...,
+        bus_path: _builtins.str = ...,
+        sub_system: _builtins.str = ...,
+        transport: _builtins.str = ...,
+        rotational: _builtins.bool = ...,
+        cdrom: _builtins.bool = ...,
+        dev_path: _builtins.str = ...,
+        pretty_size: _builtins.str = ...,
+        secondary_disks: _abc.Iterable[_builtins.str] | None = ...,
+        uuid: _builtins.str = ...,
+        symlinks: _abc.Iterable[_builtins.str] | None = ...,
+        firmware_version: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["bus_path", b"bus_path", "cdrom", b"cdrom", "dev_path", b"dev_path", "firmware_version", b"firmware_version", "io_size", b"io_size", "modalias", b"modalias", "model", b"model", "pretty_size", b"pretty_size", "readonly", b"readonly", "rotational", b"rotational", "secondary_disks", b"secondary_disks", "sector_size", b"sector_size", "serial", b"serial", "size", b"size", "sub_system", b"sub_system", "symlinks", b"symlinks", "transport", b"transport", "uuid", b"uuid", "wwid", b"wwid"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DiskSpec: _TypeAlias = DiskSpec  # noqa: Y015
+
+@_typing.final
+class SystemDiskSpec(_message.Message):
+    """runtime: SystemDisks.block.talos.dev, id "system-disk". It exists once Talos is installed."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DISK_ID_FIELD_NUMBER: _builtins.int
+    DEV_PATH_FIELD_NUMBER: _builtins.int
+    disk_id: _builtins.str
+    dev_path: _builtins.str
+    def __init__(
+        self,
+        *,
+        disk_id: _builtins.str = ...,
+        dev_path: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["dev_path", b"dev_path", "disk_id", b"disk_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SystemDiskSpec: _TypeAlias = SystemDiskSpec  # noqa: Y015
+
+@_typing.final
+class DiscoveredVolumeSpec(_message.Message):
+    """runtime: DiscoveredVolumes.block.talos.dev, a disk or a partition. `name` is its format, such as gpt, xfs or luks."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SIZE_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    PARTITION_LABEL_FIELD_NUMBER: _builtins.int
+    DEV_PATH_FIELD_NUMBER: _builtins.int
+    PARENT_DEV_PATH_FIELD_NUMBER: _builtins.int
+    size: _builtins.int
+    name: _builtins.str
+    partition_label: _builtins.str
+    dev_path: _builtins.str
+    parent_dev_path: _builtins.str
+    def __init__(
+        self,
+        *,
+        size: _builtins.int = ...,
+        name: _builtins.str = ...,
+        partition_label: _builtins.str = ...,
+        dev_path: _builtins.str = ...,
+        parent_dev_path: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["dev_path", b"dev_path", "name", b"name", "parent_dev_path", b"parent_dev_path", "partition_label", b"partition_label", "size", b"size"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DiscoveredVolumeSpec: _TypeAlias = DiscoveredVolumeSpec  # noqa: Y015
+
+@_typing.final
+class UnattendedInstallStatusSpec(_message.Message):
+    """runtime: UnattendedInstallStatuses.runtime.talos.dev, id "unattended-install", from Talos 1.14."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _Phase:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _PhaseEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[UnattendedInstallStatusSpec._Phase.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        PENDING: UnattendedInstallStatusSpec._Phase.ValueType  # 0
+        INSTALLING: UnattendedInstallStatusSpec._Phase.ValueType  # 1
+        INSTALLED: UnattendedInstallStatusSpec._Phase.ValueType  # 2
+        WAITING_FOR_REBOOT: UnattendedInstallStatusSpec._Phase.ValueType  # 3
+        FAILED: UnattendedInstallStatusSpec._Phase.ValueType  # 4
+
+    class Phase(_Phase, metaclass=_PhaseEnumTypeWrapper): ...
+    PENDING: UnattendedInstallStatusSpec.Phase.ValueType  # 0
+    INSTALLING: UnattendedInstallStatusSpec.Phase.ValueType  # 1
+    INSTALLED: UnattendedInstallStatusSpec.Phase.ValueType  # 2
+    WAITING_FOR_REBOOT: UnattendedInstallStatusSpec.Phase.ValueType  # 3
+    FAILED: UnattendedInstallStatusSpec.Phase.ValueType  # 4
+
+    PHASE_FIELD_NUMBER: _builtins.int
+    ERROR_FIELD_NUMBER: _builtins.int
+    phase: Global___UnattendedInstallStatusSpec.Phase.ValueType
+    error: _builtins.str
+    def __init__(
+        self,
+        *,
+        phase: Global___UnattendedInstallStatusSpec.Phase.ValueType = ...,
+        error: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["error", b"error", "phase", b"phase"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___UnattendedInstallStatusSpec: _TypeAlias = UnattendedInstallStatusSpec  # noqa: Y015
+
+@_typing.final
+class LinkStatusSpec(_message.Message):
+    """network: LinkStatuses.net.talos.dev, by link name. Link selectors use these field names."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class Vlan(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        VID_FIELD_NUMBER: _builtins.int
+        vid: _builtins.int
+        def __init__(
+            self,
+            *,
+            vid: _builtins.int = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["vid", b"vid"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    INDEX_FIELD_NUMBER: _builtins.int
+    TYPE_FIELD_NUMBER: _builtins.int
+    LINK_INDEX_FIELD_NUMBER: _builtins.int
+    HARDWARE_ADDR_FIELD_NUMBER: _builtins.int
+    MTU_FIELD_NUMBER: _builtins.int
+    MASTER_INDEX_FIELD_NUMBER: _builtins.int
+    KIND_FIELD_NUMBER: _builtins.int
+    BUS_PATH_FIELD_NUMBER: _builtins.int
+    PCIID_FIELD_NUMBER: _builtins.int
+    DRIVER_FIELD_NUMBER: _builtins.int
+    PRODUCT_ID_FIELD_NUMBER: _builtins.int
+    VENDOR_ID_FIELD_NUMBER: _builtins.int
+    PRODUCT_FIELD_NUMBER: _builtins.int
+    VENDOR_FIELD_NUMBER: _builtins.int
+    LINK_STATE_FIELD_NUMBER: _builtins.int
+    SPEED_MEGABITS_FIELD_NUMBER: _builtins.int
+    VLAN_FIELD_NUMBER: _builtins.int
+    PERMANENT_ADDR_FIELD_NUMBER: _builtins.int
+    ALIAS_FIELD_NUMBER: _builtins.int
+    ALT_NAMES_FIELD_NUMBER: _builtins.int
+    index: _builtins.int
+    type: _builtins.int
+    """1 is Ethernet"""
+    link_index: _builtins.int
+    hardware_addr: _builtins.bytes
+    mtu: _builtins.int
+    master_index: _builtins.int
+    kind: _builtins.str
+    bus_path: _builtins.str
+    pciid: _builtins.str
+    driver: _builtins.str
+    product_id: _builtins.str
+    vendor_id: _builtins.str
+    product: _builtins.str
+    vendor: _builtins.str
+    link_state: _builtins.bool
+    speed_megabits: _builtins.int
+    permanent_addr: _builtins.bytes
+    alias: _builtins.str
+    @_builtins.property
+    def vlan(self) -> Global___LinkStatusSpec.Vlan: ...
+    @_builtins.property
+    def alt_names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        index: _builtins.int = ...,
+        type: _builtins.int = ...,
+        link_index: _builtins.int = ...,
+        hardware_addr: _builtins.bytes = ...,
+        mtu: _builtins.int = ...,
+        master_index: _builtins.int = ...,
+        kind: _builtins.str = ...,
+        bus_path: _builtins.str = ...,
+        pciid: _builtins.str = ...,
+        driver: _builtins.str = ...,
+        product_id: _builtins.str = ...,
+        vendor_id: _builtins.str = ...,
+        product: _builtins.str = ...,
+        vendor: _builtins.str = ...,
+        link_state: _builtins.bool = ...,
+        speed_megabits: _builtins.int = ...,
+        vlan: Global___LinkStatusSpec.Vlan | None = ...,
+        permanent_addr: _builtins.bytes = ...,
+        alias: _builtins.str = ...,
+        alt_names: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["vlan", b"vlan"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["alias", b"alias", "alt_names", b"alt_names", "bus_path", b"bus_path", "driver", b"driver", "hardware_addr", b"hardware_addr", "index", b"index", "kind", b"kind", "link_index", b"link_index", "link_state", b"link_state", "master_index", b"master_index", "mtu", b"mtu", "pciid", b"pciid", "permanent_addr", b"permanent_addr", "product", b"product", "product_id", b"product_id", "speed_megabits", b"speed_megabits", "type", b"type", "vendor", b"vendor", "vendor_id", b"vendor_id", "vlan", b"vlan"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___LinkStatusSpec: _TypeAlias = LinkStatusSpec  # noqa: Y015
+
+@_typing.final
+class NetIPPrefix(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    IP_FIELD_NUMBER: _builtins.int
+    PREFIX_LENGTH_FIELD_NUMBER: _builtins.int
+    ip: _builtins.bytes
+    prefix_length: _builtins.int
+    def __init__(
+        self,
+        *,
+        ip: _builtins.bytes = ...,
+        prefix_length: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["ip", b"ip", "prefix_length", b"prefix_length"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___NetIPPrefix: _TypeAlias = NetIPPrefix  # noqa: Y015
+
+@_typing.final
+class AddressStatusSpec(_message.Message):
+    """network: AddressStatuses.net.talos.dev, an address that the kernel has."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ADDRESS_FIELD_NUMBER: _builtins.int
+    LINK_NAME_FIELD_NUMBER: _builtins.int
+    link_name: _builtins.str
+    @_builtins.property
+    def address(self) -> Global___NetIPPrefix: ...
+    def __init__(
+        self,
+        *,
+        address: Global___NetIPPrefix | None = ...,
+        link_name: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["address", b"address"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "link_name", b"link_name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AddressStatusSpec: _TypeAlias = AddressStatusSpec  # noqa: Y015
+
+@_typing.final
+class RouteStatusSpec(_message.Message):
+    """network: RouteStatuses.net.talos.dev, a route that the kernel has. A default route has no destination."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    DESTINATION_FIELD_NUMBER: _builtins.int
+    GATEWAY_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def destination(self) -> Global___NetIPPrefix: ...
+    @_builtins.property
+    def gateway(self) -> Global___NetIP: ...
+    def __init__(
+        self,
+        *,
+        destination: Global___NetIPPrefix | None = ...,
+        gateway: Global___NetIP | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["destination", b"destination", "gateway", b"gateway"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["destination", b"destination", "gateway", b"gateway"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RouteStatusSpec: _TypeAlias = RouteStatusSpec  # noqa: Y015
