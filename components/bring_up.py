@@ -11,6 +11,7 @@ from pulumi.resource import DependencyResource
 from pulumiverse_talos import cluster, machine
 
 from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlaneInputs, control_plane_inputs
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
@@ -24,11 +25,12 @@ from .changes.node_removal import replacement_hooks
 from .nodes.base import ProvisionedNode
 from .recovery import Recovery
 from .resources.kubernetes import Kubernetes
-from .resources.manifests import Manifests
+from .resources.manifests import Manifests, visible_manifests
 from .resources.node import LifecycleProvider, Membership, Release
 from .resources.talos_access import TalosAccess
 from .rollout.dependencies import NodeOrder
 from .rollout.first_configuration import choose_apply_mode
+from .rollout.first_manifests import wait_for_first_manifests
 from .rollout.hooks import Rollout
 from .rollout.migration_order import MigrationOrder
 from .state.deployed import MIGRATED, DeployedState
@@ -268,11 +270,18 @@ class BringUp(pulumi.ComponentResource):
                     *(component.urn.apply(DependencyResource) for component in components),
                 ],
                 protect=True,
-                hooks=self._args.rollout.cluster_gate(),
+                hooks=self._args.rollout.cluster_gate(self._wait_for_manifests),
                 ignore_changes=["timeouts"],
             ),
         )
         return pulumi.Output.secret(kubeconfig.kubeconfig_raw)
+
+    async def _wait_for_manifests(self, credentials: Credentials, wait_options: WaitOptions) -> None:
+        """A cluster that is imported or migrated already runs, so a manifest that fails there does not block."""
+        args = self._args
+        if not (args.takeover or (args.topology.secrets.import_from and await args.rollout.etcd_exists())):
+            shown = visible_manifests(args.plan)
+            await wait_for_first_manifests(args.topology.controlplanes, shown, credentials, wait_options)
 
     def _build_talosconfig(self) -> pulumi.Output[str]:
         topology = self._args.topology

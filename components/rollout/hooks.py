@@ -6,7 +6,7 @@ the node still down, before it touches another one.
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from functools import cached_property, partial
 
@@ -132,10 +132,14 @@ class Rollout:
         hook = pulumi.ResourceHook("a machine may go", lambda _: self._migration.start())
         return pulumi.ResourceHookBinding(before_create=[hook])
 
-    def cluster_gate(self) -> pulumi.ResourceHookBinding:
-        """Return the gate that holds back a new cluster's kubeconfig until the cluster is healthy."""
-        hook = pulumi.ResourceHook("the cluster is healthy", lambda _: self.probe.wait_for_cluster())
-        return pulumi.ResourceHookBinding(before_create=[hook])
+    def cluster_gate(self, then: Callable[[Credentials, WaitOptions], Awaitable[None]]) -> pulumi.ResourceHookBinding:
+        """Return the gate that holds back a new cluster's kubeconfig until it is healthy and ``then`` passes."""
+
+        async def wait(_: pulumi.ResourceHookArgs) -> None:
+            await self.probe.wait_for_cluster()
+            await then(await self._credentials(), self._wait_options)
+
+        return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("the cluster is healthy", wait)])
 
     async def etcd_exists(self) -> bool | None:
         """Return whether the cluster has etcd, or None if that is unknown. The nodes are queried once per update.

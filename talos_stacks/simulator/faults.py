@@ -36,6 +36,7 @@ KINDS: Mapping[str, Mapping[str, Parameter]] = {
     "full-disk": {},  # writes to the system disk fail
     "clock-skew": {"seconds": SKEW},  # the clock is off and not synchronized
     "image-missing": {},  # image pulls fail
+    "manifest-missing": {},  # manifest URLs return 404
     "registry-unreachable": {},  # no registry responds; Talos retries a pull for 20 minutes
     "installer-fails": {"exit": EXIT},  # the installer exits before changing anything
     "rolls-back": {},  # a newly installed version fails to boot, and Talos rolls back
@@ -48,6 +49,7 @@ KINDS: Mapping[str, Mapping[str, Parameter]] = {
     "token-expired": {},  # the kubeadm cluster's bootstrap token has expired
 }
 _KUBEADM_ONLY = {"keepalived-off", "token-expired"}
+_NEEDS_KUBERNETES = {"budget-at-zero": "pods", "manifest-missing": "manifests"}
 _ANY_MACHINE = {"etcd-slow"}
 
 
@@ -121,8 +123,8 @@ def unsupported_reason(name: str, *, kubeadm: bool, pods: bool) -> str:
 
     ``pods`` is true if the lab runs real Kubernetes, which is the only case in which there are pods.
     """
-    if name == "budget-at-zero" and not pods:
-        return f"{name} needs pods; start the lab with LAB_KUBERNETES=real"
+    if name in _NEEDS_KUBERNETES and not pods:
+        return f"{name} needs {_NEEDS_KUBERNETES[name]}; start the lab with LAB_KUBERNETES=real"
     on_kubeadm = _KUBEADM_ONLY | _ANY_MACHINE
     is_supported = name in on_kubeadm if kubeadm else name not in _KUBEADM_ONLY
     if is_supported or name not in KINDS:

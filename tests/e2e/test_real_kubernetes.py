@@ -108,6 +108,10 @@ def assert_available(cluster: Rehearsal, kubeconfig: str, *, restarts: int = 3) 
     assert balanced["longest_gap"] < MAX_API_GAP and vip["longest_gap"] < MAX_API_GAP
 
 
+def test_first_update_waits_for_the_manifests(cluster: Rehearsal, kubeconfig: str) -> None:
+    assert cluster.call(config_maps, kubeconfig) == EMBEDDED
+
+
 def test_talos_upgrade_stops_at_disruption_budget_and_resumes(cluster: Rehearsal, kubeconfig: str) -> None:
     """The upgrade changes only the schematic, and is killed once."""
     since = len(cluster.journal())
@@ -134,7 +138,6 @@ def test_talos_upgrade_stops_at_disruption_budget_and_resumes(cluster: Rehearsal
 
 
 def test_killed_kubernetes_upgrade_resumes_and_applies_manifests(cluster: Rehearsal, kubeconfig: str) -> None:
-    assert cluster.call(config_maps, kubeconfig) == EMBEDDED
     since = len(cluster.journal())
     cluster.topology["versions"]["kubernetes"] = "v1.34.3"
     embed_manifests(cluster)  # A chart is rendered for one minor version.

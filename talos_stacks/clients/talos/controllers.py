@@ -4,7 +4,10 @@ Such a controller keeps its last good output, so the old processes run on and th
 reboot it has no output at all. The only evidence is Talos's log, because an output that stays the same can be right.
 """
 
+import json
 import re
+from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import datetime
 
 from talos_stacks.clients.talos.client import Client
@@ -13,11 +16,45 @@ from talos_stacks.clients.talos.models import Resource
 from talos_stacks.clients.talos.unmet import Unmet
 
 _TAIL = 3000  # lines; a failed controller logs again at least every 90 s
-_EVENT = re.compile(
-    r'^(?P<time>\S+) \S+ controller (?P<event>failed|starting) \{.*"controller": "(?P<name>[\w.]+)"'
-    r'(?:, "error": "(?P<error>(?:[^"\\]|\\.)*)")?',
+_ENTRY = re.compile(
+    r'^(?P<time>\d{4}-\S+) \S+ (?P<message>.*?) \{.*"controller": "(?P<name>[\w.]+)"'
+    r'(?:.*?, "error": (?P<error>"(?:[^"\\\n]|\\.)*"))?',
     re.MULTILINE,
 )
+_FAILED, _STARTING = "controller failed", "controller starting"
+
+
+@dataclass(frozen=True, repr=False)
+class LogEntry:
+    """A line that a controller has logged, which may contain secrets. ``time`` is Unix time on the machine's clock."""
+
+    time: float
+    message: str
+    error: str
+
+    @property
+    def is_failure(self) -> bool:
+        """Whether the controller stopped with ``error``. Talos starts it again after a backoff."""
+        return self.message == _FAILED
+
+
+async def read_log(client: Client, controller: str) -> list[LogEntry]:
+    """Return the recent lines of a controller, oldest first. Raises TalosError."""
+    log = await client.logs("controller-runtime", tail=_TAIL)
+    return [
+        # The log has whole milliseconds.
+        LogEntry(
+            datetime.fromisoformat(line["time"]).timestamp() + 0.001, line["message"], json.loads(line["error"] or '""')
+        )
+        for line in _ENTRY.finditer(log)
+        if line["name"] == controller
+    ]
+
+
+def current_failure(log: Sequence[LogEntry]) -> LogEntry | None:
+    """Return the failure of a controller that has not restarted since."""
+    last = next((entry for entry in reversed(log) if entry.message in (_FAILED, _STARTING)), None)
+    return last if last and last.is_failure else None
 
 
 async def failure(client: Client, controller: str, source: Resource, what: str) -> Unmet | None:
@@ -25,11 +62,8 @@ async def failure(client: Client, controller: str, source: Resource, what: str) 
 
     ``source`` is the changed resource that the controller reads, and ``what`` names it for the user.
     """
-    log = await client.logs("controller-runtime", tail=_TAIL)
-    events = [event for event in _EVENT.finditer(log) if event["name"] == controller]
-    if not events or events[-1]["event"] != "failed":
+    failed = current_failure(await read_log(client, controller))
+    if failed is None:
         return None
-    error = redact((events[-1]["error"] or "").replace('\\"', '"'))
-    failed = datetime.fromisoformat(events[-1]["time"]).timestamp() + 0.001  # the log has whole milliseconds
     hint = "revert or correct the change and run `up` again; do not reboot the node before that"
-    return Unmet(f"Talos cannot render {what}: {error}", hint, final=failed >= source.changed)
+    return Unmet(f"Talos cannot render {what}: {redact(failed.error)}", hint, final=failed.time >= source.changed)

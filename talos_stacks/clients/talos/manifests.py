@@ -1,7 +1,7 @@
 """Read the bootstrap manifests that a machine config declares, and the settings behind Talos's built-in ones."""
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -20,6 +20,14 @@ _SETTINGS = (
 _KINDS = frozenset(
     (*("KubeCoreDNSConfig", "KubeFlannelCNIConfig", "KubeNetworkConfig", "KubeProxyConfig"), "KubeTalosAPIAccessConfig")
 )
+
+
+class ManifestLoader(_Loader):  # type: ignore[misc]
+    """Reads dates and a bare ``=`` as strings, as Kubernetes does."""
+
+
+for _tag in ("timestamp", "value"):
+    ManifestLoader.add_constructor(f"tag:yaml.org,2002:{_tag}", yaml.SafeLoader.construct_yaml_str)
 
 
 @dataclass(frozen=True)
@@ -45,6 +53,13 @@ def declared(configuration: str) -> Declared:
 def name_of(manifest: str) -> str:
     """Return the name in a manifest's resource ID, without the ordering prefix such as ``99-``."""
     return manifest.partition("-")[2]
+
+
+def describe_manifest(name: str, shown: Container[str] | None) -> str:
+    """Name a manifest for messages. ``shown`` has the names that are no secrets; without it, URLs are hidden."""
+    if shown is None:
+        return "a manifest from a URL" if "://" in name else f"manifest {name}"
+    return f"manifest {name}" if name in shown else "a manifest whose name is a secret"
 
 
 def _manifests(document: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -78,13 +93,19 @@ def _settings(document: Mapping[str, Any]) -> Iterator[Any]:
             yield value
 
 
+def parse_objects(text: str) -> list[Any] | None:
+    """Return the objects of an inline manifest as JSON values, with lists unwrapped; None if the YAML is invalid."""
+    try:
+        documents = json.loads(json.dumps(list(yaml.load_all(text, Loader=ManifestLoader)), default=str))
+    except (yaml.YAMLError, TypeError, ValueError):
+        return None
+    mappings = (document for document in documents if document and isinstance(document, dict))
+    return [item for it in mappings for item in (it["items"] if isinstance(it.get("items"), list) else (it,))]
+
+
 def objects_of(text: str) -> list[str]:
     """Return ``Kind namespace/name`` for each object of an inline manifest; nothing if the YAML is invalid."""
-    try:
-        documents = [item for item in yaml.load_all(text, Loader=_Loader) if isinstance(item, dict)]
-    except yaml.YAMLError:
-        return []
-    objects = [item for document in documents for item in document.get("items") or (document,)]
+    objects = parse_objects(text) or ()
     return [
         _display_name(item) for item in objects if isinstance(item, dict) and isinstance(item.get("metadata"), dict)
     ]

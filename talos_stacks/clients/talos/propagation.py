@@ -28,7 +28,10 @@ async def is_pending(client: Client, source: Resource, acted: float) -> bool:
 
     Only a recent change counts: if NTP steps the clock back, an old change looks newer than its effect.
     """
-    if not changed_since(source, acted):
-        return False
+    return changed_since(source, acted) and await is_recent(client, source.changed)
+
+
+async def is_recent(client: Client, moment: float) -> bool:
+    """Return whether a controller may still be reacting to what happened at a moment on the machine's clock."""
     now = await clocks.node_time(client)
-    return now is None or -_CLOCK_RESOLUTION <= now.timestamp() - source.changed <= _MAX_CONTROLLER_DELAY
+    return now is None or -_CLOCK_RESOLUTION <= now.timestamp() - moment <= _MAX_CONTROLLER_DELAY

@@ -1,12 +1,13 @@
-"""Read the desired manifests from the control planes, and wait until each one's list is complete."""
+"""Read the desired manifests from the control planes, and wait until each one's list is complete and current."""
 
 from collections.abc import Mapping, Sequence, Set
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.manifests import declared, name_of
+from talos_stacks.clients.talos.manifest_status import unloaded_manifests
+from talos_stacks.clients.talos.manifests import declared, describe_manifest, name_of
 from talos_stacks.clients.talos.polling import WaitOptions, all_of, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.manifests.spec import Manifests
@@ -15,7 +16,6 @@ from talos_stacks.versions import read_version
 
 _LAST_MINOR_WITHOUT_INVENTORY = 12
 """The last minor version of Talos that keeps no inventory of its objects."""
-_HIDDEN = "a manifest whose name is a secret"
 
 
 @dataclass(frozen=True)
@@ -25,17 +25,17 @@ class DesiredManifests:
     Attributes:
         prunes: All control planes run a Talos version that keeps an inventory.
         staged: The control planes that have different manifests staged for their next boot.
-        hidden: The manifests whose names may be secrets.
+        shown: The manifest names that are no secrets.
     """
 
     manifests: Mapping[str, Sequence[Object]] = field(repr=False)
     prunes: bool
     staged: tuple[str, ...] = ()
-    hidden: frozenset[str] = frozenset()
+    shown: frozenset[str] = frozenset()
 
     def display_name(self, manifest: str) -> str:
         """Return a manifest's name for messages."""
-        return _HIDDEN if manifest in self.hidden else f"manifest {name_of(manifest)}"
+        return describe_manifest(name_of(manifest), self.shown)
 
 
 async def read_desired_manifests(
@@ -48,7 +48,7 @@ async def read_desired_manifests(
         {name: objects for result in reversed(listings) for name, objects in result.manifests.items()},
         all(result.prunes for result in listings),
         tuple(name for result in listings for name in result.staged),
-        frozenset().union(*(result.hidden for result in listings)),
+        frozenset().union(*(result.shown for result in listings)),
     )
 
 
@@ -58,6 +58,9 @@ async def _query(
     async def probe() -> DesiredManifests | Unmet:
         try:
             client = await client_pool.client(node)
+            if unloaded := await unloaded_manifests(client, manifests.names):
+                seen = "; ".join(dict.fromkeys(unmet.seen for unmet in unloaded))
+                return replace(unloaded[0], seen=seen, waiting_for="the node to load its manifests")
             version, texts, listed = (
                 await client.version(),
                 await client.machine_configurations(),
@@ -66,26 +69,22 @@ async def _query(
         except TalosError as error:
             return Unmet(error.message, error.hint, "the node to list its manifests")
         active = declared(texts.get("v1alpha1", ""))
-        hidden = active.manifests.keys() - manifests.names
-        if absent := _missing_manifests(
-            active.manifests.keys(), hidden, {name_of(manifest_id) for manifest_id in listed}
-        ):
+        names = frozenset(map(name_of, listed))
+        if absent := _missing_manifests(active.manifests.keys(), manifests.names, names):
             hint = f"see `talosctl -n {node.address} dmesg`; a manifest URL must be reachable and return YAML"
             return Unmet(f"missing {absent}", hint, "the node to list its manifests")
         release = read_version(version.tag)
         staged = (node.name,) if declared(texts.get("persistent", "")) not in (active, declared("")) else ()
         prunes = release is not None and release.contract.after(_LAST_MINOR_WITHOUT_INVENTORY)
-        return DesiredManifests(
-            listed, prunes, staged, frozenset(manifest_id for manifest_id in listed if name_of(manifest_id) in hidden)
-        )
+        return DesiredManifests(listed, prunes, staged, manifests.names | (names - active.manifests.keys()))
 
     return await poll_until(node, probe, wait_options)
 
 
-def _missing_manifests(expected: Set[str], hidden: Set[str], listed: Set[str]) -> str:
+def _missing_manifests(expected: Set[str], shown: Set[str], listed: Set[str]) -> str:
     """Name the manifests that a node should list but does not. Their objects would otherwise be pruned."""
     if not listed:
         return ""  # a ready Talos always lists some; the caller handles an empty list
     if missing := expected - listed:
-        return ", ".join(sorted(_HIDDEN if name in hidden else f"manifest {name}" for name in missing))
+        return ", ".join(sorted(describe_manifest(name, shown) for name in missing))
     return "" if listed - expected else "Talos's built-in manifests"

@@ -13,7 +13,9 @@ from talos_stacks.clients.talos.gen.machine_pb2 import MachineStatusEvent
 from talos_stacks.simulator.machine import durations, sequences
 from talos_stacks.simulator.machine.apid.port import ApiPort
 from talos_stacks.simulator.machine.configuration import parse_config
+from talos_stacks.simulator.machine.controllers.extra_manifests import ExtraManifests
 from talos_stacks.simulator.machine.controllers.kubelet_service import KubeletService
+from talos_stacks.simulator.machine.controllers.log import ControllerLog
 from talos_stacks.simulator.machine.controllers.service_accounts import ServiceAccounts
 from talos_stacks.simulator.machine.controllers.static_pods import StaticPods
 from talos_stacks.simulator.machine.controllers.user_pods import UserPods
@@ -76,6 +78,8 @@ class BootSession:
         self.try_mode = TryMode(self, self.configure)
         self.static_pods = StaticPods(self)
         self.user_pods = UserPods(self)
+        self.controller_log = ControllerLog()
+        self.extra_manifests = ExtraManifests(self)
         self.kubelet_service = KubeletService(self)
         self._service_accounts = ServiceAccounts(self)
 
@@ -276,6 +280,7 @@ class BootSession:
         for kind in (MACHINE_CONFIGS, RENDERED_PODS):  # the order matters: clients compare their timestamps
             versions(self, kind)
         self.static_pods.reconcile()
+        self.extra_manifests.reconcile()
         self.kubelet_service.reconcile()
 
     def _start_vip_elections(self) -> None:

@@ -5,10 +5,11 @@ from collections.abc import Coroutine, Iterator
 from typing import Any, Protocol
 
 from talos_stacks.simulator.clock import Clock
+from talos_stacks.simulator.machine.controllers.log import ControllerLog
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.machine_state import MachineState
 from talos_stacks.simulator.machine.pods import Container
-from talos_stacks.simulator.machine.views import NodeView, StaticPodsView
+from talos_stacks.simulator.machine.views import ManifestsView, NodeView, StaticPodsView
 
 
 class BootContext(NodeView, Protocol):
@@ -17,6 +18,7 @@ class BootContext(NodeView, Protocol):
     clock: Clock
     simulation: Simulation
     machine: MachineState
+    controller_log: ControllerLog
     text: str | None
     """The YAML of the configuration in effect."""
 
@@ -31,6 +33,10 @@ class BootContext(NodeView, Protocol):
     @property
     def static_pods(self) -> StaticPodsView:
         """The control plane's static pods."""
+
+    @property
+    def extra_manifests(self) -> ManifestsView:
+        """The manifests of the configuration."""
 
     @property
     def containers(self) -> list[Container]:

@@ -5,6 +5,7 @@ FIRMWARE = 10.0  # from a reboot to the next boot; a client that polls every sec
 INSTALL = 30.0  # pulling the installer and writing the disk
 UPGRADE = 30.0  # running the installer next to the running version
 PULL = 6.0  # pulling an installer image
+DOWNLOAD = 2.0  # downloading a manifest
 FATAL = 10.0  # from a fatal error to the reboot
 STOP = 4.0  # stopping pods and services before a reboot
 POWER_OFF = 10.0  # from the end of the Talos API until the power is off; not measured on a real machine

@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
+from talos_stacks.clients.talos.gen.kubernetes_pb2 import ExtraManifest
 from talos_stacks.simulator.machine.documents import Document
 from talos_stacks.simulator.machine.etcd_client import EtcdClient
 from talos_stacks.simulator.machine.hardware import Hardware
@@ -100,6 +101,14 @@ class UserPodsView(Protocol):
     """The static pods from ``machine.pods``."""
 
     rendered: dict[str, Document]
+
+
+class ManifestsView(Protocol):
+    """The manifests of the configuration, and the IDs of all manifests that Talos last applied without an error."""
+
+    declared: list[ExtraManifest]
+    loaded: dict[str, list[dict[str, Any]]]
+    applied: list[str]
 
 
 class NodeView(Protocol):

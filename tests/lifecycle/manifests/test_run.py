@@ -52,6 +52,9 @@ class ControlPlane:
         sides = {"v1alpha1": self.names, "persistent": self.names if self.staged is None else self.staged}
         return {side: configuration(names) for side, names in sides.items()}
 
+    async def resources(self, namespace: str, kind: str) -> dict[str, Any]:
+        return {}
+
     async def manifests(self) -> dict[str, list[Json]]:
         listed = self.lists
         if self.later is not None:

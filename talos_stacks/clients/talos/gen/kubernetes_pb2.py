@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import struct_pb2 as google_dot_protobuf_dot_struct__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n/talos_stacks/clients/talos/gen/kubernetes.proto\x12\x13talosapi.kubernetes\x1a\x1cgoogle/protobuf/struct.proto\"5\n\rStaticPodSpec\x12$\n\x03pod\x18\x01 \x01(\x0b\x32\x17.google.protobuf.Struct\"B\n\x13StaticPodStatusSpec\x12+\n\npod_status\x18\x01 \x01(\x0b\x32\x17.google.protobuf.Struct\"@\n\x0cNodenameSpec\x12\x10\n\x08nodename\x18\x01 \x01(\t\x12\x1e\n\x16skip_node_registration\x18\x03 \x01(\x08\"/\n\x13KubernetesCertsSpec\x12\x18\n\x10\x61\x64min_kubeconfig\x18\x07 \x01(\tb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n/talos_stacks/clients/talos/gen/kubernetes.proto\x12\x13talosapi.kubernetes\x1a\x1cgoogle/protobuf/struct.proto\"5\n\rStaticPodSpec\x12$\n\x03pod\x18\x01 \x01(\x0b\x32\x17.google.protobuf.Struct\"B\n\x13StaticPodStatusSpec\x12+\n\npod_status\x18\x01 \x01(\x0b\x32\x17.google.protobuf.Struct\"@\n\x0cNodenameSpec\x12\x10\n\x08nodename\x18\x01 \x01(\t\x12\x1e\n\x16skip_node_registration\x18\x03 \x01(\x08\"/\n\x13KubernetesCertsSpec\x12\x18\n\x10\x61\x64min_kubeconfig\x18\x07 \x01(\t\"W\n\x18\x45xtraManifestsConfigSpec\x12;\n\x0f\x65xtra_manifests\x18\x01 \x03(\x0b\x32\".talosapi.kubernetes.ExtraManifest\"U\n\rExtraManifest\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0b\n\x03url\x18\x02 \x01(\t\x12\x10\n\x08priority\x18\x03 \x01(\t\x12\x17\n\x0finline_manifest\x18\x05 \x01(\t\"/\n\x12ManifestStatusSpec\x12\x19\n\x11manifests_applied\x18\x01 \x03(\tb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -40,4 +40,10 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_NODENAMESPEC']._serialized_end=289
   _globals['_KUBERNETESCERTSSPEC']._serialized_start=291
   _globals['_KUBERNETESCERTSSPEC']._serialized_end=338
+  _globals['_EXTRAMANIFESTSCONFIGSPEC']._serialized_start=340
+  _globals['_EXTRAMANIFESTSCONFIGSPEC']._serialized_end=427
+  _globals['_EXTRAMANIFEST']._serialized_start=429
+  _globals['_EXTRAMANIFEST']._serialized_end=514
+  _globals['_MANIFESTSTATUSSPEC']._serialized_start=516
+  _globals['_MANIFESTSTATUSSPEC']._serialized_end=563
 # @@protoc_insertion_point(module_scope)

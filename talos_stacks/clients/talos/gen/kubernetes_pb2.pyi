@@ -3,9 +3,11 @@
 isort:skip_file
 Resource specs for the control plane's static pods and their credentials. Only the field numbers must match Talos."""
 
+from collections import abc as _abc
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf import struct_pb2 as _struct_pb2
+from google.protobuf.internal import containers as _containers
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -105,3 +107,75 @@ class KubernetesCertsSpec(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___KubernetesCertsSpec: _TypeAlias = KubernetesCertsSpec  # noqa: Y015
+
+@_typing.final
+class ExtraManifestsConfigSpec(_message.Message):
+    """controlplane: ExtraManifestsConfigs.kubernetes.talos.dev. A manifest's resource has the id "<priority>-<name>"."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    EXTRA_MANIFESTS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def extra_manifests(self) -> _containers.RepeatedCompositeFieldContainer[Global___ExtraManifest]: ...
+    def __init__(
+        self,
+        *,
+        extra_manifests: _abc.Iterable[Global___ExtraManifest] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["extra_manifests", b"extra_manifests"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ExtraManifestsConfigSpec: _TypeAlias = ExtraManifestsConfigSpec  # noqa: Y015
+
+@_typing.final
+class ExtraManifest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    URL_FIELD_NUMBER: _builtins.int
+    PRIORITY_FIELD_NUMBER: _builtins.int
+    INLINE_MANIFEST_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    url: _builtins.str
+    priority: _builtins.str
+    inline_manifest: _builtins.str
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        url: _builtins.str = ...,
+        priority: _builtins.str = ...,
+        inline_manifest: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["inline_manifest", b"inline_manifest", "name", b"name", "priority", b"priority", "url", b"url"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ExtraManifest: _TypeAlias = ExtraManifest  # noqa: Y015
+
+@_typing.final
+class ManifestStatusSpec(_message.Message):
+    """controlplane: ManifestStatuses.kubernetes.talos.dev. Talos writes it only after it has applied every manifest."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    MANIFESTS_APPLIED_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def manifests_applied(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        manifests_applied: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["manifests_applied", b"manifests_applied"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ManifestStatusSpec: _TypeAlias = ManifestStatusSpec  # noqa: Y015

@@ -36,7 +36,7 @@ async def logs(call: Call) -> AsyncIterator[common_pb2.Data]:
         failed = f'E{now:%m%d %H:%M:%S.%f} 1 run.go:72] "command failed" err="failed to parse kubelet flag: {quoted}"'
         lines = [failed] if quoted else []
     elif request.id == "controller-runtime":
-        lines = []  # simulated controllers never fail
+        lines = list(session.controller_log.lines)
     elif request.namespace != _NAMESPACE:
         raise GRPCError(Status.UNIMPLEMENTED, f"the log of {request.id} is not simulated")
     elif container := next(

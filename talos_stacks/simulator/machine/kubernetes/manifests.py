@@ -4,8 +4,6 @@ import ipaddress
 from collections.abc import Iterator
 from typing import Any
 
-import yaml
-
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
@@ -18,13 +16,15 @@ _DNS, _PROXY = {"k8s-app": "kube-dns"}, {"k8s-app": "kube-proxy", "tier": "node"
 _TOLERATE_ALL = [{"operator": "Exists", "effect": effect} for effect in ("NoSchedule", "NoExecute")]
 
 
-def manifests(session: BootContext) -> dict[str, list[Object]]:
-    """Return the objects by manifest ID, in Talos's order. Empty unless the lab runs a real Kubernetes.
+def has_manifests(session: BootContext) -> bool:
+    """Return whether the node is a control plane in a lab that runs a real Kubernetes."""
+    return bool(session.simulation.kubernetes and session.settings.is_control_plane and session.configured)
 
-    A manifest that Talos would download is listed without objects, because the lab makes no external requests.
-    """
+
+def manifests(session: BootContext) -> dict[str, list[Object]]:
+    """Return the objects by manifest ID, in Talos's order."""
     settings = session.settings
-    if not (session.simulation.kubernetes and settings.is_control_plane and session.configured):
+    if not has_manifests(session):
         return {}
     by_id = bootstrap.manifests(session)
     if not section(settings.cluster.get("proxy")).get("disabled"):
@@ -34,23 +34,7 @@ def manifests(session: BootContext) -> dict[str, list[Object]]:
         by_id["11-core-dns-svc"] = [_dns_service(session)]
     if settings.talos_api_access is not None:
         by_id["13-talos-service-account-crd"] = [_service_account_definition()]
-    for url in settings.cluster.get("extraManifests") or ():
-        by_id[f"99-{url}"] = []
-    for manifest in settings.cluster.get("inlineManifests") or ():
-        by_id[f"99-{manifest['name']}"] = list(_parse(manifest["contents"]))
-    return dict(sorted(by_id.items()))
-
-
-def _parse(text: str) -> Iterator[Object]:
-    for document in yaml.load_all(text, Loader=yaml.CSafeLoader):
-        if isinstance(document, dict) and document:
-            items = document["items"] if str(document.get("kind", "")).endswith("List") else (document,)
-            yield from map(_without_null_metadata, items)
-
-
-def _without_null_metadata(obj: Object) -> Object:
-    """Return an object without the null metadata fields that many Helm charts render."""
-    return {**obj, "metadata": {key: value for key, value in obj["metadata"].items() if value is not None}}
+    return dict(sorted((by_id | session.extra_manifests.loaded).items()))
 
 
 def _proxy(image: str) -> Iterator[Object]:

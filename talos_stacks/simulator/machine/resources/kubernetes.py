@@ -9,14 +9,15 @@ import json
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from google.protobuf.json_format import ParseDict
+from google.protobuf.json_format import MessageToJson, ParseDict
 from google.protobuf.struct_pb2 import Struct
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
+from talos_stacks.clients.talos.gen.kubernetes_pb2 import ExtraManifestsConfigSpec
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.flags import extra_flags
-from talos_stacks.simulator.machine.kubernetes.manifests import manifests
+from talos_stacks.simulator.machine.kubernetes.manifests import has_manifests, manifests
 from talos_stacks.simulator.machine.resources import wire
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
 from talos_stacks.simulator.machine.settings import Settings
@@ -167,7 +168,18 @@ def _manifests(session: ResourceContext) -> Iterator[Item]:
         spec = specs.ManifestSpec()
         for obj in objects:
             ParseDict(obj, spec.items.add().object)
-        yield Item(name, spec.SerializeToString(), json.dumps(objects))
+        yield Item(name, spec.SerializeToString(deterministic=True), json.dumps(objects))
+
+
+def _extra_manifests_config(session: ResourceContext) -> Iterator[Item]:
+    if has_manifests(session):
+        spec = ExtraManifestsConfigSpec(extra_manifests=session.extra_manifests.declared)
+        yield Item("extra-manifests", spec.SerializeToString(), MessageToJson(spec))
+
+
+def _manifest_status(session: ResourceContext) -> Iterator[Item]:
+    if applied := session.extra_manifests.applied:
+        yield Item("manifests", wire.message(*((1, key) for key in applied)), json.dumps({"manifestsApplied": applied}))
 
 
 def _control_plane_kind(name: str, items: _Items, *, sensitive: bool = False, since: int = 0) -> ResourceType:
@@ -199,6 +211,8 @@ CONFIG_FILES = (
 ROOT_SECRETS = ResourceType("KubernetesRootSecrets.secrets.talos.dev", "secrets", (), _root_secrets, sensitive=True)
 ISSUED_SECRETS = ResourceType("KubernetesSecrets.secrets.talos.dev", "secrets", (), _issued_secrets, sensitive=True)
 RENDERED_PODS = ResourceType("StaticPods.kubernetes.talos.dev", "k8s", (), _static_pods)
+MANIFESTS = _control_plane_kind("Manifests", _manifests)
+EXTRA_MANIFESTS = _control_plane_kind("ExtraManifestsConfigs", _extra_manifests_config)
 KUBELET_INPUTS = (
     ResourceType("KubeletConfigs.kubernetes.talos.dev", "k8s", (), _kubelet_config, sensitive=True),
     ResourceType("KubeletSpecs.kubernetes.talos.dev", "k8s", (), _kubelet_spec, sensitive=True),
@@ -213,6 +227,8 @@ KUBERNETES: tuple[ResourceType, ...] = (
     RENDERED_PODS,
     ResourceType("Nodenames.kubernetes.talos.dev", "k8s", (), _nodename, columns=(("Nodename", "{.nodename}"),)),
     ResourceType("StaticPodStatuses.kubernetes.talos.dev", "k8s", ("podstatus",), _static_pod_statuses),
-    _control_plane_kind("Manifests", _manifests),
+    MANIFESTS,
+    EXTRA_MANIFESTS,
+    _control_plane_kind("ManifestStatuses", _manifest_status),
     _control_plane_kind("BootstrapManifestsConfigs", _bootstrap_manifests_config),
 )
