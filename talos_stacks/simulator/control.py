@@ -69,6 +69,11 @@ def set_power(name: str, state: str, *, at: Path | str | None = None) -> dict[st
     return result
 
 
+def set_disks(name: str, disks: list[dict[str, Any]], *, at: Path | str | None = None) -> None:
+    """Replace the disks of a machine, if it exists. The first is the system disk."""
+    call("disks", machine=name, disks=disks, at=at)
+
+
 def join(name: str, *, at: Path | str | None = None) -> dict[str, Any]:
     """Reinstall a kubeadm machine and rejoin it with ``kubeadm join``."""
     result: dict[str, Any] = call("join", machine=name, at=at)

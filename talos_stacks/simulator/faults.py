@@ -39,6 +39,8 @@ KINDS: Mapping[str, Mapping[str, Parameter]] = {
     "manifest-missing": {},  # manifest URLs return 404
     "registry-unreachable": {},  # no registry responds; Talos retries a pull for 20 minutes
     "installer-fails": {"exit": EXIT},  # the installer exits before changing anything
+    "half-installed": {},  # the first installation fails after partitioning, and the boot media then halts
+    "volume-fails": {},  # user volumes that are not ready yet fail
     "rolls-back": {},  # a newly installed version fails to boot, and Talos rolls back
     "hangs": {"stage": STAGE},  # the machine hangs in this stage
     "budget-at-zero": {},  # the node runs a pod whose PodDisruptionBudget allows no eviction

@@ -15,7 +15,7 @@ from typing import Any
 from talos_stacks.simulator import control
 from talos_stacks.simulator.settings import HOME, home
 
-FORMAT = 1
+FORMAT = 2
 """The lab format, recorded in run.json. Labs of the earliest releases have none.
 
 Increment it when a running lab would break after an update: when the scripts in ``bin``, the control protocol or the

@@ -16,8 +16,9 @@ from talos_stacks.simulator.inputs import named_schematics
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
 from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
+from talos_stacks.simulator.lab_hardware import read_hardware
 from talos_stacks.simulator.machine.environment import Simulation
-from talos_stacks.simulator.machine.hardware import Hardware
+from talos_stacks.simulator.machine.hardware import read_disk
 from talos_stacks.simulator.machine.machine import Machine
 from talos_stacks.simulator.machine.views import MachineView
 from talos_stacks.simulator.registry import Registry
@@ -68,7 +69,7 @@ class Simulator:
             raise ValueError(
                 f"address {hardware['address']} is in use by machine {kubeadm_machine.name}; power it off first"
             )
-        machine = Machine(Hardware.read(hardware), self._simulation)
+        machine = Machine(read_hardware(hardware), self._simulation)
         if power:
             await machine.power_on()
         return machine.describe()
@@ -109,6 +110,11 @@ class Simulator:
             self._check_address_free(target)
             await target.power_on()
         return (await self._boot_replacement(target) if state == "off" else None) or target.describe()
+
+    async def set_disks(self, machine: str, disks: list[dict[str, Any]]) -> None:
+        """Attach, resize and detach the disks of a VM, if it has a machine."""
+        if isinstance(target := self._simulation.find(machine), Machine):
+            target.set_disks([*map(read_disk, disks)])
 
     async def join(self, machine: str) -> dict[str, Any]:
         """Rejoin a kubeadm machine as a new node. It replaces a Talos machine at its address that has been reset."""
@@ -209,6 +215,7 @@ async def listen(simulator: Simulator, path: Path) -> asyncio.Server:
         "create": simulator.create,
         "delete": simulator.delete,
         "power": simulator.power,
+        "disks": simulator.set_disks,
         "join": simulator.join,
         "fault": simulator.fault,
         "clear": simulator.clear,

@@ -1,5 +1,6 @@
 """The base of the fake clouds: an inventory of resources, their dependencies and quotas."""
 
+import asyncio
 import contextlib
 import os
 import re
@@ -34,6 +35,7 @@ class Cloud:
         preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = dict,
     ) -> None:
         """``store`` defaults to the lab's inventory file. ``preexisting`` returns resources that no stack creates."""
+        self._updating_disks = asyncio.Lock()
         self.machines = machines
         self._store = store or Store(self.name, ("things",))
         self._preexisting = preexisting
@@ -65,6 +67,13 @@ class Cloud:
             for resource_id, entry in self._preexisting().items():
                 state["things"].setdefault(resource_id, {"uses": [], **entry})
             yield state["things"]
+
+    async def update_disks(self, server_id: str, describe: Callable[[str, Inventory], list[dict[str, Any]]]) -> None:
+        """Give a server's machine the disks that it has in the inventory. Concurrent changes arrive in order."""
+        async with self._updating_disks:
+            with self.transaction() as inventory:
+                disks = describe(server_id, inventory)
+            await self.machines.set_disks(server_id.rpartition("/")[2], disks)
 
     def exists(self, resource_id: str) -> bool:
         """Return whether a resource exists."""

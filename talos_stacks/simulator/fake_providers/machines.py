@@ -20,6 +20,9 @@ class Machines(Protocol):
     async def power(self, uuid: str, state: str) -> None:
         """Power a machine ``on`` or ``off``, or ``cycle`` it."""
 
+    async def set_disks(self, uuid: str, disks: list[dict[str, Any]]) -> None:
+        """Replace the disks of a machine, if it exists. The first is the system disk."""
+
     async def is_on(self, uuid: str) -> bool:
         """Return whether a machine has power. Talos may have shut it down."""
 
@@ -38,6 +41,10 @@ class SimulatorClient:
     async def power(self, uuid: str, state: str) -> None:
         """Power a machine ``on`` or ``off``, or ``cycle`` it."""
         await _send(control.set_power, uuid, state)
+
+    async def set_disks(self, uuid: str, disks: list[dict[str, Any]]) -> None:
+        """Replace the disks of a machine, if it exists. The first is the system disk."""
+        await _send(control.set_disks, uuid, disks)
 
     async def is_on(self, uuid: str) -> bool:
         """Return whether a machine has power. Talos may have shut it down."""

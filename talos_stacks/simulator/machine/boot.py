@@ -1,35 +1,32 @@
 """The boot sequence of a configured machine: install Talos if necessary, then start the services."""
 
-from collections.abc import Callable, Mapping, Sequence
-from fnmatch import fnmatchcase
+from collections.abc import Callable
 
-from talos_stacks.simulator.machine import drain, durations, installer
+from talos_stacks.simulator.machine import drain, durations, installation, installer
+from talos_stacks.simulator.machine.block.install_disk import UNATTENDED
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.configuration import parse_error
-from talos_stacks.simulator.machine.documents import section
-from talos_stacks.simulator.machine.hardware import Disk
 from talos_stacks.simulator.machine.image_gc import ImageCollector
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.simulator.machine.session_ends import REBOOT
-
-_SELECTOR_KEYS = {"busPath": "bus_path", "serial": "serial", "wwid": "wwid", "model": "model", "type": "type"}
 
 
 async def boot(session: BootSession) -> None:
     """Boot the machine. An installation ends the session, and the next session boots the installed version."""
     disk = session.machine.disk
     # Talos v1.14.0-rc.1, v1alpha1_sequencer.go: with this document, a staged upgrade is not installed.
-    if (image := disk.staged) and not any(session.settings.kind("UnattendedInstallConfig")):
+    if (image := disk.staged) and not any(session.settings.kind(UNATTENDED)):
         disk.staged = ""
         return await _install_staged(session, image)
     if not disk.installed:
-        return await _install(session)
+        return await installation.install(session)
     await session.enter_stage(status.BOOTING)
     if error := parse_error(session.text or "", session.entry.version):
         return await session.fail_sequence(f"the configuration on the disk cannot be read: {error}")
     if disk.unproven and session.fault("rolls-back"):
         await session.clock.sleep(durations.RETRY)
         return await session.fail_sequence("a fault of the lab: this version does not boot")
+    await _wait_until(session, lambda: session.volumes.can_boot)
     await _start_services(session)
     await _wait_until(session, lambda: status.are_services_up(session))
     await session.enter_stage(status.RUNNING)
@@ -40,32 +37,11 @@ async def boot(session: BootSession) -> None:
     return None
 
 
-async def _install(session: BootSession) -> None:
-    machine = session.machine
-    await session.enter_stage("installing")
-    machine.record("install", image=session.settings.installer)
-    await session.clock.sleep(durations.INSTALL)
-    if error := _install_error(session):
-        machine.record("install-failed", why=error)  # nothing was written, so it reboots into maintenance mode
-    else:
-        machine.install(session.settings.installer, session.text)
-    session.end(REBOOT)
-
-
 async def _install_staged(session: BootSession, image: str) -> None:
     await session.enter_stage("installing")
     if code := await installer.run(session, image, lambda _: None):
         return await session.fail_sequence(f"the installer of the staged upgrade ended with exit code {code}")
     return session.end(REBOOT)
-
-
-def _install_error(session: BootSession) -> str:
-    if error := session.machine.pull_error(session.settings.installer):
-        return error
-    if session.fault("full-disk"):
-        return "no space left on device"
-    install = section(session.settings.machine.get("install"))
-    return "" if select_install_disk(install, session.hardware.disks) else "no disk matched the disk selector"
 
 
 async def _start_services(session: BootSession) -> None:
@@ -94,18 +70,3 @@ async def _confirm_boot(session: BootSession) -> None:
 async def _wait_until(session: BootSession, condition: Callable[[], bool]) -> None:
     while not condition():
         await session.clock.sleep(1.0, at_least=0.1)
-
-
-def select_install_disk(install: Mapping[str, object], disks: Sequence[Disk]) -> Disk | None:
-    """Return the disk that ``machine.install`` selects, or None. Any device path selects the first disk.
-
-    Selector values may be glob patterns, as in Talos. Keys that are not simulated (size, uuid) match every disk.
-    """
-    selector = section(install.get("diskSelector"))
-    if not disks or not selector:
-        return next(iter(disks), None)
-    for disk in disks:
-        patterns = {attribute: str(selector[key]) for key, attribute in _SELECTOR_KEYS.items() if selector.get(key)}
-        if all(fnmatchcase(str(getattr(disk, key)), pattern) for key, pattern in patterns.items()):
-            return disk
-    return None

@@ -10,8 +10,10 @@ from typing import Any, Self
 from grpclib.const import Handler
 
 from talos_stacks.clients.talos.gen.machine_pb2 import MachineStatusEvent
+from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec
 from talos_stacks.simulator.machine import durations, sequences
 from talos_stacks.simulator.machine.apid.port import ApiPort
+from talos_stacks.simulator.machine.block.volume_manager import VolumeManager
 from talos_stacks.simulator.machine.configuration import parse_config
 from talos_stacks.simulator.machine.controllers.extra_manifests import ExtraManifests
 from talos_stacks.simulator.machine.controllers.kubelet_service import KubeletService
@@ -75,6 +77,10 @@ class BootSession:
         self.started = time.time()
         self._tasks: set[asyncio.Task[None]] = set()
         self._services: list[asyncio.Task[None]] = []
+        self.volumes = VolumeManager(self)
+        self.install_status = UnattendedInstallStatusSpec()
+        if machine.disk.installed:
+            self.install_status.phase = UnattendedInstallStatusSpec.INSTALLED
         self.try_mode = TryMode(self, self.configure)
         self.static_pods = StaticPods(self)
         self.user_pods = UserPods(self)
@@ -246,6 +252,7 @@ class BootSession:
         self.kubelet.stop()
 
     async def _run_maintenance_mode(self) -> None:
+        self.volumes.reconcile()
         await self.api_port.open_maintenance()
         self.stage = "maintenance"
         self.record("maintenance")
@@ -276,6 +283,7 @@ class BootSession:
             self.start_service(service)
 
     def _reconcile(self) -> None:
+        self.volumes.reconcile()
         self.user_pods.reconcile()
         for kind in (MACHINE_CONFIGS, RENDERED_PODS):  # the order matters: clients compare their timestamps
             versions(self, kind)

@@ -19,6 +19,7 @@ class BootContext(NodeView, Protocol):
     simulation: Simulation
     machine: MachineState
     controller_log: ControllerLog
+    ended_with: asyncio.Future[str]
     text: str | None
     """The YAML of the configuration in effect."""
 

@@ -3,6 +3,9 @@
 BOOT = 20.0  # from power-on until the Talos API serves
 FIRMWARE = 10.0  # from a reboot to the next boot; a client that polls every second must notice the outage
 INSTALL = 30.0  # pulling the installer and writing the disk
+INSTALL_RETRY = 30.0  # between two unattended installations; Talos backs off exponentially
+VOLUME = 5.0  # from a configuration until its user volumes are provisioned
+VOLUME_RETRY = 30.0  # the retry ticker in Talos's volume_manager.go
 UPGRADE = 30.0  # running the installer next to the running version
 PULL = 6.0  # pulling an installer image
 DOWNLOAD = 2.0  # downloading a manifest

@@ -3,28 +3,19 @@
 import hashlib
 import ipaddress
 from collections.abc import Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
+from itertools import count
 from typing import Any
+
+from talos_stacks.simulator.machine.devices import CD_ROM, LOOP_DEVICE, Disk, Port
 
 DEFAULT_TALOS = "v1.13.9"
 PLATFORMS = ("metal", "nocloud", "openstack", "scaleway")
+INSTALL_DISK, DATA_DISKS, PORTS = ANY_DEVICE = ("install-disk", "data-disks", "ports")
 
 
 class HardwareError(ValueError):
     """The hardware description is invalid."""
-
-
-@dataclass(frozen=True)
-class Disk:
-    """One disk, as ``talosctl get disks`` shows it. ``size`` is in bytes."""
-
-    name: str = "/dev/sda"
-    size: int = 64 * 1024**3
-    model: str = "LAB-DISK"
-    serial: str = ""
-    wwid: str = ""
-    bus_path: str = "/pci0000:00/0000:00:05.0/virtio2/host2/target2:0:0/2:0:0:0"
-    type: str = "ssd"
 
 
 @dataclass(frozen=True)
@@ -33,7 +24,8 @@ class Hardware:
 
     Attributes:
         zone: The cloud availability zone.
-        ports: The bus paths of the network ports. If empty, the machine has any port that a configuration selects.
+        disks: The disks. A preinstalled Talos is on the first.
+        assumes: The kinds of devices that the lab makes fit a configuration. By default, those that are not described.
         memory: The memory in MiB.
         architecture: The CPU architecture, as Talos and Go name it.
         boot_media: Whether the machine can boot Talos from an ISO or the network when its disk is empty. On any
@@ -47,7 +39,8 @@ class Hardware:
     zone: str = ""
     disks: tuple[Disk, ...] = (Disk(),)
     mac: str = ""
-    ports: tuple[str, ...] = ()
+    ports: tuple[Port, ...] = (Port(),)
+    assumes: tuple[str, ...] = ()
     talos_version: str = DEFAULT_TALOS
     schematic: str = ""
     memory: int = 4096
@@ -73,11 +66,31 @@ class Hardware:
             ipaddress.ip_address(str(values["address"]))
         except ValueError as error:
             raise HardwareError(f"hardware address {values['address']!r} is not an IP address") from error
-        if "disks" in values:
-            values["disks"] = tuple(_disk(disk) for disk in values["disks"])
-        values["ports"] = tuple(values.get("ports", ()))
+        disks, ports = values.get("disks"), values.pop("ports", ())
+        undescribed = (kind for kind in ANY_DEVICE if not (ports if kind == PORTS else disks))
+        values["assumes"] = tuple(values.get("assumes", undescribed))
+        values["disks"] = tuple(map(read_disk, disks or [{}]))
         values.setdefault("boot_media", values.get("platform", "metal") == "metal")
-        return cls(**values)
+        hardware = cls(**values, ports=())
+        for port in ports or [{}]:
+            added = port if isinstance(port, Port) else replace(hardware.next_port, **_attributes(port, Port))
+            hardware = replace(hardware, ports=(*hardware.ports, added))
+        return hardware
+
+    @property
+    def block_devices(self) -> list[Disk]:
+        """The disks as Talos lists them: by name, with a loop device and the drive for an ISO or cloud-init."""
+        drives = [CD_ROM] if self.platform in ("metal", "nocloud") else []
+        by_name = {disk.name: disk for disk in (LOOP_DEVICE, *drives, *self.disks)}
+        return [by_name[name] for name in sorted(by_name)]
+
+    @property
+    def next_port(self) -> Port:
+        """A further port, with a name, a bus path and a MAC address of its own."""
+        slot, taken = len(self.ports), {port.name for port in self.ports}
+        name = next(name for number in count() if (name := f"eth{number}") not in taken)
+        mac = f"02:{hashlib.sha256(self.uuid.encode()).digest()[:4].hex(':')}:{slot:02x}"
+        return Port(name, f"0000:00:{0x12 + slot:02x}.0", mac if slot else self.mac or mac)
 
     @property
     def preinstalled(self) -> bool:
@@ -91,12 +104,16 @@ class Hardware:
         return f"talos-{digest[:3]}-{digest[3:6]}"
 
 
-def _disk(raw: object) -> Disk:
-    if isinstance(raw, Disk):
-        return raw
+def read_disk(raw: object) -> Disk:
+    """Parse plain data, rejecting unknown keys."""
+    return raw if isinstance(raw, Disk) else Disk(**_attributes(raw, Disk))
+
+
+def _attributes(raw: object, device: type[Disk | Port]) -> Mapping[str, Any]:
+    name = device.__name__.lower()
     if not isinstance(raw, Mapping):
-        raise HardwareError(f"disk: expected a mapping, got {type(raw).__name__}")
-    valid_keys = {item.name for item in fields(Disk)}
+        raise HardwareError(f"{name}: expected a mapping, got {type(raw).__name__}")
+    valid_keys = {item.name for item in fields(device)}
     if unknown := sorted(set(raw) - valid_keys):
-        raise HardwareError(f"disk: unknown key {', '.join(unknown)}; valid keys: {', '.join(sorted(valid_keys))}")
-    return Disk(**raw)
+        raise HardwareError(f"{name}: unknown key {', '.join(unknown)}; valid keys: {', '.join(sorted(valid_keys))}")
+    return raw

@@ -1,85 +1,151 @@
-"""Read the network links of a configuration: addresses, VIPs, and whether the machine stays reachable."""
+"""The network links that a configuration declares, in either format.
 
-import re
-from collections.abc import Collection, Iterator, Sequence
-from fnmatch import fnmatchcase
+Source: Talos v1.13.9, controllers/network/link_config.go and device_config.go.
+"""
+
+import hashlib
+import json
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 
 from talos_stacks.simulator.machine.documents import Document, bare_address, section
 
-_BUS_PATH = re.compile(r'link\.bus_path == "([^"]+)"')
-_LINKS = ("LinkConfig", "BondConfig", "VLANConfig", "BridgeConfig")
-_MAX_LINK_NAME = 15  # the kernel's limit for a link name
+_KINDS = {
+    **dict.fromkeys(("LinkConfig", "DHCPv4Config", "DHCPv6Config"), ""),
+    "BondConfig": "bond",
+    "BridgeConfig": "bridge",
+    "DummyLinkConfig": "dummy",
+    "VethConfig": "veth",
+    "VLANConfig": "vlan",
+    "VRFConfig": "vrf",
+    "WireguardConfig": "wireguard",
+}
+_SELECTOR_FIELDS = {
+    "busPath": "link.bus_path",
+    "driver": "link.driver",
+    "hardwareAddr": "mac(link.hardware_addr)",
+    "pciID": "link.pciid",
+    "permanentAddr": "mac(link.permanent_addr)",
+}
+
+
+@dataclass(frozen=True)
+class Selector:
+    """A CEL expression that selects ports."""
+
+    match: str
+
+
+Reference = str | Selector
+"""The name or alias of a link, or a selector."""
+
+
+@dataclass(frozen=True)
+class Link:
+    """One declared link. A port has no ``kind``, and a VLAN on a selected port has no ``name``.
+
+    Attributes:
+        routes: The destination and the gateway of each route. Either may be empty.
+    """
+
+    name: Reference
+    kind: str = ""
+    mtu: int = 0
+    addresses: Sequence[str] = ()
+    routes: Sequence[tuple[str, str]] = ()
+    members: Sequence[Reference] = ()
+    parent: Reference = ""
+    vlan: int = 0
+    vip: str = ""
+    dhcp: bool = False
+
+
+def declared(documents: Sequence[Document]) -> Iterator[Link]:
+    """Yield the links. Several entries may describe the same link."""
+    for document in documents:
+        for interface in section(section(document.get("machine")).get("network")).get("interfaces") or ():
+            if interface and not interface.get("ignore"):
+                yield from _legacy_links(interface)
+        if (kind := document.get("kind")) in _KINDS:
+            yield from (_link(entry, kind) for entry in (document, document.get("peer")) if entry)
+
+
+def aliases(documents: Sequence[Document]) -> dict[str, Selector]:
+    """Return the selector of each link alias. A name with ``%d`` numbers all ports that match."""
+    configs = (document for document in documents if document.get("kind") == "LinkAliasConfig")
+    return {document["name"]: Selector(document["selector"]["match"]) for document in configs}
 
 
 def addresses(documents: Sequence[Document]) -> tuple[str, ...]:
-    """Return the static addresses of interfaces, bonds and VLANs, without prefix lengths.
+    """Return the static addresses, without prefix lengths.
 
-    Dummy links are skipped: several machines may have the same address on one, and all of them run on one host.
+    Dummy links are skipped: several machines may have the same address on one, and all of them run on one host. The
+    lab has no tunnels or VRFs either.
     """
-    legacy = (
-        address
-        for link in _interfaces_and_vlans(documents)
-        if not link.get("dummy")
-        for address in link.get("addresses") or ()
-    )
-    links = (document for document in documents if document.get("kind") in _LINKS)
-    current = (section(entry).get("address") for document in links for entry in document.get("addresses") or ())
-    return tuple(bare_address(value) for value in (*legacy, *current) if value)
+    links = (link for link in declared(documents) if link.kind not in ("dummy", "veth", "vrf", "wireguard"))
+    return tuple(bare_address(address) for link in links for address in link.addresses)
 
 
 def vips(documents: Sequence[Document]) -> tuple[str, ...]:
     """Return the VIPs that the control plane nodes share."""
-    legacy = (section(link.get("vip")).get("ip") for link in _interfaces_and_vlans(documents))
     current = (document.get("name") for document in documents if document.get("kind") == "Layer2VIPConfig")
-    return tuple(str(ip) for ip in (*legacy, *current) if ip)
+    return tuple(str(ip) for ip in (*(link.vip for link in declared(documents)), *current) if ip)
 
 
-def unreachable_reason(documents: Sequence[Document], ports: Collection[str]) -> str:
-    """Return why a machine with these ports (bus paths) would lose its address, or an empty string.
-
-    If ``ports`` is empty, every port that the configuration selects is assumed to exist.
-    """
-    if any(
-        link.get("vip") and not link.get("addresses") and not link.get("dhcp")
-        for link in _interfaces_and_vlans(documents)
-    ):
-        return "an interface with a shared address and no address of its own"
-    links = (str(document.get("name")) for document in documents if document.get("kind") in _LINKS)
-    if too_long := next((name for name in links if len(name) > _MAX_LINK_NAME), ""):
-        return f"the kernel takes no link with the name {too_long}"
-    for name, patterns in (*_legacy_bonds(documents), *_bonds(documents)):
-        if ports and patterns and not any(fnmatchcase(port, pattern) for port in ports for pattern in patterns):
-            return f"{name} has none of the ports {', '.join(patterns)}"
-    return ""
+def vlan_name(parent: str, number: int) -> str:
+    """Name a VLAN of ``machine.network.interfaces`` like ``VLANLinkName`` in Talos, which reserves four digits."""
+    base = parent if len(parent) <= 10 else parent[:4] + hashlib.sha256(parent.encode()).hexdigest()[:6]
+    return f"{base}.{number}"
 
 
-def _legacy_bonds(documents: Sequence[Document]) -> Iterator[tuple[str, list[str]]]:
-    for interface in _interfaces(documents):
-        bus_paths = [
-            section(selector).get("busPath") for selector in section(interface.get("bond")).get("deviceSelectors") or ()
-        ]
-        yield str(interface.get("interface")), [str(path) for path in bus_paths if path]
+def _link(entry: Document, kind: str) -> Link:
+    return Link(
+        entry["name"],
+        _KINDS[kind],
+        entry.get("mtu", 0),
+        [address["address"] for address in entry.get("addresses") or ()],
+        _routes(entry, "destination"),
+        entry.get("links") or (),
+        entry.get("parent", ""),
+        entry.get("vlanID", 0),
+        dhcp=kind == "DHCPv4Config",
+    )
 
 
-def _bonds(documents: Sequence[Document]) -> Iterator[tuple[str, list[str]]]:
-    """Yield each BondConfig with the bus paths of its links. A link with another selector is assumed to exist."""
-    selectors = {
-        document["name"]: str(section(document.get("selector")).get("match", ""))
-        for document in documents
-        if document.get("kind") == "LinkAliasConfig"
-    }
-    for bond in (document for document in documents if document.get("kind") == "BondConfig"):
-        matches = [_BUS_PATH.fullmatch(selectors.get(name, "")) for name in bond.get("links") or ()]
-        yield bond["name"], [match[1] for match in matches if match] if all(matches) else []
+def _legacy_links(interface: Document) -> Iterator[Link]:
+    name = interface.get("interface") or _selector(section(interface.get("deviceSelector")))
+    kinds = (kind for kind in ("bond", "bridge", "wireguard", "dummy") if interface.get(kind) not in (None, False))
+    yield _legacy_link(interface, name, next(kinds, ""))
+    if master := section(interface.get("bridgePort")).get("master"):
+        yield Link(master, members=[name])
+    for vlan in interface.get("vlans") or ():
+        yield _legacy_link(vlan, vlan_name(name, vlan["vlanId"]) if isinstance(name, str) else "", "vlan", name)
 
 
-def _interfaces(documents: Sequence[Document]) -> Iterator[Document]:
-    main = next((document for document in documents if "kind" not in document), {})
-    for entry in section(section(main.get("machine")).get("network")).get("interfaces") or ():
-        yield section(entry)
+def _legacy_link(entry: Document, name: Reference, kind: str, parent: Reference = "") -> Link:
+    group = section(entry.get(kind))
+    return Link(
+        name,
+        kind,
+        entry.get("mtu", 0),
+        entry.get("addresses") or ([entry["cidr"]] if entry.get("cidr") else []),
+        _routes(entry, "network"),
+        [*map(_selector, group.get("deviceSelectors") or ())] or group.get("interfaces") or (),
+        parent,
+        entry.get("vlanId", 0),
+        section(entry.get("vip")).get("ip", ""),
+        bool(entry.get("dhcp")),
+    )
 
 
-def _interfaces_and_vlans(documents: Sequence[Document]) -> Iterator[Document]:
-    for interface in _interfaces(documents):
-        yield interface
-        yield from (section(vlan) for vlan in interface.get("vlans") or ())
+def _routes(entry: Document, destination: str) -> list[tuple[str, str]]:
+    return [(route.get(destination, ""), route.get("gateway", "")) for route in entry.get("routes") or ()]
+
+
+def _selector(selector: Document) -> Selector:
+    terms = [
+        f"glob({json.dumps(pattern.lower() if key.endswith('Addr') else pattern)}, {field})"
+        for key, field in _SELECTOR_FIELDS.items()
+        if (pattern := selector.get(key))
+    ]
+    return Selector(" && ".join([*terms, json.dumps(selector.get("physical", bool(terms)))]))

@@ -2,6 +2,8 @@
 
 import asyncio
 import shutil
+from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -10,6 +12,7 @@ from talos_stacks.simulator.machine.api.dispatch import serve
 from talos_stacks.simulator.machine.api.handlers import HANDLERS
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.describe import describe
+from talos_stacks.simulator.machine.devices import Disk, free_disk_name
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.machine_state import MachineState
@@ -25,6 +28,7 @@ class Machine(MachineState):
         super().__init__(hardware, simulation)
         self.session: BootSession | None = None
         self._fault_cleared = asyncio.Event()
+        self._attached = {disk.identity for disk in hardware.disks}
         simulation.register(self)
         self.record("registered", address=hardware.address, uuid=hardware.uuid)
 
@@ -41,6 +45,23 @@ class Machine(MachineState):
         self.record("deleted")
         await self.power_off()
         shutil.rmtree(self.directory, ignore_errors=True)
+
+    def set_disks(self, attached: Sequence[Disk]) -> None:
+        """Hot-plug disks; the first is the system disk. One that stays keeps its path, and assumed ones stay too."""
+        system, *current = self.hardware.disks
+        pending = {disk.identity: disk for disk in attached[1:]}
+        disks = [replace(system, size=attached[0].size)]
+        for disk in current:
+            if disk.identity in self._attached and disk.identity not in pending:
+                self.partitions.wipe_disks([disk.name])
+            else:
+                disks.append(replace(pending.pop(disk.identity, disk), name=disk.name))
+        for disk in pending.values():
+            disks.append(replace(disk, name=free_disk_name(disk.name[: len("/dev/sd")], disks)))
+        self._attached = {disk.identity for disk in attached}
+        self.hardware = replace(self.hardware, disks=tuple(disks))
+        if self.session:
+            self.session.volumes.reconcile()
 
     def describe(self) -> dict[str, Any]:
         """Return the machine's status as plain data without secrets."""
@@ -62,6 +83,8 @@ class Machine(MachineState):
             if not self.disk.installed and not self.hardware.boot_media:
                 self.stage = "nothing to boot from"
                 return self.record("nothing-to-boot")
+            if self.partitions.system_disk and not self.disk.installed:
+                await self._halt()
             outcome = await self._run_session()
             if outcome == SHUTDOWN:
                 await self.simulation.clock.sleep(durations.POWER_OFF)
@@ -77,6 +100,15 @@ class Machine(MachineState):
             self.wipe_etcd()
         await self.simulation.clock.sleep(durations.BOOT + self.fault_value("reboot-late", "seconds"))
         self.record("boot", version=self.version)
+
+    async def _halt(self) -> None:
+        """Halt as an ISO with ``talos.halt_if_installed`` does. Clearing the fault stands for wiping the disk."""
+        self.stage = "halted"
+        self.record("fatal", why="Talos is already installed to disk but booted from another media")
+        while self.fault("half-installed"):
+            self._fault_cleared.clear()
+            await self._fault_cleared.wait()
+        self.wipe()
 
     async def _run_session(self) -> str:
         session = self.session = BootSession(self, partial(serve, implementations=HANDLERS))

@@ -3,6 +3,8 @@
 import shutil
 from pathlib import Path
 
+from talos_stacks.simulator.machine.block.partitions import Partitions
+from talos_stacks.simulator.machine.block.volume_config import SYSTEM_VOLUMES
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.powered import PoweredMachine
@@ -17,7 +19,9 @@ class MachineState(PoweredMachine):
         super().__init__(hardware.name, simulation)
         self.hardware = hardware
         self.disk = SystemDisk()
+        self.partitions = Partitions()
         if hardware.preinstalled:
+            self.partitions.make_system_disk(hardware.disks[0].name)
             self.disk.write("", hardware.talos_version, hardware.schematic)
         self.cluster = self.role = ""  # from the last configuration, as discovery would remember them
         self.member = 0  # the etcd member ID, which belongs to the etcd data
@@ -65,7 +69,10 @@ class MachineState(PoweredMachine):
         return f"{image}: not found" if self.fault("image-missing") else self.simulation.registry.pull_error(image)
 
     def wipe(self) -> None:
-        """Wipe the whole system disk."""
+        """Wipe every disk that has a system volume (``GetSystemDiskPaths`` in Talos's resources/block)."""
+        self.partitions.wipe_disks(
+            {partition.disk for partition in self.partitions if partition.label in SYSTEM_VOLUMES}
+        )
         self.disk = SystemDisk()
         self.cluster = self.role = ""
         self.wipe_ephemeral()

@@ -24,6 +24,7 @@ PROBLEMS = {
     "pull-failed": "image pull failed",
     "install-failed": "installation failed",
     "installer-failed": "installer failed",
+    "volume-failed": "volume {volume} failed",
     "drain-failed": "drain failed",
     "component-failed": "{component} failed",
     "fatal": "fatal error",

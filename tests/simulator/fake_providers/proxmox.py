@@ -35,6 +35,9 @@ class FakeMachines:
         self.calls.append(("power", uuid, state))
         self.off = self.off | {uuid} if state == "off" else self.off - {uuid}
 
+    async def set_disks(self, uuid, disks):
+        self.hardware["disks"] = disks
+
     async def is_on(self, uuid):
         return uuid not in self.off
 

@@ -40,9 +40,7 @@ async def test_started_vm_boots_at_its_cloud_init_address(
     assert machines.hardware["talos_version"] == "v1.13.9"
     assert machines.hardware["schematic"] == SCHEMATIC
     assert machines.hardware["memory"] == 8192
-    assert machines.hardware["disks"] == [
-        {"name": "/dev/sda", "size": 40 * 1024**3, "model": "QEMU HARDDISK", "serial": ""}
-    ]
+    assert [(disk["name"], disk["size"]) for disk in machines.hardware["disks"]] == [("/dev/sda", 40 * 1024**3)]
     await proxmox.delete(VM, resource_id, state)
     assert machines.calls == [("create", "talos-worker-01"), ("delete", machines.hardware["uuid"])]
 

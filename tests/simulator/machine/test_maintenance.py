@@ -24,7 +24,9 @@ async def test_version_and_disks_need_no_client_certificate(lab: Lab) -> None:
     assert version.platform.name == "metal"
     assert not version.HasField("features")
     assert [disk.device_name for disk in (await lab.call(machine, "Disks", tls=insecure())).messages[0].disks] == [
-        "/dev/sda"
+        "/dev/loop0",
+        "/dev/sda",
+        "/dev/sr0",
     ]
 
 

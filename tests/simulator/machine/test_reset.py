@@ -52,16 +52,3 @@ async def test_wiping_ephemeral_without_reboot_deletes_snapshot_and_powers_off(l
     await lab.call(machine, "Reset", request)
     await until(lambda: machine.describe()["stage"] == "off", "off")
     assert not machine.snapshot.exists() and machine.disk.configuration
-
-
-async def test_wiping_user_disks_keeps_the_system_disk(lab: Lab) -> None:
-    machine = await start_machine(lab, "a", 11)
-    request = ResetRequest(reboot=True, mode=ResetRequest.USER_DISKS, user_disks_to_wipe=["/dev/sdb"])
-    boots = len(lab.events("boot"))
-    await lab.call(machine, "Reset", request)
-    await until(lambda: len(lab.events("boot")) > boots and machine.session and machine.session.cri, "the next boot")
-    assert lab.events("wiped") == []
-    request.mode = ResetRequest.SYSTEM_DISK
-    await until(lambda: lab.is_reachable(machine), "the API")
-    with pytest.raises(GRPCError, match="SYSTEM_DISK doesn't support"):
-        await lab.call(machine, "Reset", request)

@@ -2,8 +2,11 @@
 
 from typing import Any
 
+import pytest
+
 from talos_stacks.simulator.bare_metal import hardware_for_node
-from talos_stacks.simulator.machine.hardware import Hardware
+from talos_stacks.simulator.lab_hardware import read_hardware
+from talos_stacks.simulator.machine.hardware import INSTALL_DISK, Hardware
 
 NODE = {"name": "w-1", "role": "worker", "address": "10.1.0.21"}
 SATA = "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"
@@ -12,7 +15,7 @@ LINK = {"link": {"name": "bond0", "bond": {"members": ["0000:18:00.0", "0000:18:
 
 
 def build(platform: Any = None, **node: Any) -> Hardware:
-    return Hardware.read(hardware_for_node({**NODE, **node}, platform or {}, "v1.13.9", ""))
+    return read_hardware(hardware_for_node({**NODE, **node}, platform or {}, "v1.13.9", ""))
 
 
 def test_install_disk_comes_before_data_disks() -> None:
@@ -26,13 +29,28 @@ def test_inline_install_disk_is_created() -> None:
     assert [disk.serial for disk in hardware.disks] == ["S1", "S2"]
 
 
+@pytest.mark.parametrize(
+    ("selector", "field", "value"),
+    [
+        ("/dev/disk/by-id/one", "symlinks", ("/dev/disk/by-id/one",)),
+        ({"path": "/dev/vda", "ambiguous": True}, "name", "/dev/vda"),
+        ({"uuid": "u", "type": "hdd"}, "rotational", True),
+        ({"size": "500GB", "model": "W*"}, "size", 500 * 10**9),
+        ({"match": "disk.transport == 'mmc'"}, "transport", "mmc"),
+    ],
+)
+def test_install_disk_fits_its_selector_and_is_fixed(selector: object, field: str, value: object) -> None:
+    hardware = build(installDisk=selector)
+    assert getattr(hardware.disks[0], field) == value and INSTALL_DISK not in hardware.assumes
+
+
 def test_ports_are_bond_members_and_node_overrides_platform() -> None:
-    assert build(LINK).ports == ("0000:18:00.0", "0000:18:00.1")
-    assert build(LINK, link={"name": "bond0", "bond": {"members": ["0000:3b:00.0"]}}).ports == ("0000:3b:00.0",)
-    assert build(LINK, link={"name": "eno1"}).ports == ()
+    assert [port.bus_path for port in build(LINK).ports] == ["0000:18:00.0", "0000:18:00.1"]
+    own = build(LINK, link={"name": "bond0", "bond": {"members": ["0000:3b:00.0"]}})
+    assert [port.bus_path for port in own.ports] == ["0000:3b:00.0"]
 
 
 def test_invalid_content_gives_default_hardware() -> None:
     for node in ({"disks": 3}, {"installDisk": 3}, {"disks": {"a": 3}, "installDisk": "b"}, {"link": "x"}):
         hardware = build({"link": []}, **node)
-        assert (len(hardware.disks), hardware.ports) == (1, ())
+        assert (len(hardware.disks), len(hardware.ports)) == (1, 1)

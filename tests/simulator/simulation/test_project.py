@@ -157,7 +157,7 @@ def test_only_bare_metal_machines_exist_before_an_update(checkout: Path) -> None
     (checkout / "Pulumi.trial.yaml").write_text(STACK.replace("kind: proxmox", "kind: bare-metal"))
     (machine,) = read("trial", checkout).hardware()
     assert (machine["name"], machine["address"]) == ("cp-1", "10.0.0.11")
-    assert machine["disks"] == [{"bus_path": "/pci00", "serial": "S1"}]
+    assert [disk["serial"] for disk in machine["listed_disks"]] == ["S1"]
     assert re.fullmatch(r"02(:[0-9a-f]{2}){5}", machine["mac"])
 
 
@@ -168,7 +168,7 @@ def test_machine_has_the_disks_that_the_upcoming_version_adds(checkout: Path) ->
         text.replace("installDisk:", "disks: {data: {serial: S2}}, installDisk:")
     )
     (machine,) = read("trial", checkout).hardware(read("next", checkout))
-    assert [disk["serial"] for disk in machine["disks"]] == ["S1", "S2"]
+    assert [disk["serial"] for disk in machine["listed_disks"]] == ["S1", "S2"]
 
 
 def test_only_schematics_named_in_the_project_are_assumed_to_exist(run: Run, checkout: Path) -> None:

@@ -215,22 +215,33 @@ class Server(OpenStackResource):
         with self._cloud.transaction() as inventory:
             server = inventory[resource_id]
             image = next(inventory[used]["facts"] for used in server["uses"] if inventory[used]["kind"] == "image")
+            disks = describe_disks(resource_id, inventory)
         if reason := _boot_problem({**state, "userData": server.get("user_data", state.get("userData"))}, image):
             await warn(f"server {state['name']} will be unreachable: {reason}")
             return
-        size = get(state, "blockDevices", 0, "volumeSize", default=64) * _GIB
         await self._cloud.machines.create(
             {
                 "uuid": resource_id,
                 "name": state["name"],
                 "address": server["address"],
                 "platform": "openstack",
-                "disks": [{"name": "/dev/vda", "size": size}],
+                "disks": disks,
                 "mac": mac(str(get(state, "networks", 0, "port"))),
                 "talos_version": image["version"],
                 "schematic": image["schematic"],
             }
         )
+
+
+def describe_disks(server_id: str, inventory: Inventory) -> list[dict[str, Any]]:
+    """Return the hardware description of a server's disks. A virtio serial number has 20 characters."""
+    root = get(inventory, server_id, "state", "blockDevices", 0, "volumeSize", default=64)
+    disks = [{"name": "/dev/vda", "size": root * _GIB}]
+    for attachment in dependents(inventory, server_id, "attachment"):
+        volume = attachment["uses"][1]
+        name = attachment.get("device", "/dev/vdb")
+        disks.append({"name": name, "size": inventory[volume]["size"] * _GIB, "serial": volume[:20]})
+    return disks
 
 
 def require_unlocked(server_id: str, inventory: Inventory) -> None:

@@ -1,4 +1,4 @@
-"""Cinder volumes. A running machine keeps the disks it booted with, and does not see a newly attached volume."""
+"""Cinder volumes, and their attachments to servers."""
 
 from string import ascii_lowercase
 from types import MappingProxyType
@@ -7,7 +7,7 @@ from typing import Any
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.openstack import package
 from talos_stacks.simulator.fake_providers.openstack.resource import OpenStackResource
-from talos_stacks.simulator.fake_providers.openstack.server import require_unlocked
+from talos_stacks.simulator.fake_providers.openstack.server import describe_disks, require_unlocked
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.values import Properties
 
@@ -51,6 +51,15 @@ class Volume(OpenStackResource):
             )
         return {"size": planned["size"]}
 
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Update the volume, and show its size to the server."""
+        updated = await super().update(resource_id, state, planned, inputs)
+        with self._cloud.transaction() as inventory:
+            attachments = dependents(inventory, resource_id, VolumeAttach.kind)
+        for attachment in attachments:
+            await self._cloud.update_disks(attachment["uses"][0], describe_disks)
+        return updated
+
 
 class VolumeAttach(OpenStackResource):
     """The attachment of a volume to a server. A volume has at most one."""
@@ -80,8 +89,15 @@ class VolumeAttach(OpenStackResource):
         """Return the device."""
         return {"device": inventory[resource_id].get("device")}
 
+    async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
+        """Attach the volume."""
+        created = await super().create(planned, inputs)
+        await self._cloud.update_disks(planned["instanceId"], describe_disks)
+        return created
+
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Detach the volume, unless the server is locked."""
         with self._cloud.transaction() as inventory:
             require_unlocked(state["instanceId"], inventory)
         await super().delete(resource_id, state)
+        await self._cloud.update_disks(state["instanceId"], describe_disks)

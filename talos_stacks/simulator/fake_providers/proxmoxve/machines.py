@@ -24,7 +24,7 @@ def hardware(uuid: str, planned: Properties, image: Mapping[str, Any]) -> dict[s
         "name": planned["name"],
         "address": _address(planned),
         "platform": image["platform"],
-        "disks": _disks(planned),
+        "disks": describe_disks(get(planned, "disks", default=[])),
         "mac": get(planned, "networkDevices", 0, "macAddress", default=""),
         "talos_version": image["version"],
         "schematic": image["schematic"],
@@ -38,16 +38,23 @@ def _address(planned: Properties) -> str:
     return "" if address in (None, "dhcp") else str(ipaddress.ip_interface(address).ip)
 
 
-def _disks(planned: Properties) -> list[dict[str, Any]]:
+def describe_disks(attached: list[Properties]) -> list[dict[str, Any]]:
+    """Return the hardware description of a VM's disks, starting with the one that has the image."""
     letters: dict[str, int] = {}
-    disks = []
-    for disk in sorted(get(planned, "disks", default=[]), key=_bus_and_slot):
-        prefix = _BUS[disk["interface"].rstrip("0123456789")]
-        index = letters[prefix] = letters.get(prefix, -1) + 1
-        name = prefix + chr(ord("a") + index)
-        size = disk.get("size", 8) * _GIB
-        disks.append({"name": name, "size": size, "model": "QEMU HARDDISK", "serial": disk.get("serial", "")})
-    return disks
+    described: list[dict[str, Any]] = []
+    for disk in sorted(attached, key=_bus_and_slot):
+        bus, slot = _bus_and_slot(disk)
+        index = letters[_BUS[bus]] = letters.get(_BUS[bus], -1) + 1
+        description = {
+            "name": _BUS[bus] + chr(ord("a") + index),
+            "size": disk.get("size", 8) * _GIB,
+            "model": "QEMU HARDDISK",
+            "serial": disk.get("serial") or "",
+            "bus_path": f"/pci0000:00/0000:00:05.0/{bus}{slot}",
+            "rotational": not disk.get("ssd"),
+        }
+        described.insert(0 if disk.get("importFrom") or disk.get("fileId") else len(described), description)
+    return described
 
 
 def _bus_and_slot(disk: Properties) -> tuple[str, int]:

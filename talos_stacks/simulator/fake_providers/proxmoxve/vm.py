@@ -6,7 +6,7 @@ from typing import Any
 from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.machines import Machines
 from talos_stacks.simulator.fake_providers.proxmoxve import vm_changes, vm_defaults, vm_disks, vm_rules, vm_state
-from talos_stacks.simulator.fake_providers.proxmoxve.machines import hardware, is_running
+from talos_stacks.simulator.fake_providers.proxmoxve.machines import describe_disks, hardware, is_running
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
 from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, Resource, get, warn
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
@@ -155,6 +155,8 @@ class Vm(Resource):
             sent = {name: vm.get(name) for name in (*changed_properties(state, vm), "nodeName", "started")}
             entry = vm_state.store_entry({**stored["has"], **sent, "disks": attached})
             store["vms"][resource_id] = {**stored, **entry, **fixed, "unused": unused}
+        if attached and "disks" in sent:
+            await self._machines.set_disks(stored["uuid"], describe_disks(attached))
         await self._apply_power_state(state, vm, stored)
         return vm
 

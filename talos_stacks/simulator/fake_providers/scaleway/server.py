@@ -98,7 +98,6 @@ class Server(ScalewayResource):
         return {
             "group": group,
             "root": root,
-            "volumes": [inventory[volume_id]["size"] for volume_id in attached],
             "facts": current.get("facts") or inventory[planned["image"]]["facts"],
             "runs": current.get("runs", False),
             "stopped": current.get("stopped", not current),
@@ -145,6 +144,7 @@ class Server(ScalewayResource):
         if "rootVolume" in changed:  # The provider then sends the list too, which detaches all other volumes.
             state = state | {_VOLUMES: UNKNOWN}
         await super().update(resource_id, state, planned | {"type": state["type"]}, inputs)
+        await self._cloud.update_disks(resource_id, describe_disks)
         if "type" in changed:
             await self._change_type(resource_id, planned)
         return self._observed(resource_id, planned | self._reported(resource_id))
@@ -272,7 +272,7 @@ class PrivateNic(ScalewayResource):
         elif is_running:
             await self._cloud.machines.power(uuid_of(planned["serverId"]), "on")
         else:
-            await self._cloud.machines.create(_hardware(planned["serverId"], server, nic["address"], resource_id))
+            await self._cloud.machines.create(_hardware(planned["serverId"], inventory, nic["address"], resource_id))
         if routed and server.get("stopped"):
             await self._cloud.machines.power(uuid_of(planned["serverId"]), "off")
         return resource_id, created
@@ -286,19 +286,27 @@ class PrivateNic(ScalewayResource):
             await self._cloud.machines.power(uuid_of(state["serverId"]), "off")
 
 
-def _hardware(resource_id: str, server: dict[str, Any], address: str, nic: str) -> dict[str, Any]:
+def describe_disks(resource_id: str, inventory: Inventory) -> list[dict[str, Any]]:
+    """Return the hardware description of an Instance's disks."""
+    server = inventory[resource_id]
+    volumes = (volume for volume in server["state"].get(_VOLUMES) or () if volume in inventory)
+    sizes = {"": server["root"], **{uuid_of(volume): inventory[volume]["size"] for volume in volumes}}
+    return [
+        {"name": f"/dev/sd{letter}", "size": sizes[serial] * _GB, "serial": serial}
+        for letter, serial in zip(string.ascii_lowercase, sizes, strict=False)
+    ]
+
+
+def _hardware(resource_id: str, inventory: Inventory, address: str, nic: str) -> dict[str, Any]:
     """Return the hardware description of an Instance."""
-    sizes = [server["root"], *server["volumes"]]
+    server = inventory[resource_id]
     return {
         "uuid": uuid_of(resource_id),
         "name": server["name"],
         "address": address,
         "platform": "scaleway",
         "zone": resource_id.rpartition("/")[0],
-        "disks": [
-            {"name": f"/dev/sd{letter}", "size": size * _GB}
-            for letter, size in zip(string.ascii_lowercase, sizes, strict=False)
-        ],
+        "disks": describe_disks(resource_id, inventory),
         "mac": mac(nic),
         "talos_version": server["facts"]["version"],
         "schematic": server["facts"]["schematic"],

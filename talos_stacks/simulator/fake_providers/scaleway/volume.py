@@ -5,6 +5,7 @@ from typing import Any
 from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.fake_providers.scaleway import package
 from talos_stacks.simulator.fake_providers.scaleway.resource import ScalewayResource
+from talos_stacks.simulator.fake_providers.scaleway.server import Server, describe_disks
 from talos_stacks.simulator.fake_providers.values import Properties
 
 
@@ -22,3 +23,14 @@ class Volume(ScalewayResource):
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Store the size and the tags."""
         return {"size": planned["sizeInGb"], "tags": planned.get("tags") or []}
+
+    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
+        """Update the volume, and show its size to the Instance."""
+        updated = await super().update(resource_id, state, planned, inputs)
+        with self._cloud.transaction() as inventory:
+            users = [
+                key for key, entry in inventory.items() if entry["kind"] == Server.kind and resource_id in entry["uses"]
+            ]
+        for server_id in users:
+            await self._cloud.update_disks(server_id, describe_disks)
+        return updated

@@ -11,6 +11,8 @@ from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.api.dispatch import Call
 from talos_stacks.simulator.machine.api.maintenance import has_maintenance_service
 from talos_stacks.simulator.machine.apid.roles import ADMIN
+from talos_stacks.simulator.machine.assumed_hardware import assume_hardware
+from talos_stacks.simulator.machine.block import install_disk
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.configuration import (
     ConfigRejectedError,
@@ -85,6 +87,8 @@ def _validate(session: BootSession, request: ApplyConfigurationRequest) -> tuple
         text = request.data.decode()
         mode = "metal" if session.hardware.platform == "metal" else "cloud"
         settings, warnings = validate_config(text, session.entry.version, mode)
+        assume_hardware(session.machine, settings)
+        _check_install_disk(session, settings)
     except UnicodeDecodeError as error:
         raise GRPCError(Status.INVALID_ARGUMENT, "the configuration is not UTF-8 text") from error
     except ConfigRejectedError as error:
@@ -97,6 +101,18 @@ def _validate(session: BootSession, request: ApplyConfigurationRequest) -> tuple
             "did you mean to patch the machine config instead?",
         )
     return text, settings, warnings
+
+
+def _check_install_disk(session: BootSession, settings: Settings) -> None:
+    """Check a selector before the installation, but never a path (recordings maintenance-iso, controlplane-installed).
+
+    The maintenance service also checks it on an installed machine (Talos v1.12.11, maintenance/server.go).
+    """
+    if session.hardware.preinstalled or (session.machine.disk.installed and not has_maintenance_service(session)):
+        return
+    if install_disk.has_legacy_selector(settings) and not install_disk.select(settings, session.hardware):
+        reason = f"no disks matched the expression: {install_disk.expression(settings)}"
+        raise ConfigRejectedError(f"1 error occurred:\n\t* v1alpha1.Config: 1 error occurred:\n\t* {reason}\n\n\n\n")
 
 
 def _rejection(session: BootSession, error: ConfigRejectedError) -> GRPCError:

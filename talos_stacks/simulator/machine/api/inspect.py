@@ -10,7 +10,7 @@ from grpclib import GRPCError, Status
 from talos_stacks.clients.talos.gen import machine_pb2, storage_pb2
 from talos_stacks.clients.talos.gen.common_pb2 import Data
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
-from talos_stacks.simulator.machine.hardware import Disk
+from talos_stacks.simulator.machine.devices import Disk
 from talos_stacks.simulator.machine.kubernetes import audit
 from talos_stacks.simulator.machine.services.registry import services
 
@@ -61,7 +61,7 @@ async def service_list(call: Call) -> machine_pb2.ServiceListResponse:
 async def disks(call: Call) -> storage_pb2.DisksResponse:
     """List the machine's disks."""
     machine = call.session.machine
-    infos = [_disk(disk, machine.disk.installed and index == 0) for index, disk in enumerate(machine.hardware.disks)]
+    infos = [_disk(disk, disk.name == machine.partitions.system_disk) for disk in machine.hardware.block_devices]
     return storage_pb2.DisksResponse(messages=[storage_pb2.Disks(disks=infos)])
 
 
@@ -92,16 +92,19 @@ async def read(call: Call) -> AsyncIterator[Data]:
 
 
 def _disk(disk: Disk, system: bool) -> storage_pb2.Disk:
-    kinds = storage_pb2.Disk.DiskType
-    kind = disk.type.upper() if disk.type in ("ssd", "hdd", "nvme", "sd", "cd") else "UNKNOWN"
+    """Source: ``Disks`` in Talos v1.13.9, internal/app/storaged/server.go."""
+    other = "HDD" if disk.rotational else "SSD" if disk.transport else "UNKNOWN"
+    kind = "CD" if disk.cdrom else {"nvme": "NVME", "mmc": "SD"}.get(disk.transport, other)
     return storage_pb2.Disk(
         size=disk.size,
         model=disk.model,
         device_name=disk.name,
-        name=disk.name.rpartition("/")[2],
+        modalias=disk.modalias,
+        uuid=disk.uuid,
+        readonly=disk.readonly,
         serial=disk.serial,
         wwid=disk.wwid,
-        type=kinds.Value(kind),
+        type=storage_pb2.Disk.DiskType.Value(kind),
         bus_path=disk.bus_path,
         system_disk=system,
         subsystem="/sys/class/block",

@@ -12,7 +12,7 @@ from talos_stacks.simulator.machine.apid.identity import Identity, configured_id
 from talos_stacks.simulator.machine.apid.listener import Listener
 from talos_stacks.simulator.machine.apid.relay import Proxy
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.links import unreachable_reason
+from talos_stacks.simulator.machine.kernel_network import KernelNetwork
 
 _LINGER = 0.05  # real seconds for flushing responses that were already written
 _RESPONSE_TIMEOUT = 5.0  # real seconds
@@ -61,7 +61,9 @@ class ApiPort:
 
     async def _open(self) -> None:
         session = self._session
-        if reason := unreachable_reason(session.settings.documents, session.hardware.ports):
+        if reason := KernelNetwork(session.settings.documents, session.hardware.ports).unreachable_reason(
+            session.address
+        ):
             session.record("address-lost", why=reason)
             return
         identity = await configured_identity(session)

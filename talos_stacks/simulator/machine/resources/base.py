@@ -1,10 +1,15 @@
 """Types that all COSI resources share."""
 
+import json
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Protocol, Self
 
+from google.protobuf.message import Message
+
+from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec
+from talos_stacks.simulator.machine.block.volume_manager import VolumeManager
 from talos_stacks.simulator.machine.services.registry import ServiceContext
 from talos_stacks.simulator.machine.views import UserPodsView
 
@@ -14,6 +19,8 @@ class ResourceContext(ServiceContext, Protocol):
 
     boot_id: str
     versions: "Versions"
+    volumes: VolumeManager
+    install_status: UnattendedInstallStatusSpec
 
     @property
     def user_pods(self) -> UserPodsView:
@@ -27,6 +34,19 @@ class Item:
     id: str
     proto: bytes
     yaml: str
+
+    @classmethod
+    def of(cls, name: str, spec: Message, **overrides: object) -> Self:
+        """Derive the YAML from the scalar fields that are set: keys in camel case, and bytes as MAC addresses."""
+        values = {
+            field.camelcase_name: field.enum_type.values_by_number[value].name.lower() if field.enum_type else value
+            for field, value in spec.ListFields()
+            if not field.message_type
+        }
+        text = json.dumps(
+            values | overrides, default=lambda value: value.hex(":") if isinstance(value, bytes) else [*value]
+        )
+        return cls(name, spec.SerializeToString(), text)
 
 
 @dataclass(frozen=True)

@@ -1,4 +1,4 @@
-"""The machine resources that clients read: configuration, type, status, disks, extensions and cluster members."""
+"""The machine resources that clients read: configuration, type, status, extensions and cluster members."""
 
 import json
 from collections.abc import Iterator
@@ -7,9 +7,10 @@ from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.resources import wire
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
+from talos_stacks.simulator.machine.resources.block import BLOCK
 from talos_stacks.simulator.machine.resources.kubernetes import KUBERNETES
+from talos_stacks.simulator.machine.resources.network import NETWORK
 from talos_stacks.simulator.machine.resources.services import SERVICES
-from talos_stacks.simulator.machine.resources.volumes import VOLUME_STATUS
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.simulator.schematic import extensions_in
 
@@ -84,28 +85,6 @@ def _members(session: ResourceContext) -> Iterator[Item]:
         yield Item(member.hostname, spec.SerializeToString(), json.dumps(yaml_spec))
 
 
-def _disks(session: ResourceContext) -> Iterator[Item]:
-    for disk in session.hardware.disks:
-        pretty = f"{disk.size / 10**9:.0f} GB"
-        proto = wire.message(
-            *((1, disk.size), (2, 512), (3, 512), (5, disk.model), (6, disk.serial), (8, disk.wwid)),
-            *((9, disk.bus_path), (11, disk.type), (12, disk.type == "hdd"), (14, disk.name), (15, pretty)),
-        )
-        yaml_spec = {
-            "dev_path": disk.name,
-            "size": disk.size,
-            "pretty_size": pretty,
-            "readonly": False,
-            "model": disk.model,
-            "serial": disk.serial,
-            "wwid": disk.wwid,
-            "bus_path": disk.bus_path,
-            "transport": disk.type,
-            "rotational": disk.type == "hdd",
-        }
-        yield Item(disk.name.rpartition("/")[2], proto, json.dumps(yaml_spec))
-
-
 def _extensions(session: ResourceContext) -> Iterator[Item]:
     """Yield the extensions of the running image. The schematic is listed as a virtual extension."""
     entry = session.entry
@@ -136,10 +115,6 @@ def _boot_id(session: ResourceContext) -> Iterator[Item]:
 
 _STATUS_COLUMNS = (("Stage", "{.stage}"), ("Ready", "{.status.ready}"))
 _EXTENSION_COLUMNS = (("Name", "{.metadata.name}"), ("Version", "{.metadata.version}"))
-_DISK_COLUMNS = (
-    *(("Size", "{.pretty_size}"), ("Read Only", "{.readonly}"), ("Transport", "{.transport}")),
-    *(("Rotational", "{.rotational}"), ("WWID", "{.wwid}"), ("Model", "{.model}"), ("Serial", "{.serial}")),
-)
 _MEMBER_COLUMNS = (
     *(("Hostname", "{.hostname}"), ("Machine Type", "{.machineType}")),
     *(("OS", "{.operatingSystem}"), ("Addresses", "{.addresses}")),
@@ -157,9 +132,9 @@ RESOURCE_TYPES: tuple[ResourceType, ...] = (
     ResourceType("BootedEntries.talos.dev", "runtime", (), _booted_entry),
     ResourceType("BootIDs.runtime.talos.dev", "runtime", (), _boot_id, since=14),
     ResourceType("TimeStatuses.v1alpha1.talos.dev", "runtime", (), _time_status, columns=(("Synced", "{.synced}"),)),
-    ResourceType("Disks.block.talos.dev", "runtime", (), _disks, columns=_DISK_COLUMNS),
     ResourceType("Members.cluster.talos.dev", "cluster", ("member",), _members, columns=_MEMBER_COLUMNS),
-    VOLUME_STATUS,
+    *BLOCK,
+    *NETWORK,
     *SERVICES,
     *KUBERNETES,
 )

@@ -1,0 +1,58 @@
+"""The first installation of Talos, by the install sequence or by an UnattendedInstallConfig."""
+
+from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec as Status
+from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine.block import install_disk
+from talos_stacks.simulator.machine.boot_session import BootSession
+from talos_stacks.simulator.machine.devices import Disk
+from talos_stacks.simulator.machine.documents import section
+from talos_stacks.simulator.machine.services.status import BOOTING
+from talos_stacks.simulator.machine.session_ends import REBOOT
+
+
+async def install(session: BootSession) -> None:
+    """Install Talos and reboot. The install sequence also reboots after a failure, which drops the configuration."""
+    is_unattended = any(session.settings.kind(install_disk.UNATTENDED))
+    await session.enter_stage(BOOTING if is_unattended else "installing")
+    session.record("install", image=session.settings.installer)
+    if is_unattended:
+        await _install_unattended(session)
+    elif error := await _run_installer(session, install_disk.select(session.settings, session.hardware)):
+        session.record("install-failed", why=error)
+    session.end(REBOOT)
+
+
+async def _install_unattended(session: BootSession) -> None:
+    """Wait for a disk and retry without a limit (Talos v1.14.0-rc.1, controllers/runtime/unattended_install.go)."""
+    recorded = ""
+    while True:
+        status = Status(phase=Status.PENDING, error="no disk matched the selector")
+        if disk := install_disk.select(session.settings, session.hardware):
+            session.install_status = Status(phase=Status.INSTALLING)
+            error = await _run_installer(session, disk)
+            status = Status(phase=Status.FAILED if error else Status.WAITING_FOR_REBOOT, error=error)
+        session.install_status = status
+        if not status.error:
+            return
+        if status.error != recorded:
+            session.record("install-failed", why=(recorded := status.error))
+        await session.clock.sleep(durations.INSTALL_RETRY)
+
+
+async def _run_installer(session: BootSession, disk: Disk | None) -> str:
+    """Return the error, or an empty string."""
+    machine = session.machine
+    await session.clock.sleep(durations.INSTALL)
+    if not disk:
+        return f"lstat {section(session.settings.machine.get('install')).get('disk')}: no such file or directory"
+    if error := machine.pull_error(session.settings.installer):
+        return error
+    if disk.readonly or disk.cdrom:
+        return f"open {disk.name}: read-only file system"
+    if machine.fault("full-disk"):
+        return "no space left on device"
+    machine.partitions.make_system_disk(disk.name)
+    if machine.fault("half-installed"):
+        return "failed to install the boot loader"
+    machine.install(session.settings.installer, session.text)
+    return ""

@@ -1,0 +1,68 @@
+"""The resources about disks, volumes and the installation. Types and IDs are those of pkg/machinery/resources."""
+
+import json
+from collections.abc import Iterator
+
+from talos_stacks.clients.talos.gen import resources_pb2 as specs
+from talos_stacks.simulator.machine.block.install_disk import UNATTENDED
+from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
+
+
+def _id(path: str) -> str:
+    return path.removeprefix("/dev/")
+
+
+def _disks(session: ResourceContext) -> Iterator[Item]:
+    for disk in session.hardware.block_devices:
+        yield Item(_id(disk.name), specs.DiskSpec(**disk.spec).SerializeToString(), json.dumps(disk.spec))
+
+
+def _system_disk(session: ResourceContext) -> Iterator[Item]:
+    if path := session.machine.partitions.system_disk:
+        spec = specs.SystemDiskSpec(disk_id=_id(path), dev_path=path)
+        yield Item("system-disk", spec.SerializeToString(), json.dumps({"diskID": spec.disk_id, "devPath": path}))
+
+
+def _discovered_volumes(session: ResourceContext) -> Iterator[Item]:
+    partitions = session.machine.partitions
+    for disk in session.hardware.block_devices:
+        if disk.size:
+            name = "squashfs" if disk.name.startswith("/dev/loop") else partitions.format_of(disk.name)
+            yield _discovered(disk.name, disk.size, name)
+        for partition in partitions.on(disk.name):
+            if partition.number:
+                yield _discovered(partition.path, partition.size, partition.format, partition.label, disk.name)
+
+
+def _discovered(path: str, size: int, name: str, label: str = "", parent: str = "") -> Item:
+    spec = specs.DiscoveredVolumeSpec(
+        dev_path=path, size=size, name=name, partition_label=label, parent_dev_path=parent
+    )
+    yaml_spec = {field.name: value for field, value in spec.ListFields()}
+    return Item(_id(path), spec.SerializeToString(), json.dumps(yaml_spec))
+
+
+def _volume_statuses(session: ResourceContext) -> Iterator[Item]:
+    for name, status in sorted(session.volumes.statuses.items()):
+        yield Item.of(name, status, phase=status.Phase.Name(status.phase).lower())
+
+
+def _install_status(session: ResourceContext) -> Iterator[Item]:
+    if any(session.settings.kind(UNATTENDED)):
+        status = session.install_status
+        yield Item.of("unattended-install", status, phase=status.Phase.Name(status.phase).lower().replace("_", "-"))
+
+
+_DISK_COLUMNS = (
+    *(("Size", "{.pretty_size}"), ("Read Only", "{.readonly}"), ("Transport", "{.transport}")),
+    *(("Rotational", "{.rotational}"), ("WWID", "{.wwid}"), ("Model", "{.model}"), ("Serial", "{.serial}")),
+)
+_DISCOVERED_COLUMNS = (("Discovered", "{.name}"), ("PartitionLabel", "{.partition_label}"))
+_VOLUME_COLUMNS = (("Phase", "{.phase}"), ("Location", "{.location}"))
+BLOCK = (
+    ResourceType("Disks.block.talos.dev", "runtime", (), _disks, columns=_DISK_COLUMNS),
+    ResourceType("SystemDisks.block.talos.dev", "runtime", (), _system_disk, columns=(("Disk", "{.diskID}"),)),
+    ResourceType("DiscoveredVolumes.block.talos.dev", "runtime", (), _discovered_volumes, columns=_DISCOVERED_COLUMNS),
+    ResourceType("VolumeStatuses.block.talos.dev", "runtime", (), _volume_statuses, columns=_VOLUME_COLUMNS),
+    ResourceType("UnattendedInstallStatuses.runtime.talos.dev", "runtime", (), _install_status, since=14),
+)

@@ -1,0 +1,59 @@
+"""A machine gets the disks and ports that its configuration needs, unless its own are described."""
+
+import pytest
+
+from talos_stacks.machinery.cel.evaluate import evaluate
+from talos_stacks.simulator.machine import Disk, Hardware, Machine
+from talos_stacks.simulator.machine.assumed_hardware import assume_hardware
+from talos_stacks.simulator.machine.devices import Port
+from talos_stacks.simulator.machine.fitting import fit_port, new_disk
+from talos_stacks.simulator.machine.kernel_network import KernelNetwork
+from talos_stacks.simulator.machine.settings import Settings
+from tests.simulator.machine.devices import configure, install, volume, volume_status
+from tests.simulator.machine.lab import Lab
+from tests.simulator.machine.test_kernel_network import both_formats
+
+
+@pytest.mark.parametrize(
+    "selector",
+    [
+        "disk.transport == 'nvme' && !system_disk",
+        "disk.size > 99u * GB && disk.size <= 100u * GB",
+        "disk.rotational && (disk.size >= 10u * TiB || disk.readonly)",
+        "'/dev/disk/by-id/x' in disk.symlinks && glob('Samsung*', disk.model)",
+        "disk.symlinks.exists(s, s.endsWith('scsi1')) && disk.transport != 'sata'",
+        "disk.dev_path in ['/dev/vdc']",
+    ],
+)
+def test_disk_is_found_for_a_selector(selector: str) -> None:
+    assert evaluate(selector, disk=new_disk(selector, [Disk()]).spec, system_disk=False)
+
+
+@pytest.mark.parametrize("selector", ["system_disk", "disk.dev_path == '/dev/sda'", "disk.size < 1u && disk.size > 2u"])
+def test_no_data_disk_is_found_for_an_impossible_selector(selector: str) -> None:
+    assert new_disk(selector, [Disk()]) is None
+
+
+@pytest.mark.parametrize("pattern", ["00:1a:*", "*:f0:ab", "00:1a:2b:3c:4d:5e"])
+def test_port_is_found_for_a_selector(pattern: str) -> None:
+    selector = f"glob('{pattern}', mac(link.permanent_addr)) && link.driver == 'igb'"
+    assert evaluate(selector, link=fit_port(selector, Port(mac="02:00:00:00:00:01")).spec)
+
+
+@both_formats
+@pytest.mark.parametrize(("ports", "members"), [([], 2), ([{"name": "eno1"}], 0)])
+def test_ports_are_added_once_unless_they_are_described(lab: Lab, documents, ports, members: int) -> None:
+    machine = Machine(Hardware.read({"uuid": "a", "name": "a", "address": lab.vip, "ports": ports}), lab.simulation)
+    for _ in range(2):
+        assume_hardware(machine, Settings(tuple(documents)))
+    links = KernelNetwork(documents, machine.hardware.ports).links
+    assert sum(link.master_index > 0 for link in links.values()) == members
+    assert len(lab.events("hardware-assumed")) == ("eno9" in links) == bool(members)
+
+
+async def test_volumes_get_disks_of_any_plausible_size(lab: Lab) -> None:
+    machine = await lab.in_maintenance("a", 11)
+    patches = (volume("large", "disk.serial == 'A'", "20TiB"), volume("vast", "disk.serial == 'B'", "1PiB"))
+    await configure(lab, machine, install(diskSelector={"serial": "S", "size": ">= 1TB"}), *patches)
+    assert (await volume_status(machine, "u-large")).location == "/dev/sdb1"
+    assert "1 have not enough space" in (await volume_status(machine, "u-vast")).error_message
