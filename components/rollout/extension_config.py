@@ -1,13 +1,14 @@
 """Configure new system extensions on a node before it boots the image that contains them."""
 
 from dataclasses import replace
+from functools import partial
 
-from talos_stacks.clients.talos import ApplyMode, Credentials, TalosError
-from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.errors import NO_RESPONSE
-from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.machinery import Configuration, parse_configuration
 from talos_stacks.topology import Node
+
+from .amendment import Amendment
 
 _KINDS = ("ExtensionServiceConfig", "KernelModuleConfig")
 
@@ -21,27 +22,9 @@ async def configure_extensions(
     """
     if not any(keyword in desired for keyword in (*_KINDS, "modules:")):
         return
-    new, old = parse_configuration(desired), parse_configuration(applied)
-
-    async def apply() -> Unmet | None:
-        try:
-            client = await client_pool.client(node)
-            version, configs = (await client.version()).tag, await client.machine_configurations()
-            persistent = configs.get("persistent", configs["v1alpha1"])
-            current = parse_configuration(persistent, version)
-            extended = with_extensions(current, new, old)
-            if extended != current:
-                wait_options.report(f"{label(node)}: applying the config that its extension services wait for")
-                mode = ApplyMode.NO_REBOOT if persistent == configs["v1alpha1"] else ApplyMode.STAGED
-                await client.apply(extended.text, mode=mode)
-        except TalosError as error:
-            if error.code not in NO_RESPONSE:
-                raise
-            return Unmet(error.message, error.hint, "the node to accept the config of its extensions")
-        return None
-
-    async with wait_options.client_pool(credentials) as client_pool:
-        await poll_until(node, apply, wait_options)
+    extend = partial(with_extensions, desired=parse_configuration(desired), applied=parse_configuration(applied))
+    amendment = Amendment("the config that its extension services wait for", extend, is_for_next_boot=True)
+    await amendment.apply(node, credentials, wait_options)
 
 
 def with_extensions(current: Configuration, desired: Configuration, applied: Configuration) -> Configuration:

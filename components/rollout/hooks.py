@@ -22,6 +22,7 @@ from ..state.deployed import DeployedState
 from .config_apply import ConfigApplySteps
 from .dead_member import remove_dead_member
 from .extension_config import configure_extensions
+from .firewall_access import FirewallAccess
 from .health import HealthProbe
 from .machine_change import MachineChangeSteps, PowerBehavior, describe_stopped_machine
 from .migration_gates import MigrationGates
@@ -90,7 +91,8 @@ class Rollout:
         )
         self._retiring = next((node for node in leaving if isinstance(node, Node)), None)
         self._etcd_exists = Once(self.probe.etcd_exists)
-        self._dead_member_removed = Once(self._remove_dead_member)
+        self._firewalls = FirewallAccess(topology, self._state, self.registry.configs, self._credentials, wait_options)
+        self._cluster_prepared = Once(self._prepare_cluster)
         self._has_started_upgrades = False
         self._quorum_locks: dict[str, AsyncExitStack] = {}
         self._heartbeats: dict[str, asyncio.Task[None]] = {}
@@ -177,7 +179,7 @@ class Rollout:
             # A failed change may have left it off. Etcd then has no quorum to check until this change starts it.
             await self._machine.prepare(args, node)
             return
-        await self._dead_member_removed()
+        await self._cluster_prepared()
         await self._scheduler.acquire(node, partial(self._machine.prepare, args), check_quorum=self._lock_quorum)
 
     async def _before_upgrade(self, args: pulumi.ResourceHookArgs) -> None:
@@ -195,7 +197,7 @@ class Rollout:
     async def _before_join(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
         if await self.etcd_exists():
-            await self._dead_member_removed()
+            await self._cluster_prepared()
             await self._scheduler.acquire(node, partial(self._prepare_join, args), is_joining=True)
         else:
             await self._apply.configure_if_new(node, args.new_inputs)
@@ -260,6 +262,8 @@ class Rollout:
     async def _prepare_join(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
         if self._topology.move:
             await self._migration.wait_until_can_join(node)
+        if node.is_controlplane:
+            await self._firewalls.open_control_planes()
         await self._prepare_apply(args, node)
 
     async def _prepare_apply(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
@@ -279,11 +283,13 @@ class Rollout:
 
         A joining node must not wait for this: the next control plane only leaves once that node votes.
         """
-        await self._dead_member_removed()
+        await self._cluster_prepared()
         memberships = (self.registry.memberships.get(node.name) for node in self._topology.controlplanes)
         await asyncio.gather(*(membership.urn.future() for membership in memberships if membership))
 
-    async def _remove_dead_member(self) -> None:
+    async def _prepare_cluster(self) -> None:
+        """Run the steps that precede the first rollout slot."""
+        await self._firewalls.open_all()
         if self._retiring:
             await remove_dead_member(self._topology, self._retiring, await self._credentials())
 

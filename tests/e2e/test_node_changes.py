@@ -16,6 +16,8 @@ pytestmark = pytest.mark.stack
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
     rehearsal.topology["rollout"] = {"timeout": 60}
+    rehearsal.topology["firewall"] = {"talosApi": ["127.0.0.0/8"], "kubernetesApi": ["127.0.0.0/8"]}
+    rehearsal.save()
     with rehearsal.deployed():
         yield rehearsal
 
@@ -40,6 +42,8 @@ def names_with_role(cluster: Rehearsal, role: str) -> list[str]:
 def delete_entry(cluster: Rehearsal, name: str) -> None:
     cluster.topology["nodes"].remove(cluster.node(name))
     cluster.save()
+    if "controlplane" in name:
+        cluster.up()  # Only now does the firewall close etcd to its address.
 
 
 def preview_diagnostics(cluster: Rehearsal) -> str:
@@ -102,7 +106,7 @@ def test_deleted_node_entries_are_rejected_together_by_name(cluster: Rehearsal) 
     assert len(cluster.journal("configuration")) == configured
 
 
-def test_control_planes_and_worker_join_running_cluster(cluster: Rehearsal) -> None:
+def test_control_planes_and_worker_join_through_the_firewall(cluster: Rehearsal) -> None:
     cluster.topology["nodes"] += map(new_node, ("lab-controlplane-04", "lab-controlplane-05", "lab-worker-03"))
     cluster.save()
     cluster.up()

@@ -65,7 +65,7 @@ class Project:
                 " (docs/how-to/install.md#provider-plugins), or set REAL_PLUGIN=fake"
             )
         if self._stack_file.exists():
-            if (addresses := addresses_of(self.cluster())) != settings.addresses:
+            if (addresses := addresses_of(self.cluster())).items() - settings.addresses.items():
                 others = ", ".join(addresses.values())
                 yield f"REAL_FOLDER: {self.folder} belongs to a run on {others}; name another folder"
         elif settings.resume:

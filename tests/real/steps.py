@@ -4,6 +4,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from ipaddress import ip_network
 
 import yaml
 
@@ -260,9 +261,23 @@ async def retire(run: Run) -> str:
     return f"{RETIRED} is in maintenance mode; {outages}"
 
 
+async def enable_firewall(run: Run) -> str:
+    """Close etcd to the retired control plane, so that it rejoins as a new one. The APIs stay open to everyone."""
+    others, retired = [node for node in NODES if node != RETIRED], ip_network(run.cluster.addresses[RETIRED])
+    anywhere = str(retired.supernet(new_prefix=0))
+    with run.project.edit() as cluster:
+        cluster["nodes"] = [node for node in cluster["nodes"] if node["name"] in others]
+        cluster.setdefault("firewall", {"talosApi": [anywhere], "kubernetesApi": [anywhere]})
+    await run.project.up()
+    for node, text in (await run.cluster.query(Client.machine_configuration, others)).items():
+        expect("ingress: block" in text and str(retired) not in text, f"{node} does not block {RETIRED} from etcd")
+    await run.cluster.wait_until_healthy(others)
+    return f"the firewall blocks {RETIRED} from etcd"
+
+
 async def rejoin(run: Run) -> str:
     with run.project.edit() as cluster:
-        cluster["nodes"][NODES.index(RETIRED)].pop("retire", None)
+        cluster["nodes"] = run.settings.cluster["nodes"]
     outages = await run.with_probes(run.project.up())
     await run.cluster.wait_until_healthy()
     return f"{RETIRED} votes again; {outages}"
@@ -324,6 +339,6 @@ STEPS: dict[str, Callable[[Run], Awaitable[str]]] = {
         *(first_up, second_up, record_healthy, patch, good_flag, bad_flag, upgrade_kubernetes, status),
         *(snapshot, lose_quorum, record_quorum_lost, restore),
         *(single_sign_on, rotate_talos_ca, rotate_kubernetes_ca, rotate_token, end_single_sign_on),
-        *(retire, rejoin, upgrade_talos, destroy, record_new_machine),
+        *(retire, enable_firewall, rejoin, upgrade_talos, destroy, record_new_machine),
     )
 }

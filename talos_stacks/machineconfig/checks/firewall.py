@@ -1,24 +1,22 @@
-"""Check that the ingress firewall does not block traffic that the cluster needs.
-
-Talos accepts ingress by default. A rule then closes its ports to all sources outside its subnets, including replies to
-the node's own connections. If the default action is block, a rule opens its ports, and replies are always accepted.
-"""
+"""Check that the ingress firewall does not block traffic that the cluster needs."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from functools import lru_cache
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network
-from typing import Any
 
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.configuration import FinalConfig
-from talos_stacks.machinery.documents import Document
+from talos_stacks.machineconfig.firewall import (
+    DEFAULT_ACTION_KIND,
+    RULE_KIND,
+    RuleSet,
+    Span,
+    address_span,
+    network_span,
+)
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.sharing import once_per_object
 from talos_stacks.topology import Topology
 
-_DEFAULT = "NetworkDefaultActionConfig"
-_RULE = "NetworkRuleConfig"
 _EPHEMERAL_PORTS = range(32768, 61000)
 """The source ports that the kernel assigns to outgoing connections."""
 _WIDE_RANGE = 256
@@ -26,9 +24,7 @@ _WIDE_RANGE = 256
 _VXLAN = 4789
 _OPERATORS = "operators (including talos-stacks)"
 _HINT = "use the firewall section of the stack file instead, or allow this traffic"
-_Span = tuple[int, int, int]
-"""A network as IP version, first address and last address, for fast comparison."""
-_Clients = tuple[tuple[str, _Span], ...]
+_Clients = tuple[tuple[str, Span], ...]
 """Client networks, each with its display name."""
 
 
@@ -48,38 +44,6 @@ class _Service:
         return f"{self.name} ({'-'.join(map(str, self.ports))}/{self.protocol})"
 
 
-@dataclass(frozen=True)
-class _Rule:
-    """A NetworkRuleConfig. Each entry of ``subnets`` is a subnet and its optional ``except`` network."""
-
-    title: str
-    protocol: str
-    ports: tuple[range, ...]
-    subnets: tuple[tuple[_Span, _Span | None], ...]
-
-    def covers_port(self, port: int, protocol: str) -> bool:
-        return self.protocol == protocol and any(port in ports for ports in self.ports)
-
-    def allows(self, client: _Span) -> bool:
-        """Return whether the rule's subnets contain the whole client network."""
-        return any(_within(client, subnet) and not _overlap(client, excluded) for subnet, excluded in self.subnets)
-
-
-@dataclass(frozen=True)
-class _Firewall:
-    blocks: bool
-    rules: tuple[_Rule, ...]
-
-    def rules_for(self, service: _Service) -> list[_Rule]:
-        """Return the rules that cover any of a service's ports."""
-        return [rule for rule in self.rules if any(rule.covers_port(port, service.protocol) for port in service.ports)]
-
-    def accepts(self, client: _Span, port: int, protocol: str) -> bool:
-        """Return whether the whole client network can reach a port."""
-        allowed = [rule.allows(client) for rule in self.rules if rule.covers_port(port, protocol)]
-        return any(allowed) if self.blocks else all(allowed)
-
-
 def check_required_ports(final: FinalConfig) -> Iterator[Finding]:
     """Reject a firewall that blocks nodes or operators from apid, trustd, etcd, the API server, kubelet or Flannel."""
     firewall = _firewall(final)
@@ -89,14 +53,14 @@ def check_required_ports(final: FinalConfig) -> Iterator[Finding]:
     services = _services(final.topology, is_controlplane=final.node.is_controlplane, has_kubespan=_has_kubespan(final))
     for service in services:
         blocked = [name for name in _blocked_clients(firewall, service) if name != final.node.name]
-        if blocked and (rules := firewall.rules_for(service)):
+        if blocked and (rules := firewall.rules_for(service.ports, service.protocol)):
             message = f"{rules[-1].title} blocks {join_names(blocked, limit=3)} from {service.label}"
             yield final.finding(message, _HINT, title=rules[-1].title, path=("ingress",))
         elif blocked:
             without_rule.append(f"{join_names(blocked, limit=3)} from {service.label}")
     if without_rule:
         message = f"the default action blocks {', '.join(without_rule)}, because no rule allows it"
-        yield final.finding(message, _HINT, title=_DEFAULT, path=("ingress",))
+        yield final.finding(message, _HINT, title=DEFAULT_ACTION_KIND, path=("ingress",))
 
 
 def check_dropped_replies(final: FinalConfig) -> Iterator[Finding]:
@@ -110,7 +74,7 @@ def check_dropped_replies(final: FinalConfig) -> Iterator[Finding]:
             len(range(max(ports.start, _EPHEMERAL_PORTS.start), min(ports.stop, _EPHEMERAL_PORTS.stop)))
             for ports in rule.ports
         )
-        if closed >= _WIDE_RANGE and not rule.allows(_span("0.0.0.0/0")):
+        if closed >= _WIDE_RANGE and not rule.allows(network_span("0.0.0.0/0")):
             message = (
                 f"{rule.title} drops replies to the node's outgoing {rule.protocol.upper()} connections (such as DNS,"
                 " NTP and image pulls) from outside its subnets, because the default action is accept"
@@ -127,32 +91,35 @@ def _services(topology: Topology, *, is_controlplane: bool, has_kubespan: bool) 
 def _list_services(topology: Topology, is_controlplane: bool, has_kubespan: bool) -> Iterator[_Service]:
     """Yield the services that others must reach on a node. KubeSpan traffic bypasses the firewall."""
     settings = topology.firewall
-    nodes = () if has_kubespan else tuple((node.name, _address(node.address)) for node in topology.nodes)
+    nodes = () if has_kubespan else tuple((node.name, address_span(node.address)) for node in topology.nodes)
     control_planes = (
-        () if has_kubespan else tuple((node.name, _address(node.address)) for node in topology.controlplanes)
+        () if has_kubespan else tuple((node.name, address_span(node.address)) for node in topology.controlplanes)
     )
     operators = tuple(
-        (f"operators in {network}", _span(str(network))) for network in (settings.talos_api if settings else ())
+        (f"operators in {network}", network_span(str(network))) for network in (settings.talos_api if settings else ())
     )
     yield _Service("the Talos API", (TALOS_API_PORT,), "tcp", operators + control_planes, settings is None)
     if is_controlplane:
         balancers = tuple(
-            (f"the load balancer {address}", _span(str(address))) for address in topology.api_server.load_balancers
+            (f"the load balancer {address}", network_span(str(address)))
+            for address in topology.api_server.load_balancers
         )
         yield _Service("trustd", (50001,), "tcp", nodes)
         yield _Service("etcd", (2379, 2380), "tcp", control_planes)
         yield _Service("the Kubernetes API", (KUBERNETES_API_PORT,), "tcp", nodes + balancers)
     yield _Service("the kubelet", (10250,), "tcp", control_planes)
     if topology.network.cni == "flannel":
-        all_addresses = [(node.name, _address(address)) for node in topology.nodes for address in node.addresses]
+        all_addresses = [(node.name, address_span(address)) for node in topology.nodes for address in node.addresses]
         yield _Service("the pod network", (_VXLAN,), "udp", () if has_kubespan else tuple(all_addresses))
 
 
 @once_per_object
-def _blocked_clients(firewall: _Firewall, service: _Service) -> list[str]:
+def _blocked_clients(firewall: RuleSet, service: _Service) -> list[str]:
     """Return the clients that cannot reach a service, which may include the node itself."""
     blocks_operators = (
-        firewall.blocks and service.is_for_operators and not any(rule.subnets for rule in firewall.rules_for(service))
+        firewall.blocks
+        and service.is_for_operators
+        and not any(rule.subnets for rule in firewall.rules_for(service.ports, service.protocol))
     )
     blocked = (
         name
@@ -162,51 +129,14 @@ def _blocked_clients(firewall: _Firewall, service: _Service) -> list[str]:
     return [_OPERATORS] * blocks_operators + list(dict.fromkeys(blocked))
 
 
-def _firewall(final: FinalConfig) -> _Firewall | None:
+def _firewall(final: FinalConfig) -> RuleSet | None:
     """Return the node's firewall, or None if it has none or if part of it is a secret."""
-    rules = final.configuration.of_kind(_RULE)
-    blocks = any(document.values.get("ingress") == "block" for document in final.configuration.of_kind(_DEFAULT))
-    if not (rules or blocks) or any(patch.is_secret and _RULE in patch.text for patch in final.patches):
+    if any(patch.is_secret and RULE_KIND in patch.text for patch in final.patches):
         return None
-    return _read_rules(*rules, blocks=blocks)
-
-
-@once_per_object
-def _read_rules(*rules: Document, blocks: bool) -> _Firewall:
-    return _Firewall(blocks, tuple(_rule(document.title, document.values) for document in rules))
-
-
-def _rule(title: str, values: dict[str, Any]) -> _Rule:
-    selector = values.get("portSelector") or {}
-    ports = tuple(_ports(port) for port in selector.get("ports", ()))
-    subnets = ((entry["subnet"], entry.get("except")) for entry in values.get("ingress", ()) if entry.get("subnet"))
-    spans = tuple((_span(subnet), _span(excluded) if excluded else None) for subnet, excluded in subnets)
-    return _Rule(title, selector.get("protocol", ""), ports, spans)
+    firewall = RuleSet.of(final.configuration)
+    return firewall if firewall.rules or firewall.blocks else None
 
 
 def _has_kubespan(final: FinalConfig) -> bool:
     enabled = [document.values.get("enabled") for document in final.configuration.of_kind("KubeSpanConfig")]
     return bool(final.find("machine", "network", "kubespan", "enabled") or any(enabled))
-
-
-def _ports(port: int | str) -> range:
-    first, _, last = str(port).partition("-")
-    return range(int(first), int(last or first) + 1)
-
-
-@lru_cache(maxsize=4096)
-def _span(text: str) -> _Span:
-    network: IPv4Network | IPv6Network = ip_network(text, strict=False)
-    return network.version, int(network.network_address), int(network.broadcast_address)
-
-
-def _address(address: IPv4Address | IPv6Address) -> _Span:
-    return address.version, int(address), int(address)
-
-
-def _within(client: _Span, subnet: _Span) -> bool:
-    return client[0] == subnet[0] and subnet[1] <= client[1] and client[2] <= subnet[2]
-
-
-def _overlap(client: _Span, subnet: _Span | None) -> bool:
-    return subnet is not None and client[0] == subnet[0] and subnet[1] <= client[2] and client[1] <= subnet[2]

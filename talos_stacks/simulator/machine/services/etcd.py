@@ -6,7 +6,8 @@ import time
 from collections.abc import Sequence
 
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError, EtcdUnreachableError
+from talos_stacks.simulator.machine.etcd_client import CLIENT_PORT, EtcdClient, EtcdError, EtcdUnreachableError
+from talos_stacks.simulator.machine.firewall import can_connect
 from talos_stacks.simulator.machine.http import Client
 from talos_stacks.simulator.machine.pki import client_context
 from talos_stacks.simulator.machine.services.endpoints import api_servers
@@ -157,7 +158,13 @@ class Etcd:
 
     def _peer_hosts(self) -> list[str]:
         peers = (peer for peer in self._session.control_planes() if peer is not self._session)
-        return [peer.address for peer in peers if peer.etcd and peer.etcd.alive]
+        return self._reachable([peer.address for peer in peers if peer.etcd and peer.etcd.alive])
+
+    def _reachable(self, hosts: Sequence[str]) -> list[str]:
+        """Leave out the nodes whose firewall blocks this one. Traffic between running members is not filtered."""
+        session = self._session
+        blocked = {peer.address for peer in session.control_planes() if not can_connect(session, peer, CLIENT_PORT)}
+        return [host for host in dict.fromkeys(hosts) if host not in blocked]
 
     async def _candidate_hosts(self) -> list[str]:
         """Return the hosts that may run members: discovered nodes and, with a real Kubernetes, the API servers.
@@ -167,7 +174,7 @@ class Etcd:
         hosts = self._peer_hosts()
         if self._simulation.kubernetes:
             hosts += [host for host in await api_servers(self._session.settings) if host != self._session.address]
-        return list(dict.fromkeys(hosts))
+        return self._reachable(hosts)
 
     def _client_for(self, hosts: Sequence[str]) -> EtcdClient:
         if not self._http or not hosts:

@@ -9,6 +9,7 @@ from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
+from talos_stacks.simulator.machine.firewall import can_connect
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import client_context, issued_by
 from talos_stacks.simulator.machine.settings import Settings
@@ -133,6 +134,8 @@ def servers(session: BootContext) -> list[tuple[str, int]]:
         candidates.insert(0, (session.address, KUBERNETES_API_PORT))
     if session.settings.kube_prism and session.settings.discovery:
         candidates += [(peer.address, KUBERNETES_API_PORT) for peer in session.control_planes()]
+    blocked = {peer.address for peer in session.control_planes() if not can_connect(session, peer, KUBERNETES_API_PORT)}
+    candidates = [server for server in candidates if server[0] not in blocked]
     return [server for server in dict.fromkeys(candidates) if _is_address(server[0])] or candidates
 
 

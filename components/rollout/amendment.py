@@ -1,0 +1,52 @@
+"""Apply a part of a node's next config early, because a step before its ConfigurationApply needs that part."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from talos_stacks.clients.talos import ApplyMode, Client, Credentials, TalosError
+from talos_stacks.clients.talos.conditions import Unmet
+from talos_stacks.clients.talos.errors import NO_RESPONSE
+from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
+from talos_stacks.clients.talos.pool import Machine
+from talos_stacks.machinery import Configuration, parse_configuration
+
+
+@dataclass(frozen=True)
+class Amendment:
+    """An addition to the config that a node has. It needs no reboot, and a staged config stays staged."""
+
+    description: str
+    """Completes "applying" in messages."""
+    extend: Callable[[Configuration], Configuration]
+    is_for_next_boot: bool = False
+    """Whether it is enough to extend the staged config, if there is one."""
+
+    async def apply(self, machine: Machine, credentials: Credentials, wait_options: WaitOptions) -> None:
+        """Extend the node's config, unless it already has the addition. Raises NotReady and TalosError."""
+        steps: dict[ApplyMode, str] = {}  # A retry must not read the configs again: the first step unstages one.
+
+        async def attempt() -> Unmet | None:
+            nonlocal steps
+            try:
+                client = await client_pool.client(machine)
+                if steps := steps or await self._plan(client):
+                    wait_options.report(f"{label(machine)}: applying {self.description}")
+                for mode, text in steps.items():
+                    await client.apply(text, mode=mode)
+            except TalosError as error:
+                if error.code not in NO_RESPONSE:
+                    raise
+                return Unmet(error.message, error.hint, f"the node to accept {self.description}")
+            return None
+
+        async with wait_options.client_pool(credentials) as client_pool:
+            await poll_until(machine, attempt, wait_options)
+
+    async def _plan(self, client: Client) -> dict[ApplyMode, str]:
+        version, configs = (await client.version()).tag, await client.machine_configurations()
+        texts = {ApplyMode.NO_REBOOT: configs["v1alpha1"]}
+        if configs.get("persistent", configs["v1alpha1"]) != configs["v1alpha1"]:
+            texts = {**({} if self.is_for_next_boot else texts), ApplyMode.STAGED: configs["persistent"]}
+        current = {mode: parse_configuration(text, version) for mode, text in texts.items()}
+        extended = {mode: self.extend(config) for mode, config in current.items()}
+        return {} if extended == current else {mode: config.text for mode, config in extended.items()}
