@@ -186,6 +186,15 @@ class Client:
         request = machine_pb2.ReadRequest(path=path)
         return await self._collect(self._machine.Read, request)
 
+    async def modification_times(self, folder: str) -> dict[str, int]:
+        """Return the Unix time at which each entry of a folder was modified, by name. Links are not followed."""
+
+        async def list_all() -> dict[str, int]:
+            entries = self._connection.stream(self._machine.List, machine_pb2.ListRequest(root=folder), self._timeout)
+            return {entry.relative_name: entry.modified async for entry in entries if not entry.error}
+
+        return await self._with_retries(list_all)
+
     async def has(self, path: str) -> bool:
         """Return whether a file exists on the node. Only its first chunk is read."""
         chunks = self._connection.stream(self._machine.Read, machine_pb2.ReadRequest(path=path), self._timeout)

@@ -12,7 +12,7 @@ from datetime import datetime
 
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import redact
-from talos_stacks.clients.talos.models import Resource
+from talos_stacks.clients.talos.propagation import active_config
 from talos_stacks.clients.talos.unmet import Unmet
 
 _TAIL = 3000  # lines; a failed controller logs again at least every 90 s
@@ -28,6 +28,7 @@ _FAILED, _STARTING = "controller failed", "controller starting"
 class LogEntry:
     """A line that a controller has logged, which may contain secrets. ``time`` is Unix time on the machine's clock."""
 
+    controller: str
     time: float
     message: str
     error: str
@@ -39,31 +40,37 @@ class LogEntry:
 
 
 async def read_log(client: Client, controller: str) -> list[LogEntry]:
-    """Return the recent lines of a controller, oldest first. Raises TalosError."""
+    """Return the recent lines of the controllers whose name matches a pattern, oldest first. Raises TalosError."""
     log = await client.logs("controller-runtime", tail=_TAIL)
     return [
         # The log has whole milliseconds.
         LogEntry(
-            datetime.fromisoformat(line["time"]).timestamp() + 0.001, line["message"], json.loads(line["error"] or '""')
+            line["name"],
+            datetime.fromisoformat(line["time"]).timestamp() + 0.001,
+            line["message"],
+            json.loads(line["error"] or '""'),
         )
         for line in _ENTRY.finditer(log)
-        if line["name"] == controller
+        if re.fullmatch(controller, line["name"])
     ]
 
 
 def current_failure(log: Sequence[LogEntry]) -> LogEntry | None:
     """Return the failure of a controller that has not restarted since."""
-    last = next((entry for entry in reversed(log) if entry.message in (_FAILED, _STARTING)), None)
-    return last if last and last.is_failure else None
+    last = {entry.controller: entry for entry in log if entry.message in (_FAILED, _STARTING)}
+    return next((entry for entry in last.values() if entry.is_failure), None)
 
 
-async def failure(client: Client, controller: str, source: Resource, what: str) -> Unmet | None:
+async def failure(client: Client, controller: str, what: str) -> Unmet | None:
     """Return the error of a controller that has failed and not restarted yet. Raises TalosError.
 
-    ``source`` is the changed resource that the controller reads, and ``what`` names it for the user.
+    ``controller`` is a pattern for its name, and ``what`` names its input for the user. The error is final if it
+    follows the last config change. During a boot, a controller may only be too early.
     """
     failed = current_failure(await read_log(client, controller))
     if failed is None:
         return None
+    config = await active_config(client)
+    final = config is not None and config.version != "1" and failed.time >= config.changed
     hint = "revert or correct the change and run `up` again; do not reboot the node before that"
-    return Unmet(f"Talos cannot render {what}: {redact(failed.error)}", hint, final=failed.time >= source.changed)
+    return Unmet(f"Talos cannot render {what}: {redact(failed.error)}", hint, final=final)

@@ -15,16 +15,20 @@ from talos_stacks.clients.talos.models import Service
 from talos_stacks.clients.talos.propagation import changed_since, is_pending
 from talos_stacks.clients.talos.unmet import Unmet
 
+_CONTROLLERS = r"k8s\.Kubelet(Config|Spec|Service)Controller"
+
 
 async def outdated(client: Client, kubelet: Service) -> Unmet | None:
     """Return why this kubelet does not have the current configuration. Raises TalosError."""
     specs = (await client.resources(KUBELET.namespace, KUBELET.resource)).values()
-    for config in (await client.resources(KUBELET.namespace, "KubeletConfigs.kubernetes.talos.dev")).values():
-        if any(changed_since(config, spec.changed) for spec in specs) and (
-            unmet := await controllers.failure(client, "k8s.KubeletSpecController", config, "the kubelet's settings")
-        ):
-            return unmet
-    for resource in (*specs, *(await client.resources("secrets", "KubeletSecrets.secrets.talos.dev")).values()):
+    configs = (await client.resources(KUBELET.namespace, "KubeletConfigs.kubernetes.talos.dev")).values()
+    secrets = (await client.resources("secrets", "KubeletSecrets.secrets.talos.dev")).values()
+    # Every change since the boot counts, because the kubelet may have restarted with its old files.
+    if any(changed_since(resource, 0) for resource in (*configs, *specs, *secrets)) and (
+        unmet := await controllers.failure(client, _CONTROLLERS, "the kubelet's settings")
+    ):
+        return unmet
+    for resource in (*specs, *secrets):
         if await is_pending(client, resource, kubelet.started):
             hint = f"`talosctl -n {client.address} dmesg` shows why if Talos cannot restart it"
             return Unmet("kubelet has not restarted with the new configuration yet", hint)

@@ -196,7 +196,6 @@ class Container:
     id: str
     image: str
     running: bool
-    pid: int
 
     def is_of(self, static_pod: str, name: str) -> bool:
         """Return whether it is this container of a static pod. The kubelet appends the node name to ``static_pod``."""

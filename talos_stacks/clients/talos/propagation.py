@@ -18,6 +18,11 @@ _MAX_CONTROLLER_DELAY = 120.0  # seconds that a controller can take
 _CLOCK_RESOLUTION = 2.0  # seconds
 
 
+async def active_config(client: Client) -> Resource | None:
+    """Return the resource of the machine config that is in effect. Raises TalosError."""
+    return (await client.resources("config", "MachineConfigs.config.talos.dev")).get("v1alpha1")
+
+
 def changed_since(source: Resource, moment: float) -> bool:
     """Return whether a resource was updated after a moment on the machine's clock. Its creation does not count."""
     return source.version != "1" and source.changed > moment

@@ -1,7 +1,7 @@
 """Check that the user's own static pods (``machine.pods``) run as the last apply has changed them.
 
 They have no version annotations, and a worker's Talos API reports no readiness. So the proof is weaker than for the
-control plane: each container runs, and its process started after the change. Pods that the last apply left alone are
+control plane: each container runs, and it started after the change. Pods that the last apply left alone are
 not checked.
 """
 
@@ -10,16 +10,17 @@ from typing import Any
 
 from google.protobuf.json_format import MessageToDict
 
-from talos_stacks.clients.talos import clocks, crashes
+from talos_stacks.clients.talos import crashes
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import StaticPodSpec
 from talos_stacks.clients.talos.kubernetes_images import STATIC_PODS
 from talos_stacks.clients.talos.models import Container, Resource
 from talos_stacks.clients.talos.pool import ClientPool, Machine
-from talos_stacks.clients.talos.propagation import changed_since
+from talos_stacks.clients.talos.propagation import active_config, changed_since, is_pending
 from talos_stacks.clients.talos.unmet import Unmet
 
 _BUILT_IN = frozenset(component.name for component in STATIC_PODS)
+_LOG_LINKS = "/var/log/containers"
 
 
 async def unmet(client_pool: ClientPool, machine: Machine) -> Unmet | None:
@@ -41,7 +42,7 @@ async def unmet(client_pool: ClientPool, machine: Machine) -> Unmet | None:
 async def _changed_by_last_apply(client: Client) -> list[Resource]:
     listed = await client.resources("k8s", "StaticPods.kubernetes.talos.dev")
     pods = [resource for resource in listed.values() if resource.id not in _BUILT_IN]
-    active = (await client.resources("config", "MachineConfigs.config.talos.dev")).get("v1alpha1") if pods else None
+    active = await active_config(client) if pods else None
     return [pod for pod in pods if active and active.version != "1" and not changed_since(active, pod.changed)]
 
 
@@ -53,8 +54,19 @@ def _long_running(pod: Mapping[str, Any]) -> list[str]:
 
 async def _problem(client: Client, pod: Resource, containers: list[Container]) -> str:
     if running := next((container for container in containers if container.running), None):
-        # No time limit: the kubelet ignores an invalid pod list, and the old container runs on.
-        old = changed_since(pod, await clocks.process_start_time(client, running.pid) + 1)
-        return "has not restarted with the new configuration yet" if old else ""
+        return "has not restarted with the new configuration yet" if await _is_old(client, running, pod) else ""
     error = await crashes.last_error(client, containers[0].path, container=True) if containers else ""
     return f"has exited; its last error: {error}" if error else "is not running"
+
+
+async def _is_old(client: Client, container: Container, pod: Resource) -> bool:
+    """Date a container by the link to its log, which the kubelet creates right after it has started the container.
+
+    Talos reports no start time, and with ``workloadIsolation`` a container's PID is not one of the host.
+    """
+    links = await client.modification_times(_LOG_LINKS)
+    started = next((time for name, time in links.items() if f"{container.name}-{container.id}" in name), None)
+    if started is None:
+        return await is_pending(client, pod, acted=0)
+    # No time limit: the kubelet ignores an invalid pod list, and the old container runs on.
+    return changed_since(pod, started + 1)  # in whole seconds

@@ -13,8 +13,10 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.versions import read_version
+from talos_stacks.versions import Version, read_version
 
+_SCHEDULER_APART = Version(1, 14, 0)
+"""Earlier Talos releases, and prereleases of this one, restart the API server for a new scheduler image."""
 _VARIANTS = ("-fat", "-slim")
 """Suffixes of kubelet image variants, which run the same version."""
 
@@ -41,11 +43,8 @@ class Gates:
             await wait(checks, self._credentials, wait_options=self._wait_options)
 
     async def hand_off_vip(self, member: NodeImages, component: Component) -> None:
-        """Move the VIP to another control plane if this step restarts the API server.
-
-        Talos before 1.14 also restarts it for a new scheduler image, and a needless move is harmless.
-        """
-        if component in (API_SERVER, SCHEDULER) and (peers := self._peers(member)):
+        """Move the VIP to another control plane if this step restarts the API server."""
+        if (peers := self._peers(member)) and await self._restarts_api_server(member, component):
             await vip.hand_off(self._client_pool, member.machine, self._wait_options, peers)
 
     async def unmet(self, member: NodeImages, component: Component, image: str) -> Unmet | None:
@@ -62,6 +61,12 @@ class Gates:
         if member.is_control_plane and (unmet := await first_unmet(self._client_pool, member.machine, RUNS_KUBERNETES)):
             return replace(unmet, waiting_for=waiting_for)
         return None
+
+    async def _restarts_api_server(self, member: NodeImages, component: Component) -> bool:
+        if component is not SCHEDULER:
+            return component is API_SERVER
+        release = read_version((await (await self._client_pool.client(member.machine)).version()).tag)
+        return release is None or release < _SCHEDULER_APART
 
     def _peers(self, member: NodeImages) -> list[Machine]:
         return [machine for machine in self._machines if machine != member.machine]

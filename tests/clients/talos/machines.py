@@ -109,6 +109,9 @@ class _Machine(MachineServiceBase):
         )
         await stream.send_message(machine_pb2.ContainersResponse(messages=[machine_pb2.Container(containers=[info])]))
 
+    async def Logs(self, stream: Any) -> None:
+        await stream.recv_message()
+
     async def EtcdStatus(self, stream: Any) -> None:
         await stream.recv_message()
         leader = next((id for id, (_, learner) in self._machine.etcd.members.items() if not learner), 0)

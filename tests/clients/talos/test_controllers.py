@@ -28,7 +28,12 @@ class Machine:
     address = "192.0.2.11"
 
     def __init__(self, log, **resources):
-        self.log, self.state = log, resources
+        applied = max(resource.changed for listed in resources.values() for resource in listed)
+        self.log, self.state = log, {**resources, "MachineConfigs": [Resource("v1alpha1", "2", applied, b"")]}
+        self.now = FAILED_AT
+
+    async def read(self, path):
+        return {"/proc/stat": "btime 0", "/proc/uptime": str(self.now)}[path].encode()
 
     async def logs(self, name, *, tail):
         assert name == "controller-runtime"
@@ -38,13 +43,14 @@ class Machine:
         return {resource.id: resource for resource in self.state.get(kind.partition(".")[0], ())}
 
 
-def worker(log, changed):
+def worker(log, changed, controller="k8s.KubeletSpecController"):
     configs, specs = [Resource("kubelet", "2", changed, b"")], [Resource("kubelet", "1", OLD, b"")]
-    return Machine(log.format("k8s.KubeletSpecController"), KubeletConfigs=configs, KubeletSpecs=specs)
+    return Machine(log.format(controller), KubeletConfigs=configs, KubeletSpecs=specs)
 
 
-async def test_unrenderable_kubelet_setting_fails_the_gate_immediately():
-    unmet = await kubelet.outdated(worker(STARTING + FAILED, FAILED_AT - 2), KUBELET)
+@pytest.mark.parametrize("controller", ["k8s.KubeletSpecController", "k8s.KubeletServiceController"])
+async def test_unrenderable_kubelet_setting_fails_the_gate_immediately(controller):
+    unmet = await kubelet.outdated(worker(STARTING + FAILED, FAILED_AT - 2, controller), KUBELET)
     assert unmet.final
     assert unmet.seen.startswith("Talos cannot render the kubelet's settings: error creating kubelet configuration")
     assert unmet.seen.endswith('unknown unit "d" in duration "7d"')
@@ -90,17 +96,17 @@ def control_plane(controller, changed_kind, changed_id, scheduler_version="1"):
 
 
 @pytest.mark.parametrize(
-    ("controller", "kind", "name", "what"),
+    ("controller", "kind", "name"),
     [
-        ("k8s.ControlPlaneSchedulerFinalController", "SchedulerConfigs", "kube-scheduler", "of kube-scheduler"),
-        ("k8s.ControlPlaneStaticPodController", "APIServerConfigs", "kube-apiserver", "of kube-apiserver"),
-        ("k8s.RenderConfigsStaticPodController", "AuditPolicyConfigs", "audit-policy", "files of the control plane"),
+        ("k8s.ControlPlaneSchedulerFinalController", "SchedulerConfigs", "kube-scheduler"),
+        ("k8s.ControlPlaneStaticPodController", "APIServerConfigs", "kube-apiserver"),
+        ("k8s.RenderConfigsStaticPodController", "AuditPolicyConfigs", "audit-policy"),
     ],
 )
-async def test_unrenderable_control_plane_setting_fails_the_gate_immediately(controller, kind, name, what):
+async def test_unrenderable_control_plane_setting_fails_the_gate_immediately(controller, kind, name):
     unmet = await desired_pods(control_plane(controller, kind, name))
     assert unmet.final
-    assert unmet.seen.startswith(f"Talos cannot render the new configuration {what}: error")
+    assert unmet.seen.startswith("Talos cannot render the configuration of the control plane: error")
 
 
 async def test_pod_is_compared_with_the_final_resource_if_present():
@@ -115,3 +121,18 @@ async def test_new_scheduler_config_needs_its_file_but_no_new_api_server_pod(is_
         control_plane(controller, "SchedulerConfigs", "final-kube-scheduler", scheduler_version="2")
     )
     assert result.final if is_failing else [pod.name for pod in result] == ["kube-apiserver", "kube-scheduler"]
+
+
+@pytest.mark.parametrize("kind", ["AuditPolicyConfigs", "KubernetesSecrets"])
+async def test_release_that_renders_no_new_pod_for_an_input_only_delays_the_gate(kind):
+    machine = control_plane("k8s.OtherController", "", "")
+    machine.state[kind] = [Resource("input", "2", FAILED_AT, b"")]
+    assert "has not rendered" in (await desired_pods(machine)).seen
+    machine.now += 300
+    assert len(await desired_pods(machine)) == 2
+
+
+async def test_failure_during_a_boot_is_not_final():
+    machine = control_plane("k8s.RenderSecretsStaticPodController", "", "")
+    machine.state["MachineConfigs"] = [Resource("v1alpha1", "1", OLD, b"")]
+    assert not (await desired_pods(machine)).final

@@ -44,6 +44,10 @@ class MachineServiceBase(abc.ABC):
         pass
 
     @abc.abstractmethod
+    async def List(self, stream: 'grpclib.server.Stream[talos_stacks.clients.talos.gen.machine_pb2.ListRequest, talos_stacks.clients.talos.gen.machine_pb2.FileInfo]') -> None:
+        pass
+
+    @abc.abstractmethod
     async def Containers(self, stream: 'grpclib.server.Stream[talos_stacks.clients.talos.gen.machine_pb2.ContainersRequest, talos_stacks.clients.talos.gen.machine_pb2.ContainersResponse]') -> None:
         pass
 
@@ -168,6 +172,12 @@ class MachineServiceBase(abc.ABC):
                 grpclib.const.Cardinality.UNARY_STREAM,
                 talos_stacks.clients.talos.gen.machine_pb2.ReadRequest,
                 talos_stacks.clients.talos.gen.common_pb2.Data,
+            ),
+            '/machine.MachineService/List': grpclib.const.Handler(
+                self.List,
+                grpclib.const.Cardinality.UNARY_STREAM,
+                talos_stacks.clients.talos.gen.machine_pb2.ListRequest,
+                talos_stacks.clients.talos.gen.machine_pb2.FileInfo,
             ),
             '/machine.MachineService/Containers': grpclib.const.Handler(
                 self.Containers,
@@ -342,6 +352,12 @@ class MachineServiceStub:
             '/machine.MachineService/Read',
             talos_stacks.clients.talos.gen.machine_pb2.ReadRequest,
             talos_stacks.clients.talos.gen.common_pb2.Data,
+        )
+        self.List = grpclib.client.UnaryStreamMethod(
+            channel,
+            '/machine.MachineService/List',
+            talos_stacks.clients.talos.gen.machine_pb2.ListRequest,
+            talos_stacks.clients.talos.gen.machine_pb2.FileInfo,
         )
         self.Containers = grpclib.client.UnaryUnaryMethod(
             channel,

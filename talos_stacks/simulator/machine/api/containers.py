@@ -1,4 +1,4 @@
-"""The Containers, Logs and ServiceRestart RPCs.
+"""The Containers, Logs, List and ServiceRestart RPCs.
 
 Sources: Talos v1.13.9 v1alpha1_server.go and internal/pkg/containers/cri/cri.go.
 """
@@ -16,14 +16,14 @@ from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.pods import Container
 
 _NAMESPACE = "k8s.io"
+_LOG_LINKS = "/var/log/containers"
 
 
 async def containers(call: Call) -> machine_pb2.ContainersResponse:
     """List the sandbox and the container of each static pod."""
     if (call.request.namespace, call.request.driver) != (_NAMESPACE, common_pb2.CRI):
         raise GRPCError(Status.UNIMPLEMENTED, "only the containers of Kubernetes are simulated")
-    infos = [info for container in call.session.containers for info in _control_plane_infos(call.session, container)]
-    infos += [info for pod in call.session.user_pods.started.values() for info in _user_pod_infos(call.session, pod)]
+    infos = [info for info, _ in _started(call.session)]
     return machine_pb2.ContainersResponse(messages=[machine_pb2.Container(containers=infos)])
 
 
@@ -49,12 +49,31 @@ async def logs(call: Call) -> AsyncIterator[common_pb2.Data]:
         yield common_pb2.Data(bytes=f"{line}\n".encode())
 
 
+async def list_files(call: Call) -> AsyncIterator[machine_pb2.FileInfo]:
+    """List the links that the kubelet creates as it starts each container (Kubernetes, kuberuntime/legacy.go)."""
+    if call.request.root != _LOG_LINKS:
+        raise GRPCError(Status.UNIMPLEMENTED, f"only {_LOG_LINKS} is simulated")
+    yield machine_pb2.FileInfo(name=_LOG_LINKS, relative_name=".")
+    for info, started in list(_started(call.session)):
+        if info.id != info.pod_id:
+            namespace, pod = info.pod_id.split("/")
+            name = f"{pod}_{namespace}_{info.name}-{info.id.rpartition(':')[2]:0<64}.log"
+            yield machine_pb2.FileInfo(name=f"{_LOG_LINKS}/{name}", relative_name=name, modified=int(started))
+
+
 async def restart_service(call: Call) -> machine_pb2.ServiceRestartResponse:
     """Restart the kubelet."""
     if call.request.id != "kubelet":
         raise GRPCError(Status.UNIMPLEMENTED, f"restarting {call.request.id} is not simulated")
     call.session.kubelet_service.restart()
     return machine_pb2.ServiceRestartResponse(messages=[machine_pb2.ServiceRestart(resp='Service "kubelet" restarted')])
+
+
+def _started(session: BootSession) -> Iterator[tuple[machine_pb2.ContainerInfo, float]]:
+    for container in session.containers:
+        yield from ((info, container.started) for info in _control_plane_infos(session, container))
+    for pod in session.user_pods.started.values():
+        yield from ((info, pod.started) for info in _user_pod_infos(session, pod))
 
 
 def _control_plane_infos(session: BootSession, container: Container) -> Iterator[machine_pb2.ContainerInfo]:
@@ -90,5 +109,6 @@ def _container_id(session: BootSession, container: Container) -> str:
 CONTAINERS: Mapping[str, RpcHandler] = {
     "/machine.MachineService/Containers": containers,
     "/machine.MachineService/Logs": logs,
+    "/machine.MachineService/List": list_files,
     "/machine.MachineService/ServiceRestart": restart_service,
 }

@@ -1,0 +1,66 @@
+"""The health gates on Talos 1.14, which isolates workloads and renders the scheduler apart from the API server."""
+
+import json
+from unittest.mock import AsyncMock
+
+import pytest
+import pytest_asyncio
+
+from talos_stacks.clients.talos import NotReady, vip
+from talos_stacks.clients.talos.kubernetes_images import API_SERVER, SCHEDULER
+from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
+from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
+from talos_stacks.lifecycle.node.spec import Machine
+from tests.clients.talos.test_running_configuration import WAIT_OPTIONS, Node
+from tests.simulator.machine.lab import etcd, running
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+ISOLATION = "---\n{apiVersion: v1alpha1, kind: SecurityProfileConfig, workloadIsolation: true}\n"
+
+
+class IsolatedNode(Node):
+    async def apply(self, *patches):
+        await self.lab.apply(self.simulated, self.lab.configuration("cp1", self.role, *patches) + ISOLATION)
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def node(tmp_path_factory):
+    async for lab in running(tmp_path_factory.mktemp("node"), etcd()):
+        await lab.in_maintenance("cp1", 11, talos_version="v1.14.0", platform="nocloud")
+        node = IsolatedNode(lab, "cp1")
+        await node.apply()
+        await lab.bootstrap(node.simulated)
+        await node.passes_gate()
+        yield node
+
+
+async def test_user_static_pod_passes_without_a_process_on_the_host(node):
+    pod = {"kind": "Pod", "metadata": {"name": "edge"}, "spec": {"containers": [{"name": "proxy", "image": "proxy"}]}}
+    await node.apply(json.dumps({"machine": {"pods": [pod]}}))
+    await node.passes_gate()
+
+
+async def test_scheduler_change_passes_without_a_new_api_server(node):
+    before = node.containers()
+    await node.apply("cluster: {scheduler: {extraArgs: {v: '2'}}}")
+    await node.passes_gate()
+    assert [name for name, container in node.containers().items() if container != before[name]] == [SCHEDULER.name]
+
+
+@pytest.mark.parametrize(("component", "moves"), [(API_SERVER, True), (SCHEDULER, False)])
+async def test_kubernetes_upgrade_moves_the_vip_only_for_the_api_server(node, monkeypatch, component, moves):
+    monkeypatch.setattr(vip, "hand_off", AsyncMock())
+    members = [NodeImages(machine, True, {}) for machine in (node.machine, Machine("cp2", f"{node.lab.network}.12"))]
+    async with WAIT_OPTIONS.client_pool(node.lab.credentials()) as client_pool:
+        await Gates(members, node.lab.credentials(), client_pool, WAIT_OPTIONS).hand_off_vip(members[0], component)
+    assert vip.hand_off.called is moves
+
+
+async def test_controller_that_fails_before_any_resource_changes_fails_the_gate(node):
+    log, controller = node.simulated.session.controller_log, "k8s.ControlPlaneAuthenticationController"
+    await node.apply("machine: {sysctls: {vm.swappiness: '10'}}")
+    log.fail(controller, ["error unmarshaling authentication configuration"])
+    with pytest.raises(NotReady, match="error unmarshaling authentication configuration"):
+        await node.passes_gate()
+    log.start(controller)
+    await node.passes_gate()
