@@ -91,7 +91,7 @@ def restarts_with_vip(lab: Lab) -> list[bool]:
             holders.discard(event["machine"])
         else:
             restarts.append(event["machine"] in holders)
-    assert holders
+    assert lab.events("vip-taken")  # It may have no holder right now, because the kubelets restart last.
     return restarts
 
 
