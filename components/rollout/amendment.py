@@ -18,8 +18,9 @@ class Amendment:
     description: str
     """Completes "applying" in messages."""
     extend: Callable[[Configuration], Configuration]
-    is_for_next_boot: bool = False
-    """Whether it is enough to extend the staged config, if there is one."""
+    """Extends the config on disk, which is also the active one unless it is staged."""
+    extend_active: Callable[[Configuration], Configuration]
+    """Extends the active config of a node that has staged another."""
 
     async def apply(self, machine: Machine, credentials: Credentials, wait_options: WaitOptions) -> None:
         """Extend the node's config, unless it already has the addition. Raises NotReady and TalosError."""
@@ -44,9 +45,9 @@ class Amendment:
 
     async def _plan(self, client: Client) -> dict[ApplyMode, str]:
         version, configs = (await client.version()).tag, await client.machine_configurations()
-        texts = {ApplyMode.NO_REBOOT: configs["v1alpha1"]}
-        if configs.get("persistent", configs["v1alpha1"]) != configs["v1alpha1"]:
-            texts = {**({} if self.is_for_next_boot else texts), ApplyMode.STAGED: configs["persistent"]}
-        current = {mode: parse_configuration(text, version) for mode, text in texts.items()}
-        extended = {mode: self.extend(config) for mode, config in current.items()}
-        return {} if extended == current else {mode: config.text for mode, config in extended.items()}
+        active = parse_configuration(configs["v1alpha1"], version)
+        stored = parse_configuration(configs.get("persistent", configs["v1alpha1"]), version)
+        for_boot = self.extend(stored)
+        for_now = for_boot if stored == active else self.extend_active(active)
+        live = {ApplyMode.NO_REBOOT: for_now.text} if for_now != active else {}
+        return live | ({ApplyMode.STAGED: for_boot.text} if for_boot != (for_now if live else stored) else {})

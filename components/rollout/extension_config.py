@@ -23,7 +23,7 @@ async def configure_extensions(
     if not any(keyword in desired for keyword in (*_KINDS, "modules:")):
         return
     extend = partial(with_extensions, desired=parse_configuration(desired), applied=parse_configuration(applied))
-    amendment = Amendment("the config that its extension services wait for", extend, is_for_next_boot=True)
+    amendment = Amendment("the config that its extension services wait for", extend, lambda active: active)
     await amendment.apply(node, credentials, wait_options)
 
 

@@ -72,10 +72,9 @@ class FirewallAccess:
             if await API_RESPONDS.unmet(client_pool, member):
                 return
         addresses = [address for node in self._joining for address in node.addresses]
-        amendment = Amendment(
-            f"the firewall rules for {join_names((node.name for node in self._joining), limit=3)}",
-            partial(with_sources, desired=RuleSet.of(parse_configuration(desired)), addresses=addresses),
-        )
+        extend = partial(with_sources, desired=RuleSet.of(parse_configuration(desired)), addresses=addresses)
+        names = join_names((node.name for node in self._joining), limit=3)
+        amendment = Amendment(f"the firewall rules for {names}", extend, extend)
         await amendment.apply(member, credentials, self._wait_options)
         self._pending.remove(member)
 
