@@ -10,31 +10,35 @@ import pulumiverse_talos as talos
 from pulumi.resource import DependencyResource
 from pulumiverse_talos import cluster, machine
 
-from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos import Credentials, address_map
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlaneInputs, control_plane_inputs
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, talosconfig
+from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
-from .bootstrap_relay import BootstrapRelay
 from .changes.config_impact import ConfigImpactReporter
 from .changes.manifests import manifest_hooks
 from .changes.node_removal import replacement_hooks
 from .nodes.base import ProvisionedNode
 from .recovery import Recovery
+from .relay.endpoints import RelayEndpoints
+from .relay.server import Relay
+from .relay.trust import NodeTrust
 from .resources.kubernetes import Kubernetes
 from .resources.manifests import Manifests, visible_manifests
 from .resources.node import LifecycleProvider, Membership, Release
 from .resources.talos_access import TalosAccess
+from .rollout.apply_mode import choose_apply_mode
 from .rollout.dependencies import NodeOrder
-from .rollout.first_configuration import choose_apply_mode
 from .rollout.first_manifests import wait_for_first_manifests
 from .rollout.hooks import Rollout
 from .rollout.migration_order import MigrationOrder
 from .state.deployed import MIGRATED, DeployedState
-from .state.endpoint_migration import talos_endpoint
+
+_merge_hooks = pulumi.ResourceHookBinding.merge
 
 
 @dataclass(frozen=True)
@@ -98,9 +102,13 @@ class BringUp(pulumi.ComponentResource):
         self._registry = registry = args.rollout.registry
         self._timeout = f"{topology.rollout.timeout}s"
         reporter = ConfigImpactReporter(topology, args.causes)
-        self._apply_hooks = args.rollout.configuration_gates(reporter.hook)
-        self._relay = BootstrapRelay(topology, args.credentials, args.authority, args.recovery)
-        self._membership_hooks = replacement_hooks(topology, deployed.memberships)
+        trust = NodeTrust(topology, deployed)
+        relay = Relay(topology, args.credentials, args.authority, trust, args.recovery)
+        self._endpoints = endpoints = RelayEndpoints(relay, trust, deployed)
+        self._apply_hooks = _merge_hooks(endpoints.apply_hooks, args.rollout.configuration_gates(reporter.hook))
+        self._membership_hooks = _merge_hooks(
+            endpoints.replacement_hooks, replacement_hooks(topology, deployed.memberships)
+        )
         registry.machines.update(args.machines)
         registry.configs.update(args.configurations)
         for node in topology.nodes:
@@ -182,7 +190,7 @@ class BringUp(pulumi.ComponentResource):
         options = self._lifecycle_options(
             replace_with=[membership],
             depends_on=self._order.release_dependencies(node, *provisioned.dependencies, membership),
-            hooks=args.rollout.release_gates,
+            hooks=_merge_hooks(self._endpoints.replacement_hooks, args.rollout.release_gates),
         )
         release = Release(args.topology, provisioned, args.schematics[node.name], control_planes, options)
         self._registry.releases[node.name] = release
@@ -192,15 +200,29 @@ class BringUp(pulumi.ComponentResource):
         provisioned, membership = args.machines[node.name], registry.memberships[node.name]
         release = [registry.releases[node.name]] if node.name in registry.releases else []
         timeout, config = self._apply_timeout(node), args.configurations[node.name]
+        mode = choose_apply_mode(args.topology.rollout.apply_mode, node.name, self._deployed, config)
+        # The Talos provider fails unless all three are set.
+        timeouts = machine.TimeoutArgsDict(create=timeout, update=timeout, delete=timeout)
+        client = args.client_configuration
+        inputs = {
+            "node": provisioned.address,
+            "clientConfiguration": {
+                "caCertificate": client["ca_certificate"],
+                "clientCertificate": client["client_certificate"],
+                "clientKey": client["client_key"],
+            },
+            "machineConfigurationInput": config,
+            "applyMode": mode,
+            "timeouts": timeouts,
+        }
         apply = registry.applies[node.name] = machine.ConfigurationApply(
             node.name,
             node=provisioned.address,
-            endpoint=talos_endpoint(str(node.address)),
-            client_configuration=args.client_configuration,
+            endpoint=self._endpoints.for_apply(node, inputs, [membership, *release]),
+            client_configuration=client,
             machine_configuration_input=config,
-            apply_mode=choose_apply_mode(args.topology.rollout.apply_mode, node.name, self._deployed, config),
-            # The Talos provider fails unless all three are set.
-            timeouts=machine.TimeoutArgs(create=timeout, update=timeout, delete=timeout),
+            apply_mode=mode,
+            timeouts=timeouts,
             opts=self._talos_options(
                 replace_with=[membership, *release],
                 depends_on=self._order.apply_dependencies(node, *provisioned.dependencies, membership, *release),
@@ -238,7 +260,7 @@ class BringUp(pulumi.ComponentResource):
         return machine.Bootstrap(
             "bootstrap",
             node=self._args.machines[node.name].address,
-            endpoint=self._relay.endpoint(),
+            endpoint=self._endpoints.for_bootstrap(),
             client_configuration=self._args.client_configuration,
             # The relay must time out first, because its error names what it was waiting for.
             timeouts=machine.BootstrapTimeoutsArgs(create=f"{2 * timeout + 60}s"),
@@ -258,7 +280,7 @@ class BringUp(pulumi.ComponentResource):
         kubeconfig = cluster.Kubeconfig(
             "kubeconfig",
             node=self._args.machines[node.name].address,
-            endpoint=talos_endpoint(str(node.address)),
+            endpoint=self._endpoints.for_kubeconfig(node, self._args.machines[node.name].address),
             client_configuration=self._args.client_configuration,
             timeouts=cluster.KubeconfigTimeoutsArgs(create=self._timeout, update=self._timeout),
             opts=self._talos_options(
@@ -270,7 +292,9 @@ class BringUp(pulumi.ComponentResource):
                     *(component.urn.apply(DependencyResource) for component in components),
                 ],
                 protect=True,
-                hooks=self._args.rollout.cluster_gate(self._wait_for_manifests),
+                hooks=_merge_hooks(
+                    self._endpoints.kubeconfig_hooks, self._args.rollout.cluster_gate(self._wait_for_manifests)
+                ),
                 ignore_changes=["timeouts"],
             ),
         )
@@ -286,7 +310,7 @@ class BringUp(pulumi.ComponentResource):
     def _build_talosconfig(self) -> pulumi.Output[str]:
         topology = self._args.topology
         endpoints = self._addresses(topology.controlplanes).apply(
-            lambda addresses: [talos_endpoint(address) or address for address in addresses]
+            lambda addresses: [address_map.lookup(address, TALOS_API_PORT) or address for address in addresses]
         )
         nodes = self._addresses((*topology.controlplanes, *topology.workers))
         values = pulumi.Output.all(self._args.credentials, endpoints, nodes)

@@ -55,9 +55,9 @@ from .rollout.machine_change import PowerBehavior
 from .rollout.migration_order import MigrationOrder
 from .sdk_patches import run_blocking
 from .secrets_rotation import SecretsRotation, is_rotation_due
+from .state.address_mapping import AddressMapping
 from .state.cert_renewal import CertRenewal
 from .state.deployed import DeployedState
-from .state.endpoint_migration import EndpointMigration
 from .state.failed_creates import replace_failed_creates
 from .state.failed_updates import require_refresh_after_failure
 from .state.previous import PreviousState, renamed_cluster_error
@@ -128,13 +128,13 @@ class Cluster(pulumi.ComponentResource):
         self, name: str, plan: Plan, network: FoundationNetwork | None, opts: pulumi.ResourceOptions | None
     ) -> None:
         """Register the components whose state migrations read the state."""
-        self._previous, self._renewal, self._endpoints = (
+        self._previous, self._renewal, self._addresses = (
             PreviousState(),
             CertRenewal(),
-            EndpointMigration(plan.topology),
+            AddressMapping(plan.topology),
         )
         migrations = pulumi.ResourceOptions(
-            state_migrations=[self._previous.read_during(self._renewal.migrate, self._endpoints.migrate)]
+            state_migrations=[self._previous.read_during(self._renewal.migrate, self._addresses.read)]
         )
         super().__init__("talos-stacks:index:Cluster", name, None, pulumi.ResourceOptions.merge(opts, migrations))
         current_program().cluster_name = name
@@ -157,7 +157,6 @@ class Cluster(pulumi.ComponentResource):
         await self._bring_up.urn.future()
         changes = {
             "renews a client certificate": self._renewal.has_renewed,
-            "changes the endpoints of the nodes": self._endpoints.has_migrated,
             # A plan records the import ID, which is a path of the process that made the plan.
             "imports the machine secrets": self._secrets_to_import is not None,
             # A preview shows the current secrets, and the update passes new ones to every node.
@@ -264,7 +263,7 @@ class Cluster(pulumi.ComponentResource):
         self.nodes = pulumi.Output.from_input(self._node_table())
         self.talosconfig = self._bring_up.talosconfig
         original = self._bring_up.kubeconfig
-        kubeconfig = self._endpoints.kubeconfig(self._rotation.kubeconfig(original) if self._rotation else original)
+        kubeconfig = self._addresses.kubeconfig(self._rotation.kubeconfig(original) if self._rotation else original)
         self.outputs = {
             "endpoint": self.endpoint,
             "nodes": self.nodes,

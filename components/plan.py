@@ -35,7 +35,7 @@ from .changes.firewall_lockout import check_firewall_lockout
 from .nodes import PLATFORMS
 from .nodes.base import HasProvider
 from .providers import check_lifecycle_plugin, has_provider
-from .state.endpoint_migration import check_port_forwards, check_proxy
+from .state.address_mapping import check_port_forwards
 
 PROJECT = Path.cwd()
 """The program's working directory. Patches and relative paths in the topology are looked up here."""
@@ -102,7 +102,7 @@ def prepare(
         platform_secrets, variables = _platform_requirements(rendered.topology, opts)
         errors += missing_secrets(config, {**rendered.secrets, **platform_secrets})
         errors += map(str, (*check_recipients(rendered.topology.backup), *preflight_errors(rendered.topology, PROJECT)))
-        errors += [*check_port_forwards(rendered.topology), *check_proxy(rendered.topology)]
+        errors += check_port_forwards(rendered.topology)
         errors += check_environment(variables, os.environ)
     if rendered is None or errors:
         raise validation_error(errors)

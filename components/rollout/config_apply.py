@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 import pulumi
 
-from talos_stacks.clients.talos import ApplyMode, vip
+from talos_stacks.clients.talos import vip
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import Machine, Outage
 from talos_stacks.lifecycle.node.task_inputs import task_fields
@@ -14,8 +14,6 @@ from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..changes.config_impact import ApplyInputs, config_in
 from ..state.deployed import AppliedConfig
-from .dry_run import check_configuration
-from .first_configuration import leave_maintenance_mode
 from .health import GetCredentials, HealthProbe
 from .image_drift import check_image_drift
 
@@ -59,19 +57,12 @@ class ConfigApplySteps:
             return False
         return await has_config(Machine.of(node), applied.text, await self._credentials())
 
-    async def configure_if_new(self, node: Node, inputs: ApplyInputs) -> bool:
-        """Wait for the node, and take it out of maintenance mode if the provider would not. Return if it was new."""
-        is_new = await self._probe.wait_for_response(node)
-        if is_new:
-            await leave_maintenance_mode(node, inputs, await self._credentials(), self._wait_options)
-        return is_new
-
     async def prepare(self, node: Node, inputs: ApplyInputs) -> None:
         """Check the new config, reboot into it if needed, and move the VIP away. The node must hold a rollout slot."""
         from talos_stacks.lifecycle.node.config_change import ConfigChange
 
         topology, mode = self._topology, self._topology.rollout.apply_mode
-        is_new = await self.configure_if_new(node, inputs)
+        is_new = await self._probe.wait_for_response(node)
         config, credentials = await config_in(inputs), await self._credentials()
         fields = task_fields(topology, node, self._control_planes)
         task = Outage(**fields, accept_quorum_loss=topology.rollout.accept_quorum_loss)
@@ -80,11 +71,9 @@ class ConfigApplySteps:
             self._changes[node.name] = change
             if not topology.move and (applied := self._applied.get(node.name)):
                 await check_image_drift(node, applied.text, config, credentials, self._wait_options)
-        if mode in _REBOOTING_MODES:
-            if not await change.reboot_if_needed(topology.talos_of(node), for_any_change=mode == "reboot"):
-                await self._probe.wait_until_safe_to_reboot(node)
-        elif not is_new:
-            await check_configuration(node, config, ApplyMode[mode.upper()], credentials, self._wait_options)
+        talos = topology.talos_of(node)
+        if mode in _REBOOTING_MODES and not await change.reboot_if_needed(talos, for_any_change=mode == "reboot"):
+            await self._probe.wait_until_safe_to_reboot(node)
         if node.is_controlplane and mode != "staged":
             await self._hand_off_vip(node, config)
 

@@ -200,7 +200,7 @@ class Rollout:
             await self._cluster_prepared()
             await self._scheduler.acquire(node, partial(self._prepare_join, args), is_joining=True)
         else:
-            await self._apply.configure_if_new(node, args.new_inputs)
+            await self.probe.wait_for_response(node)
         self._start_heartbeat(node)
 
     async def _before_config_change(self, args: pulumi.ResourceHookArgs) -> None:

@@ -15,7 +15,7 @@ from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machinery import Configuration, parse_configuration
 from talos_stacks.machinery.secrets import encode_pem
-from talos_stacks.pulumi_state import resource_kind, reveal, urn_name
+from talos_stacks.pulumi_state import Resource, resource_kind, reveal, urn_name
 from talos_stacks.topology import Node
 
 MIGRATED = "kubeadm"
@@ -74,6 +74,8 @@ class AppliedConfig:
     """The provider's timeout for an update."""
     mode: str = "auto"
     """The provider's apply mode."""
+    resource: Resource = field(default_factory=dict, repr=False, compare=False)
+    """The resource as it is in the state."""
 
     @property
     def name(self) -> str:
@@ -171,6 +173,8 @@ class DeployedState:
     """The address of the node on which etcd was bootstrapped."""
     kubeconfig: tuple[str, str] | None = None
     """The URN of the kubeconfig resource, and the API server URL in it."""
+    kubeconfig_resource: Resource = field(default_factory=dict, repr=False)
+    """The kubeconfig resource as it is in the state."""
     started_rotations: dict[str, int] = field(default_factory=dict)
     """For each key of ``secrets.rotations``, how many new secrets were generated."""
     completed_rotations: dict[str, int] = field(default_factory=dict)
@@ -186,7 +190,7 @@ class DeployedState:
                     config = _string(inputs.get("machineConfigurationInput"))
                     timeout = _string((inputs.get("timeouts") or {}).get("update"))
                     mode = _string(inputs.get("applyMode")) or "auto"
-                    self.nodes[name] = AppliedConfig(urn, _string(inputs.get("node")), config, timeout, mode)
+                    self.nodes[name] = AppliedConfig(urn, _string(inputs.get("node")), config, timeout, mode, resource)
                 case "Release":
                     version, schematic = _string(outputs.get("version")), _string(outputs.get("schematic"))
                     self.releases[name] = InstalledTalos(version, schematic)
@@ -204,10 +208,10 @@ class DeployedState:
                     control_planes = inputs.get("controlPlanes") or ()
                     self.kubeadm_control_planes |= {node["node"] for node in control_planes if node.get("kubeadm")}
                 case kind:
-                    self._read_cluster_resource(kind, urn, inputs, outputs)
+                    self._read_cluster_resource(kind, resource, inputs, outputs)
 
     def _read_cluster_resource(
-        self, kind: str, urn: str, inputs: Mapping[str, Any], outputs: Mapping[str, Any]
+        self, kind: str, resource: Resource, inputs: Mapping[str, Any], outputs: Mapping[str, Any]
     ) -> None:
         match kind:
             case "BringUp":
@@ -226,7 +230,8 @@ class DeployedState:
                 self.bootstrap_address = _string(inputs.get("node"))
             case "Kubeconfig":
                 client = reveal(outputs.get("kubernetesClientConfiguration")) or {}
-                self.kubeconfig = (urn, _string(client.get("host")))
+                self.kubeconfig_resource = resource
+                self.kubeconfig = (resource["urn"], _string(client.get("host")))
 
     @property
     def ca_certificates(self) -> frozenset[str]:

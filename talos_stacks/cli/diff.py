@@ -32,6 +32,7 @@ from talos_stacks.cli.stackfile import StackFile, read
 from talos_stacks.cli.state import State
 from talos_stacks.cli.terminal import colorize, print_json, print_result, warn
 from talos_stacks.clients.talos import address_map
+from talos_stacks.clients.talos.reconfigure import reconfigure_hint
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.topology import Node, port_forwards, stackfile
 
@@ -184,8 +185,8 @@ def _describe_error(answer: RunningConfig, stack: StackFile, stack_state: State 
     name, error = answer.node.name, answer.error
     if answer.in_maintenance and stack_state:
         was_configured = name in stack_state.applied
-        fix = f"pulumi up --refresh --stack {stack.name}" if was_configured else f"make up STACK={stack.name}"
-        error += f"; run `{fix}` to configure it (docs/how-to/nodes.md#reconfigure-a-node-that-was-reset)"
+        fix = reconfigure_hint(name, stack=stack.name) if was_configured else f"run `make up STACK={stack.name}`"
+        error += f"; {fix} to configure it (docs/how-to/nodes.md#reconfigure-a-node-that-was-reset)"
     return f"{name}: {error}"
 
 

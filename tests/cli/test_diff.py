@@ -272,7 +272,10 @@ class TestRunningNodes:
 
     @pytest.mark.parametrize(
         ("applied", "hint"),
-        [({}, "make up STACK=lab"), ({"lab-worker-01": "urn:x$y"}, "pulumi up --refresh --stack lab")],
+        [
+            ({}, "make up STACK=lab"),
+            ({"lab-worker-01": "urn:x$y"}, "TALOS_STACKS_RECONFIGURE=lab-worker-01 pulumi up --refresh --stack lab"),
+        ],
         ids=["never had one", "was reset"],
     )
     def test_unconfigured_node_error_names_the_command_to_run(
@@ -292,9 +295,8 @@ class TestRunningNodes:
             lambda nodes, _: [RunningConfig(nodes[0], error="it is in maintenance mode", in_maintenance=True)],
         )
         _, _, err = run("diff", "--node", "lab-worker-01")
-        assert err.startswith(
-            f"error: lab-worker-01: it is in maintenance mode; run `{hint}` to configure it (docs/how-to/"
-        )
+        assert err.startswith("error: lab-worker-01: it is in maintenance mode; ")
+        assert f"run `{hint}` to configure it (docs/how-to/" in err
 
     def test_no_summary_is_printed_if_all_nodes_are_unreachable(self, run: Run, machines: dict[str, str]) -> None:
         del machines["lab-worker-01"]

@@ -139,14 +139,13 @@ def test_pulumi_on_path_without_state_migrations_is_reported(tmp_path, monkeypat
     ("variables", "states"),
     [
         ({}, []),
-        ({"HTTPS_PROXY": "proxy:3128"}, ["bad"]),
-        ({"HTTPS_PROXY": "proxy:3128", "NO_PROXY": "*"}, []),
+        ({"HTTPS_PROXY": "proxy:3128"}, []),
         ({"https_proxy": "proxy:3128", "no_proxy": "*"}, ["notice"]),
         ({"http_proxy": "proxy:3128", "NO_PROXY": "127.0.0.1"}, ["notice"]),
         ({"http_proxy": "proxy:3128", "no_proxy": "localhost, 127.0.0.1"}, []),
     ],
 )
-def test_proxy_for_the_nodes_or_for_pulumi_is_reported(variables, states, tmp_path, monkeypatch):
+def test_proxy_for_pulumi_is_reported(variables, states, tmp_path, monkeypatch):
     monkeypatch.setattr(os, "environ", variables)
     assert [
         result.state for result in check_proxy(CheckTarget(tmp_path, None, load(small_cluster("proxmox"))))

@@ -203,12 +203,6 @@ def test_talos_provider_reaches_nodes_through_port_forwards() -> None:
         (40005, "172.16.20.5", 6443),
     }
     assert {rule["protocol"] for rule in rules} == {"tcp"} and not of_kind(small(), "PublicGatewayPatRule")
-    applied = of_kind(full(), "ConfigurationApply")
-    assert {name: inputs["endpoint"] for name, inputs in applied.items()} == {
-        "cp-01": "203.0.113.10:50011",
-        "worker-01": "203.0.113.10:50021",
-    }
-    assert not [inputs for inputs in of_kind(small(), "ConfigurationApply").values() if "endpoint" in inputs]
 
 
 def test_exposed_unconfigured_nodes_cause_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,5 +1,6 @@
 """`pipelines/run plan` and `apply`, and `replace`, on a stack with imported secrets and expired client certificates.
 
+The last tests show which machines in maintenance mode get a config.
 The program runs in an environment that has its dependencies but not the checkout, as `pulumi install` creates it.
 """
 
@@ -17,7 +18,10 @@ from talos_stacks.machinery.pki import client_certificate
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from tests.e2e.support.certificates import export_state, replace_client_certificates, talos_client_pair
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
+from tests.e2e.support.talosctl import reset
+from tests.impostor import pose_as_node
 from tests.pulumi_cli.environments import without_the_checkout
+from tests.waiting import eventually
 
 pytestmark = pytest.mark.stack
 
@@ -44,7 +48,8 @@ def lab(tmp_path_factory):
         (folder / "secrets.yaml").write_text(write_secrets_yaml(BUNDLE))
         rehearsal.command("sh", "-c", f"pulumi config set --secret machineSecrets < {folder}/secrets.yaml")
         assert "imports the machine secrets" in pipeline(rehearsal, "plan")
-        pipeline(rehearsal, "apply")
+        with rehearsal.confirming():
+            pipeline(rehearsal, "apply")
         yield rehearsal
     finally:
         rehearsal.down()
@@ -100,3 +105,33 @@ def test_replace_renews_expired_certificates_first(lab):
     lab.command(sys.executable, "-m", "talos_stacks.cli", "replace", WORKER, "--yes", "--project", str(lab.project))
     assert [entry["machine"] for entry in lab.journal("configuration")[configured:]] == [WORKER]
     assert is_renewed(lab) and lab.steps() == {}
+
+
+def test_impostor_gets_no_config_and_evicts_no_node(lab):
+    label_worker(lab, "third")
+    lab.power(WORKER, "off")
+    with lab.monitor(pose_as_node, lab.node(WORKER)["address"]) as impostor:
+        output = lab.up("--refresh", fails=True)
+    since = len(lab.journal())
+    lab.power(WORKER, "on")
+    assert impostor["calls"] and impostor["config_bytes"] == 0
+    assert "so it is left alone" in output and "so it got no config" in output
+    assert lab.steps() == {f"ConfigurationApply {WORKER}": "update"}
+    eventually(lambda: WORKER in lab.machines_with("running", since), what="the return of the node")
+    lab.up("--target", f"**:ConfigurationApply::{WORKER}")
+    assert lab.machines_with("configuration", since) == [WORKER]
+
+
+def test_manual_reset_needs_a_confirmation_and_the_reset_command_does_not(lab):
+    reset(lab, WORKER)
+    since = len(lab.journal())
+    eventually(lambda: lab.machines()[WORKER]["stage"] == "maintenance", what="maintenance mode")
+    drift = lab.cli_result("preview", "--refresh")
+    assert drift.returncode == 2 and f"TALOS_STACKS_RECONFIGURE={WORKER} " in drift.stdout
+    with lab.confirming(WORKER):
+        lab.up("--refresh")
+    lab.cli("reset", WORKER, "--yes")
+    lab.pulumi("refresh", "--yes", "--skip-preview", "--non-interactive")
+    pipeline(lab, "plan")
+    pipeline(lab, "apply")
+    assert lab.machines_with("configuration", since) == [WORKER, WORKER]

@@ -89,7 +89,8 @@ def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[WatchedStack]:
 
 
 def test_successful_updates_expose_no_secret(watched: WatchedStack) -> None:
-    watched.pulumi(*UP, "--diff", *VERBOSE)
+    with watched.rehearsal.confirming():
+        watched.pulumi(*UP, "--diff", *VERBOSE)
     watched.change(1)
     output = watched.pulumi("preview", "--diff", "--non-interactive")
     assert re.search(r"ConfigurationApply: \(update\)[^~]*machineConfigurationInput: \[secret\]", output)

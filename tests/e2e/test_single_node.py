@@ -38,7 +38,7 @@ def single(tmp_path_factory: pytest.TempPathFactory, bundle: Bundle) -> Iterator
     rehearsal.topology["nodes"] = rehearsal.topology["nodes"][:1]
     rehearsal.topology["secrets"] = {"importFrom": "secrets.yaml"}
     rehearsal.save()
-    with rehearsal.deployed():
+    with rehearsal.confirming(), rehearsal.deployed():
         yield rehearsal
 
 

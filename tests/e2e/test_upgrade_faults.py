@@ -72,14 +72,15 @@ def test_refresh_detects_manual_upgrade_and_reset_and_up_reverts_them(cluster: R
     reset(cluster, "lab-worker-02")
     after_reset = len(cluster.journal())
     assert cluster.steps() == {}, "a preview must not query the nodes"
-    steps = cluster.steps("--refresh")
+    with cluster.confirming("lab-worker-02"):
+        steps = cluster.steps("--refresh")
     assert steps[f"Release {name}"] == "update"
     replaced = {steps[f"{kind} lab-worker-02"] for kind in ("Release", "ConfigurationApply")}
     assert replaced <= {"replace", "create-replacement"}
     output = cluster.cli("diff", fails=True)
-    hint = re.search(r"worker-02: in maintenance mode, without a machine config; run `pulumi (up [^`]*)`", output)
+    hint = re.search(r"worker-02: in maintenance mode, without a machine config; .* run `([^`]*)`", output)
     assert hint, output
-    cluster.pulumi(*shlex.split(hint[1]), "--yes", "--skip-preview", "--non-interactive")
+    cluster.command("env", *shlex.split(hint[1]), "--yes", "--skip-preview", "--non-interactive")
     entries = (
         entry for entry in cluster.journal()[since:] if (entry["event"], entry["machine"]) == ("installed", name)
     )

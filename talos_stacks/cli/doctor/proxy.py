@@ -6,15 +6,12 @@ from contextlib import suppress
 from ipaddress import IPv4Address, ip_network
 
 from talos_stacks.cli.doctor.results import CheckTarget, Diagnosis
-from talos_stacks.topology.runner_proxy import proxy_conflict
 
 _PULUMI_ADDRESS = IPv4Address("127.0.0.1")
 
 
-def check_proxy(subject: CheckTarget) -> Iterator[Diagnosis]:
-    """Report variables that divert connections to the nodes, or from the program to Pulumi."""
-    if subject.topology and (conflict := proxy_conflict(subject.topology, os.environ)):
-        yield Diagnosis("proxy", "bad", *conflict)
+def check_proxy(_subject: CheckTarget) -> Iterator[Diagnosis]:
+    """Report variables that divert the connection from the program to Pulumi."""
     if variable := _pulumi_proxy(os.environ):
         problem = f"{variable} sends the program to Pulumi through a proxy: `make up` works, plain `pulumi` does not"
         exceptions = "no_grpc_proxy" if "no_grpc_proxy" in os.environ else "no_proxy"

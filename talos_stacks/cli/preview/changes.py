@@ -15,6 +15,7 @@ from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.cli.state import State
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
+from talos_stacks.clients.talos.reconfigure import reconfigure_hint
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.impact import Impact, effects
 from talos_stacks.topology import Node, port_forwards
@@ -147,7 +148,10 @@ def build_preview(stack: StackFile, digest: PulumiPreview, state: State, *, quer
         if not answer.error
     }
     unreachable = (
-        f"{answer.node.name}: {answer.error}" for answer in answers if answer.error and not answer.in_maintenance
+        f"{answer.node.name}: {answer.error}"
+        + (f"; {reconfigure_hint(answer.node.name, stack=stack.name)}" if answer.in_maintenance else "")
+        for answer in answers
+        if answer.error and not (answer.in_maintenance and answer.node.name in summary.rejoining)
     )
     return replace(summary, edited=_merge_config_changes(edited), unreachable=tuple(unreachable))
 

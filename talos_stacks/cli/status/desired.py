@@ -13,6 +13,7 @@ from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.clients.talos.kubernetes_images import images
 from talos_stacks.clients.talos.node_status import NodeReport
+from talos_stacks.clients.talos.reconfigure import RECONFIGURE
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import Plan
@@ -98,7 +99,7 @@ class DesiredState:
         if node.name not in self.state.configurations:
             yield "apply its first machine config"
         elif report.maintenance:
-            yield "apply its machine config again, with --refresh"
+            yield f"apply its machine config again, with --refresh and {RECONFIGURE}={node.name}"
         elif not self._is_same(node, final, self.state.configurations[node.name]):
             yield "update its machine config"
 

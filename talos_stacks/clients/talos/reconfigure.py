@@ -7,6 +7,7 @@ import os
 
 RECONFIGURE = "TALOS_STACKS_RECONFIGURE"
 """The environment variable that names, separated by commas, the nodes that may get a config without verification."""
+UNVERIFIED = "claims to be in maintenance mode, but may be an impostor at the address of a configured node"
 
 
 def is_confirmed(name: str) -> bool:
@@ -14,6 +15,7 @@ def is_confirmed(name: str) -> bool:
     return name in os.environ.get(RECONFIGURE, "").replace(",", " ").split()
 
 
-def reconfigure_hint(*names: str) -> str:
+def reconfigure_hint(*names: str, stack: str = "") -> str:
     """Return how to configure nodes again that are back in maintenance mode."""
-    return f"if the console shows maintenance mode too, run `{RECONFIGURE}={','.join(names)} pulumi up --refresh`"
+    command = f"{RECONFIGURE}={','.join(names)} pulumi up --refresh" + (f" --stack {stack}" if stack else "")
+    return f"if the console shows maintenance mode too, run `{command}`"

@@ -9,8 +9,9 @@ from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, 
 from talos_stacks.clients.talos.conditions import in_maintenance
 from talos_stacks.clients.talos.kubernetes_images import images
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.clients.talos.polling import Report, WaitOptions, label
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.clients.talos.reconfigure import UNVERIFIED, is_confirmed, reconfigure_hint
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests.apply import Applier
 from talos_stacks.lifecycle.manifests.desired import read_desired_manifests
@@ -28,17 +29,17 @@ _MAX_CONCURRENT = 50
 async def release(
     machine: Machine, credentials: Credentials, *, wait_options: WaitOptions = _QUICK_PROBE
 ) -> dict[str, str]:
-    """Return a node's version and schematic, or its maintenance stage; nothing if it is unreachable."""
+    """Return a node's version and schematic; nothing if it is unreachable."""
     async with wait_options.client_pool(credentials) as client_pool:
         try:
             client = await client_pool.client(machine)
             return {"version": (await client.version()).tag, "schematic": await client.schematic()}
         except TalosError:
-            return {"stage": MAINTENANCE} if await in_maintenance(client_pool, machine) else {}
+            return {}
 
 
 async def membership(
-    spec: Membership, credentials: Credentials, *, wait_options: WaitOptions = _QUICK_PROBE
+    spec: Membership, credentials: Credentials, report: Report, *, wait_options: WaitOptions = _QUICK_PROBE
 ) -> dict[str, str] | None:
     """Return the outputs that show how a membership has ended: none if it is intact, and None if that is unknown."""
     async with wait_options.client_pool(credentials) as client_pool:
@@ -46,7 +47,12 @@ async def membership(
             status = await (await client_pool.client(spec.machine)).machine_status()
         except TalosError:
             if await in_maintenance(client_pool, spec.machine):
-                return {"stage": MAINTENANCE}
+                if is_confirmed(spec.machine.name) or await _was_removed(spec, client_pool, wait_options):
+                    return {"stage": MAINTENANCE}
+                report(
+                    f"{label(spec.machine)}: {UNVERIFIED}, so it is left alone; {reconfigure_hint(spec.machine.name)}"
+                )
+                return None
             return (
                 {"stage": KUBEADM}
                 if client_pool.has_kubeadm_credentials and await _is_foreign(spec, client_pool, wait_options)
@@ -56,6 +62,17 @@ async def membership(
             return {}
         is_member = await EtcdMembership(spec, client_pool, wait_options).is_member()
         return None if is_member is None else {} if is_member else {"etcd": REMOVED}
+
+
+async def _was_removed(spec: Membership, client_pool: ClientPool, wait_options: WaitOptions) -> bool:
+    """Return whether the control planes confirm what `talos-stacks reset` leaves: no Node and no etcd member."""
+    try:
+        node = await MachineNode(spec, client_pool, wait_options).read()
+    except (NotReady, KubernetesError):
+        return False
+    if node is not None:
+        return node.is_foreign
+    return not spec.is_control_plane or await EtcdMembership(spec, client_pool, wait_options).is_member() is False
 
 
 async def _is_foreign(spec: Membership, client_pool: ClientPool, wait_options: WaitOptions) -> bool:

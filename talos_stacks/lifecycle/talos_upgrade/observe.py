@@ -8,6 +8,7 @@ from talos_stacks.clients.talos import Client, Code, NotReady, TalosError
 from talos_stacks.clients.talos.conditions import READY, Unmet, in_maintenance
 from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.clients.talos.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import Marker
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, marker_and_cordon
@@ -55,7 +56,7 @@ class Observer:
                 if not self._adopt:
                     raise OperationError(
                         f"{label(self._machine)}: the node is in maintenance mode, because it was reset or reinstalled;"
-                        " run `up --refresh` to configure it again"
+                        f" {reconfigure_hint(self._machine.name)}"
                     ) from None
                 return None
 

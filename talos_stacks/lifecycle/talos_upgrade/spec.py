@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.compatibility import upgrade_path_error
-from talos_stacks.lifecycle.node.spec import MAINTENANCE, TASK_INPUTS, Outage, parse_task
+from talos_stacks.lifecycle.node.spec import TASK_INPUTS, Outage, parse_task
 from talos_stacks.lifecycle.provider.inputs import PropertyTypes, check_inputs
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 from talos_stacks.versions import read_version
@@ -72,11 +72,6 @@ def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
     """Return the properties that differ from the state. Upgrade settings are ignored."""
     names = (name for name in (*_COMPARED, UNFINISHED) if (name, inputs.get(name)) != ("schematic", ""))
     return [name for name in names if inputs.get(name) not in (state.get(name), UNKNOWN)]
-
-
-def is_new(state: Mapping[str, Any]) -> bool:
-    """Return whether a refresh found the machine reset or reinstalled, so that it must be configured again."""
-    return state.get("stage") == MAINTENANCE
 
 
 def path_error(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> str:

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
+from talos_stacks.clients.talos.reconfigure import RECONFIGURE
 from talos_stacks.simulator import control, lifecycle
 from talos_stacks.simulator.exec import wrap_command
 from talos_stacks.simulator.run import Run
@@ -100,6 +101,13 @@ class Rehearsal:
             yield self
         finally:
             self.down()
+
+    @contextmanager
+    def confirming(self, *names: str) -> Iterator[None]:
+        """Confirm during the block that these nodes, or else all, are in maintenance mode."""
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv(RECONFIGURE, ",".join(names or [node["name"] for node in self.topology["nodes"]]))
+            yield
 
     def down(self) -> None:
         """Stop the lab. The next one starts with an empty journal."""

@@ -104,9 +104,9 @@ async def test_node_is_removed_in_safe_order_into_maintenance_mode(cluster: Lab,
     assert removal.order() == order and not any(serves)
     assert removal.machine.session and removal.machine.session.stage == "maintenance"
     assert not await removal.has_node()
-    assert await refresh.membership(removal.membership, removal.lab.credentials()) == {"stage": "maintenance"}
+    assert await refresh.membership(removal.membership, removal.lab.credentials(), print) == {"stage": "maintenance"}
     await removal.rejoin()
-    assert await refresh.membership(removal.membership, removal.lab.credentials()) == {}
+    assert await refresh.membership(removal.membership, removal.lab.credentials(), print) == {}
 
 
 @pytest.mark.parametrize("event", ["etcd-left", "reset", "boot"])
@@ -241,7 +241,9 @@ async def test_unreachable_machine_with_ready_node_is_not_dead(cluster: Lab) -> 
         with pytest.raises(OperationError, match="Kubernetes reports its Node as ready"):
             await removal.run()
         assert (
-            await refresh.membership(removal.membership, removal.lab.credentials(), wait_options=WaitOptions(timeout=6))
+            await refresh.membership(
+                removal.membership, removal.lab.credentials(), print, wait_options=WaitOptions(timeout=6)
+            )
             is None
         )
     finally:

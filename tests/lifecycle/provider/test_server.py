@@ -78,10 +78,6 @@ def test_diff_reports_version_but_ignores_settings(plugin: Any) -> None:
     assert diff(plugin, {"timeout": 600, "drainTimeout": 0}).changes == proto.DiffResponse.DIFF_NONE
 
 
-def test_reset_machine_replaces_the_resource(plugin: Any) -> None:
-    assert list(diff(plugin, {"stage": "maintenance"}).replaces) == ["stage"]
-
-
 def test_rejection_is_a_plain_message_without_traceback(plugin: Any) -> None:
     with pytest.raises(grpc.RpcError) as raised:
         diff(plugin, {"version": "v1.11.6"})

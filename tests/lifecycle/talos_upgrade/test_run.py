@@ -321,7 +321,7 @@ async def test_node_in_maintenance_mode_is_adopted_not_upgraded(cluster: Lab) ->
     assert await upgrade_node(upgrade.release, upgrade.lab.credentials(), upgrade.messages.append, adopt=True) == {}
     with pytest.raises(OperationError, match="is in maintenance mode, because it was reset or reinstalled"):
         await upgrade.run()
-    assert await refresh.release(upgrade.release.machine, upgrade.lab.credentials()) == {"stage": "maintenance"}
+    assert await refresh.release(upgrade.release.machine, upgrade.lab.credentials()) == {}
 
 
 async def test_preinstalled_node_joins_first_and_is_upgraded_later(

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
-from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation, changed, failures, is_new
+from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation, changed, failures
 from tests.lifecycle.talos_upgrade.samples import TARGET, inputs
 
 
@@ -46,10 +46,6 @@ def test_invalid_inputs_are_reported_by_property(changes: dict[str, Any], proper
 )
 def test_only_address_version_and_schematic_are_compared(state: dict[str, Any], names: list[str]) -> None:
     assert changed(inputs(**state), inputs()) == names
-
-
-def test_machine_in_maintenance_mode_counts_as_new() -> None:
-    assert is_new(inputs(stage="maintenance")) and not is_new(inputs())
 
 
 def test_unknown_values_cause_no_diff() -> None:

@@ -6,7 +6,6 @@ from grpclib import GRPCError, Status
 from talos_stacks.clients.talos import ApplyMode, Client, TalosError
 from talos_stacks.clients.talos.polling import WaitOptions, wait_for_api
 from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.lifecycle.provider import refresh
 from tests.simulator.machine.lab import Lab, insecure, until
 
 VERSION = "v1.12.11"
@@ -53,7 +52,6 @@ async def test_unparsable_configuration_is_not_an_invalid_argument(lab: Lab) -> 
 async def test_program_recognizes_maintenance_mode_and_reads_the_version(lab: Lab, version: str) -> None:
     address = (await lab.in_maintenance("a", 11, talos_version=version)).hardware.address
     machine = Machine("a", address)
-    assert await refresh.release(machine, lab.credentials()) == {"stage": "maintenance"}
     assert await wait_for_api(machine, lab.credentials(), wait_options=WaitOptions()) is True
     async with Client(address, None) as client:
         assert (await client.version()).tag == version

@@ -36,10 +36,10 @@ class MembershipResource(Resource):
         return {}
 
     async def read(self, state: Values, call: Call) -> Values:
-        """Detect whether the node is in maintenance mode, was reverted to kubeadm, or was removed from etcd."""
+        """Detect whether the node was reset, was reverted to kubeadm, or was removed from etcd."""
         from talos_stacks.lifecycle.provider import refresh
 
-        result = await refresh.membership(Membership.of(state), call.credentials)
+        result = await refresh.membership(Membership.of(state), call.credentials, call.report)
         return {} if result is None else {"stage": None, "etcd": None, **result}
 
     async def delete(self, state: Values, call: Call) -> None:

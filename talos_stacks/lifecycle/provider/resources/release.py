@@ -3,7 +3,7 @@
 import asyncio
 from typing import TYPE_CHECKING
 
-from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
+from pulumi.provider.experimental.provider import DiffResponse
 
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import marker_in
@@ -27,8 +27,6 @@ class ReleaseResource(Resource):
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Compare the inputs with the state, and reject an unsupported upgrade path."""
-        if spec.is_new(state):
-            return difference(["stage"], PropertyDiffKind.DELETE_REPLACE)
         diffs = spec.changed(state, inputs)
         if diffs and (problem := spec.path_error(state, inputs)):
             raise OperationError(f"{inputs['node']}: cannot install {inputs['version']}: {problem}")
@@ -43,7 +41,7 @@ class ReleaseResource(Resource):
         return await self._upgrade(inputs, call, adopt=False)
 
     async def read(self, state: Values, call: Call) -> Values:
-        """Read the node's version and schematic, and detect maintenance mode or an interrupted upgrade.
+        """Read the node's version and schematic, and detect an interrupted upgrade.
 
         A cordon is shown as an output but causes no diff, because it is the operator's decision.
         """
@@ -51,7 +49,7 @@ class ReleaseResource(Resource):
         from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 
         live = await refresh.release(Machine(state["node"], state["address"]), call.credentials)
-        if "version" not in live:
+        if not live:
             return live
         if self._nodes is None:
             self._nodes = asyncio.create_task(
@@ -60,12 +58,12 @@ class ReleaseResource(Resource):
         nodes = await asyncio.shield(self._nodes)
         if nodes is None:  # without the Nodes, assume that a changed or interrupted upgrade is unfinished
             is_unfinished = bool(spec.changed(state, {"address": state["address"], **live}))
-            return {"stage": None, spec.UNFINISHED: is_unfinished or None, **live}
+            return {spec.UNFINISHED: is_unfinished or None, **live}
         node = nodes.get(state["address"])
         # A cordon without the marker may come from a config change, whose fix must not wait for this resource.
         is_unfinished = bool(node and marker_in(node.annotations))
         cordoned = bool(node and node.unschedulable)
-        return {"stage": None, spec.UNFINISHED: is_unfinished or None, "cordoned": cordoned or None, **live}
+        return {spec.UNFINISHED: is_unfinished or None, "cordoned": cordoned or None, **live}
 
     async def _upgrade(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
         from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node

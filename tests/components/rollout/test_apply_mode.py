@@ -3,15 +3,8 @@
 import pulumi
 import pytest
 
-from components.rollout.first_configuration import choose_apply_mode, leave_maintenance_mode
+from components.rollout.apply_mode import choose_apply_mode
 from components.state.deployed import AppliedConfig, DeployedState
-from talos_stacks.clients.talos import TalosError
-from talos_stacks.clients.talos.polling import WaitOptions
-from talos_stacks.lifecycle.node.spec import Machine
-from tests.simulator.machine.conftest import lab
-from tests.simulator.machine.lab import until
-
-__all__ = ["lab"]
 
 
 def deployed(mode, **fields):
@@ -42,29 +35,3 @@ def test_apply_mode_is_read_from_the_state():
     state = DeployedState()
     state.read(pulumi.StateMigrationArgs("urn::parent", [{**apply, "inputs": {"applyMode": "staged"}}]))
     assert state.nodes["a"].mode == "staged"
-
-
-async def configure(lab, machine, mode, configuration):
-    inputs = {"applyMode": mode, "machineConfigurationInput": configuration}
-    await leave_maintenance_mode(Machine("a", machine.hardware.address), inputs, lab.credentials(), WaitOptions())
-
-
-@pytest.mark.parametrize(("version", "mode"), [("v1.12.11", "no_reboot"), ("v1.13.9", "staged")])
-async def test_unexpectedly_new_machine_leaves_maintenance_mode(lab, version, mode):
-    machine = await lab.in_maintenance("a", 11, talos_version=version)
-    await configure(lab, machine, mode, lab.configuration("a"))
-    await until(lambda: lab.events("install"), "the installation")
-    assert len(lab.events("configuration")) == 1
-
-
-async def test_auto_is_left_to_the_provider(lab):
-    await configure(lab, await lab.in_maintenance("a", 11), "auto", lab.configuration("a"))
-    assert lab.events("call") == []
-
-
-@pytest.mark.parametrize("version", ["v1.12.11", "v1.13.9"])
-async def test_invalid_configuration_is_not_retried(lab, version):
-    machine = await lab.in_maintenance("a", 11, talos_version=version)
-    with pytest.raises(TalosError, match="nope"):
-        await configure(lab, machine, "staged", "machine:\n  nope: 1\n")
-    assert len(lab.events("configuration-refused")) == 1

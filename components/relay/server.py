@@ -1,0 +1,163 @@
+"""A local mutual TLS server that takes the Talos provider's calls.
+
+The provider first connects without verification or a client certificate, and stays on that connection if it gets an
+answer (``talosClientOp`` in its pkg/talos/util.go). The relay rejects that attempt, as a configured node does.
+"""
+
+import contextlib
+import io
+import ssl
+import tarfile
+from collections.abc import AsyncIterator
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import pulumi
+from cryptography.hazmat.primitives.asymmetric import ed25519
+from google.protobuf.empty_pb2 import Empty
+from grpclib.const import Cardinality, Handler
+from grpclib.exceptions import GRPCError
+from grpclib.server import Server, Stream
+
+from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, CredentialsError, NotReady, TalosError, tls
+from talos_stacks.clients.talos.connection import NoDetails
+from talos_stacks.clients.talos.gen.common_pb2 import Data
+from talos_stacks.clients.talos.gen.machine_pb2 import (
+    ApplyConfiguration,
+    ApplyConfigurationRequest,
+    ApplyConfigurationResponse,
+    Bootstrap,
+    BootstrapRequest,
+    BootstrapResponse,
+)
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.machinery import KeyPair
+from talos_stacks.machinery.pki import SERVER_AUTH, issue_certificate, subject_name
+from talos_stacks.topology import Node, Topology
+
+from ..recovery import Recovery
+from ..rollout.once import Once
+from .apply import apply_config
+from .bootstrap import bootstrap_once
+from .trust import NodeTrust
+
+_LOOPBACK = "127.0.0.1"
+_FINAL = Code.INVALID_ARGUMENT
+"""The provider retries every other status code until it times out."""
+_KUBECONFIG_TIMEOUT = 60.0
+"""Seconds for a Kubeconfig call. With an RSA CA, Talos generates an RSA 4096 key for each."""
+
+
+class Relay:
+    """Serves ApplyConfiguration, Bootstrap and Kubeconfig to a client with the role os:admin."""
+
+    def __init__(
+        self,
+        topology: Topology,
+        credentials: pulumi.Output[Credentials],
+        authority: pulumi.Output[KeyPair],
+        trust: NodeTrust,
+        recovery: Recovery | None,
+    ) -> None:
+        """``authority`` is the CA that signs the relay's server certificate, whose key exists only in memory."""
+        self._topology = topology
+        self._credentials = credentials
+        self._authority = authority
+        self._trust = trust
+        self._recovery = recovery
+        self._nodes: dict[str, Node] = {}
+        self.address = Once(self._serve)
+        """Starts the relay on first use, and returns its address."""
+
+    def add_node(self, address: str, node: Node) -> None:
+        """Accept calls for a node. ``address`` is the ``node`` input of its resources, as the platform spells it."""
+        self._nodes[address] = node
+
+    async def _serve(self) -> str:
+        authority = await self._authority.future()
+        assert authority is not None  # noqa: S101 - the machine secrets are always known in an update
+        self._server = Server([self], status_details_codec=NoDetails())
+        await self._server.start(_LOOPBACK, 0, ssl=_server_context(authority))
+        port = self._server._server.sockets[0].getsockname()[1]  # type: ignore[union-attr]
+        return f"{_LOOPBACK}:{port}"
+
+    def __mapping__(self) -> dict[str, Handler]:
+        """Return the gRPC handlers, as grpclib requires."""
+        unary = Cardinality.UNARY_UNARY
+        handlers = {
+            "ApplyConfiguration": Handler(self._apply, unary, ApplyConfigurationRequest, ApplyConfigurationResponse),
+            "Bootstrap": Handler(self._bootstrap, unary, BootstrapRequest, BootstrapResponse),
+            "Kubeconfig": Handler(self._kubeconfig, Cardinality.UNARY_STREAM, Empty, Data),
+        }
+        return {f"/machine.MachineService/{name}": handler for name, handler in handlers.items()}
+
+    async def _apply(self, stream: Stream[ApplyConfigurationRequest, ApplyConfigurationResponse]) -> None:
+        async with self._call(stream) as (request, credentials):
+            config, mode = request.data.decode(), ApplyMode(request.mode)
+            await apply_config(self._target(stream), config, mode, credentials, self._trust)
+        await stream.send_message(ApplyConfigurationResponse(messages=[ApplyConfiguration()]))
+
+    async def _bootstrap(self, stream: Stream[BootstrapRequest, BootstrapResponse]) -> None:
+        async with self._call(stream, is_retryable=False) as (_, credentials):
+            await bootstrap_once(self._topology, credentials, self._recovery)
+        await stream.send_message(BootstrapResponse(messages=[Bootstrap()]))
+
+    async def _kubeconfig(self, stream: Stream[Empty, Data]) -> None:
+        async with self._call(stream) as (_, credentials):
+            node = self._target(stream)
+            async with Client(str(node.address), credentials, name=node.name, timeout=_KUBECONFIG_TIMEOUT) as client:
+                kubeconfig = await client.kubeconfig()
+        await stream.send_message(Data(bytes=_archive(kubeconfig.encode())))
+
+    @contextlib.asynccontextmanager
+    async def _call(
+        self, stream: Stream[Any, Any], *, is_retryable: bool = True
+    ) -> AsyncIterator[tuple[Any, Credentials]]:
+        """Authorize a call, yield its request and the credentials, and convert errors, which have no secrets."""
+        # The CA also signs the certificates of lesser roles, and the relay acts as os:admin.
+        subject = ((stream.peer and stream.peer.cert()) or {}).get("subject", ())
+        if not any(("organizationName", "os:admin") in names for names in subject):
+            raise GRPCError(Code.PERMISSION_DENIED, "not authorized")
+        credentials = await self._credentials.future()
+        assert credentials is not None  # noqa: S101 - the machine secrets are always known in an update
+        try:
+            yield await stream.recv_message(), credentials
+        except TalosError as error:
+            raise GRPCError(error.code if is_retryable else _FINAL, str(error)) from None
+        except (NotReady, CredentialsError, SnapshotError) as error:
+            raise GRPCError(_FINAL, str(error)) from None
+
+    def _target(self, stream: Stream[Any, Any]) -> Node:
+        """Return the node that a call is for. Talos's client has two headers for it."""
+        address = str(stream.metadata and (stream.metadata.get("node") or stream.metadata.get("nodes")))
+        if address not in self._nodes:
+            raise GRPCError(_FINAL, f"{address} is not a node that this update changes")
+        return self._nodes[address]
+
+
+def _archive(kubeconfig: bytes) -> bytes:
+    """Pack a kubeconfig as Talos sends it."""
+    buffer, member = io.BytesIO(), tarfile.TarInfo("kubeconfig")
+    member.size = len(kubeconfig)
+    with tarfile.open(fileobj=buffer, mode="w:gz") as tar:
+        tar.addfile(member, io.BytesIO(kubeconfig))
+    return buffer.getvalue()
+
+
+def _server_context(authority: KeyPair) -> ssl.SSLContext:
+    key, valid_from = ed25519.Ed25519PrivateKey.generate(), datetime.now(UTC) - timedelta(minutes=5)
+    certificate = issue_certificate(
+        authority,
+        key,
+        subject_name("talos-stacks"),
+        [SERVER_AUTH],
+        now=valid_from,
+        lifetime=timedelta(days=30),  # must outlast the slowest rollout
+        hosts=[_LOOPBACK],
+    )
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.verify_mode = ssl.CERT_REQUIRED
+    context.set_alpn_protocols(["h2"])
+    tls.trust(context, authority.crt.encode())
+    tls.load_identity(context, certificate.crt.encode(), certificate.key.encode())
+    return context

@@ -1,0 +1,52 @@
+"""Decide which nodes may get their config without verification, as a machine in maintenance mode must.
+
+Anyone on the network path can pose as such a machine, so nothing that the machine itself says counts here.
+"""
+
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.reconfigure import is_confirmed
+from talos_stacks.lifecycle.node.blank_machines import blank_machines
+from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.topology import Node, Topology
+
+from ..state.deployed import DeployedState
+
+
+class NodeTrust:
+    """Tells the nodes that were never configured, or that the user replaces, from all others."""
+
+    def __init__(self, topology: Topology, state: DeployedState) -> None:
+        self._topology = topology
+        self._state = state
+        self.replaced = set(state.replaced_nodes)
+        """The nodes whose Membership is replaced: the old machine has left the cluster. It grows during an update."""
+        # By address, because a renamed node keeps its machine.
+        self._configured = {
+            applied.address for applied in state.nodes.values() if not applied.resource.get("pendingReplacement")
+        }
+        is_first_update = state.kubeconfig is None
+        self._is_recovering = is_first_update and topology.bootstrap_given is not None
+        has_imported_secrets = is_first_update and bool(topology.secrets.import_from)
+        self._is_importing = has_imported_secrets and not (topology.move or self._is_recovering)
+
+    async def allows_unverified(self, node: Node, credentials: Credentials) -> bool | None:
+        """Return whether the node may get its config without verification, or None if that is not known yet."""
+        if node.name in self.replaced or is_confirmed(node.name):
+            return True
+        if str(node.address) in self._configured:
+            return False
+        if self._is_importing and node.name not in blank_machines(self._topology, ()):
+            return False  # The state does not know yet which machines run the imported cluster.
+        # An interrupted update may have configured the node without recording it. A snapshot has old Nodes.
+        if node.name in self._state.memberships and self._state.is_bootstrapped and not self._is_recovering:
+            return await self._is_unregistered(node, credentials)
+        return True
+
+    async def _is_unregistered(self, node: Node, credentials: Credentials) -> bool | None:
+        from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address  # not needed in a preview
+
+        nodes = await nodes_by_address([Machine.of(peer) for peer in self._topology.controlplanes], credentials)
+        if nodes is None:
+            return None
+        registered = nodes.get(str(node.address))
+        return registered is None or registered.is_foreign

@@ -1,0 +1,49 @@
+"""Reach the nodes through the gateway's port forwards, if the stack has them. See ADR 47."""
+
+import os
+from ipaddress import ip_address
+
+import pulumi
+
+from talos_stacks.clients.talos import address_map
+from talos_stacks.clients.talos.kubernetes import with_server
+from talos_stacks.findings import Finding
+from talos_stacks.pulumi_state import of_type
+from talos_stacks.topology import Topology, port_forwards
+from talos_stacks.topology.state_check import ONLY_STATE
+
+_APPLY = "talos:machine/configurationApply:ConfigurationApply"
+
+
+def _contacts_nodes() -> bool:
+    """Return whether this is an update that goes beyond the state migrations."""
+    return not (pulumi.runtime.is_dry_run() or os.environ.get(ONLY_STATE))
+
+
+def check_port_forwards(topology: Topology) -> list[str]:
+    """Return an error if the gateway ports must be opened for this update, but it was started with plain Pulumi."""
+    if topology.platform.door != "during-up" or os.environ.get(port_forwards.MANAGED_VARIABLE) or not _contacts_nodes():
+        return []
+    message = "leaves the nodes unreachable: plain `pulumi` does not open and close the gateway ports"
+    hint = f"run `make up STACK={pulumi.get_stack()}`, or use `.venv/bin/talos-stacks-pulumi` instead of `pulumi`"
+    return [str(Finding.at(("platform", "talosApi", "open"), topology.platform.door, message, hint))]
+
+
+class AddressMapping:
+    """Sets up the address mapping of this process."""
+
+    def __init__(self, topology: Topology) -> None:
+        self._topology = topology
+        address_map.use(port_forwards.forwarded_addresses(topology))
+
+    def read(self, args: pulumi.StateMigrationArgs) -> None:
+        """Also map the nodes that are only in the state, for their removal. This state migration changes nothing."""
+        addresses = {ip_address(resource["inputs"]["node"]) for resource in of_type(args.old_state, _APPLY)}
+        address_map.use(port_forwards.forwarded_addresses(self._topology, addresses))
+
+    def kubeconfig(self, kubeconfig: pulumi.Output[str]) -> pulumi.Output[str]:
+        """Return the kubeconfig with a server URL that is reachable from this host."""
+        endpoint = self._topology.endpoint
+        if not address_map.lookup(endpoint.host, endpoint.port):
+            return kubeconfig
+        return kubeconfig.apply(lambda text: with_server(text, address_map.url(endpoint.host, endpoint.port)))
