@@ -133,5 +133,6 @@ def upgrade_inputs(
         "schematic": schematic,
         "image": NodeFacts(topology, node).installer,
         "staged": topology.rollout.staged,
+        **({"powerCycle": True} if topology.rollout.reboot_mode == "powercycle" else {}),
         "acceptQuorumLoss": topology.rollout.accept_quorum_loss,
     }

@@ -8,7 +8,7 @@ import pulumi
 from talos_stacks.clients.talos import vip
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import Machine, Outage
-from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -64,8 +64,7 @@ class ConfigApplySteps:
         topology, mode = self._topology, self._topology.rollout.apply_mode
         is_new = await self._probe.wait_for_response(node)
         config, credentials = await config_in(inputs), await self._credentials()
-        fields = task_fields(topology, node, self._control_planes)
-        task = Outage(**fields, accept_quorum_loss=topology.rollout.accept_quorum_loss)
+        task = Outage(**outage_fields(topology, node, self._control_planes))
         change = ConfigChange(task, config, credentials, self._wait_options)
         if not is_new:
             self._changes[node.name] = change

@@ -16,12 +16,12 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.polling import WaitOptions, label, report_heartbeats
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machineconfig import NodeFacts
+from talos_stacks.machineconfig.kernel_arguments import grub_arguments
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..state.deployed import DeployedState
 from .config_apply import ConfigApplySteps
 from .dead_member import remove_dead_member
-from .extension_config import configure_extensions
 from .firewall_access import FirewallAccess
 from .health import HealthProbe
 from .machine_change import MachineChangeSteps, PowerBehavior, describe_stopped_machine
@@ -30,6 +30,7 @@ from .once import Once
 from .registry import NodeRegistry
 from .scheduler import RolloutScheduler
 from .unhealthy_first import HealthSurvey
+from .upgrade_config import prepare_upgrade
 from .upgrade_preflight import UpgradePreflight
 
 
@@ -192,7 +193,7 @@ class Rollout:
             self._has_started_upgrades = True
             self._survey.refresh("worker")  # Workers may have been queued since long before the preflight ended.
         # The provider runs the quorum check itself, right before the reboot.
-        await self._scheduler.acquire(node, self._configure_extensions, interrupted=interrupted)
+        await self._scheduler.acquire(node, self._prepare_upgrade, interrupted=interrupted)
 
     async def _before_join(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
@@ -271,12 +272,11 @@ class Rollout:
             await self._migration.wait_for_vip_release(node)
         await self._apply.prepare(node, args.new_inputs)
 
-    async def _configure_extensions(self, node: Node) -> None:
-        """The config is applied after the upgrade, but the boot only finishes once each extension has its config."""
+    async def _prepare_upgrade(self, node: Node) -> None:
         desired, applied = self.registry.configs.get(node.name), self._state.nodes.get(node.name)
         if desired and applied:
-            config = await desired.future() or ""
-            await configure_extensions(node, config, applied.text, await self._credentials(), self._wait_options)
+            config, arguments = await desired.future() or "", grub_arguments(self._topology, node)
+            await prepare_upgrade(node, config, applied.text, arguments, await self._credentials(), self._wait_options)
 
     async def _wait_for_removals(self) -> None:
         """Wait until replaced control planes have left etcd, because two going down at once could cost quorum.

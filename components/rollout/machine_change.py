@@ -8,7 +8,7 @@ import pulumi
 
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import Machine, Outage
-from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from .health import QUICK_PROBE, GetCredentials
@@ -101,8 +101,7 @@ class MachineChangeSteps:
         await remove_leftover_cordons(addresses, control_planes, await self._credentials(), self._wait_options.report)
 
     def _outage(self, node: Node) -> Outage:
-        fields = task_fields(self._topology, node, self._control_planes)
-        return Outage(**fields, accept_quorum_loss=self._topology.rollout.accept_quorum_loss)
+        return Outage(**outage_fields(self._topology, node, self._control_planes))
 
 
 def describe_stopped_machine(node: Node) -> str:

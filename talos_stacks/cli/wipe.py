@@ -8,7 +8,7 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.reset import find_node
 from talos_stacks.cli.terminal import print_progress, print_result
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.node.wipe import Wipe, wipe
 
 _ABOUT = """Wipe data disks on a running node. The system disk is not touched; use `talos-stacks reset` for that.
@@ -43,8 +43,7 @@ def run(options: argparse.Namespace) -> int:
     disks = join_names(options.disks)
     confirm(options, f"{node.name} ({node.address}) will reboot, and {disks} will be wiped", node.name)
     spec = Wipe(
-        **task_fields(context.topology, node, context.topology.controlplanes),
-        accept_quorum_loss=context.topology.rollout.accept_quorum_loss,
+        **outage_fields(context.topology, node, context.topology.controlplanes),
         disks=tuple(options.disks),
     )
     run_async(lambda: wipe(spec, context.credentials, print_progress))

@@ -16,6 +16,8 @@ from talos_stacks.machinery.values import get
 _NO_AUTO_REBOOT_SINCE = 14
 """The first Talos minor version that never reboots automatically to apply a config."""
 _INSTALLER = ("machine", "install", "image")
+NO_KEXEC = ("machine", "sysctls", "kernel.kexec_load_disabled")
+"""The sysctl that disables kexec. The kernel rejects every attempt to reset it, and Talos keeps trying."""
 _REGISTRIES = ("machine", "registries", "config")
 _SIZE_LIMITS = (("provisioning", "maxSize"), ("provisioning", "grow"))
 _PLACEMENT = (("provisioning", "minSize"), ("provisioning", "diskSelector", "match"))
@@ -141,9 +143,8 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
         field_path = change.path if change.document == MAIN else v1alpha1_field_of(kind, change.path)
         if upgrades and field_path == _INSTALLER and _release(change.old) != _release(change.new):
             return Impact.UPGRADE
-        if _is_registry_credential(change):
-            # containerd reads them at its start. Talos restarts it for them from 1.14 on (controllers/cri/service.go).
-            return Impact.SERVICE if minor >= _NO_AUTO_REBOOT_SINCE else Impact.REBOOT
+        if restart := _restart_for(change, field_path, minor):
+            return restart
         if change.document == MAIN:
             return _lookup(table, change.path)
         if field := next((candidate for candidate in immutable if candidate.contains(change.display_path)), None):
@@ -200,6 +201,14 @@ def _modules(side: Documents) -> list[tuple[object, object]]:
     documents = (values for title, values in side.items() if title.startswith("KernelModuleConfig/"))
     modules = (*(get(side.get(MAIN), "machine", "kernel", "modules") or ()), *documents)
     return [(get(module, "name"), get(module, "parameters") or []) for module in modules]
+
+
+def _restart_for(change: Change, field_path: Path | None, minor: int) -> Impact | None:
+    """Return what must restart for a change that Talos accepts live but does not apply, or None."""
+    if _is_registry_credential(change):
+        # containerd reads them at its start. Talos restarts it for them from 1.14 on (controllers/cri/service.go).
+        return Impact.SERVICE if minor >= _NO_AUTO_REBOOT_SINCE else Impact.REBOOT
+    return Impact.REBOOT if field_path == NO_KEXEC and str(change.old) == "1" else None
 
 
 def _is_registry_credential(change: Change) -> bool:

@@ -103,6 +103,11 @@ def _render(topology: Topology, sources: Sources) -> tuple[Plan, tuple[Finding, 
     schematics = {node.name: Schematic.of(topology.image_of(node)) for node in topology.nodes}
     patches, findings, warnings = render_nodes(topology, sources)
     manifests, manifest_findings = manifest_patches(topology, sources)
+    for node in topology.nodes:
+        if node.name in patches and topology.image_of(node).extra_kernel_args:
+            from talos_stacks.machineconfig.kernel_arguments import with_kernel_arguments  # imports the slow checks
+
+            patches[node.name] = with_kernel_arguments(topology, node, patches[node.name])
     for node in topology.controlplanes:
         if node.name in patches:
             patches[node.name] += manifests

@@ -33,6 +33,7 @@ KINDS: Mapping[str, Mapping[str, Parameter]] = {
     "delay": {"seconds": Parameter(5, _DURATION, lambda n: n >= 0)},  # every call is delayed
     "reboot-late": {"seconds": Parameter(120, _DURATION, lambda n: n >= 0)},  # boots take longer
     "never-back": {},  # the machine does not return from its next reboot
+    "kexec-hangs": {},  # the machine returns only from a reboot through the firmware
     "full-disk": {},  # writes to the system disk fail
     "clock-skew": {"seconds": SKEW},  # the clock is off and not synchronized
     "image-missing": {},  # image pulls fail

@@ -915,6 +915,9 @@ class RolloutArgs:
     )
     """How a changed config is applied: auto reboots only if needed, reboot always does, no_reboot never does, and
     staged waits for you to reboot the node. Control plane nodes always change one at a time."""
+    reboot_mode: Literal["default", "powercycle"] | None = field(default=None, metadata={"key": "rebootMode"})
+    """How nodes reboot: default uses kexec, which skips the firmware. Use powercycle for hardware that hangs after
+    kexec. Setting powercycle reboots nothing; going back to default reboots each node."""
     workers_at_once: int | None = field(default=None, metadata={"key": "workersAtOnce"})
     """The number of workers to update in parallel."""
     timeout: int | None = None

@@ -237,6 +237,9 @@ class Rollout(Model):
     apply_mode: Literal["auto", "no_reboot", "reboot", "staged"] = "auto"
     """How a changed config is applied: auto reboots only if needed, reboot always does, no_reboot never does, and
     staged waits for you to reboot the node. Control plane nodes always change one at a time."""
+    reboot_mode: Literal["default", "powercycle"] = "default"
+    """How nodes reboot: default uses kexec, which skips the firmware. Use powercycle for hardware that hangs after
+    kexec. Setting powercycle reboots nothing; going back to default reboots each node."""
     workers_at_once: Annotated[Integer, Field(ge=1)] = 1
     """The number of workers to update in parallel."""
     timeout: Annotated[Integer, Field(ge=1)] = 600

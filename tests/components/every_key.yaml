@@ -63,6 +63,7 @@ stack:
   bootstrap: {recoverFrom: one.db.age}
   rollout:
     applyMode: auto
+    rebootMode: default
     workersAtOnce: 1
     timeout: 600
     drain: {timeout: 300, onTimeout: stop}
@@ -214,6 +215,7 @@ edits:
   bootstrapNode: cp-02
   bootstrap.recoverFrom: other.db.age
   rollout.applyMode: staged
+  rollout.rebootMode: powercycle
   rollout.drain.onTimeout: continue
   rollout.reset.systemLabelsToWipe: []
   backup.to: s3://backups/other

@@ -66,6 +66,7 @@ EXTRAS = {
     "manifests": {"folders": ["argocd", "scaleway"], "gitops": {"tool": "argocd", **GITOPS}},
     "data": {"scaleway": {"region": "fr-par", "zone": "fr-par-1", "project": "one"}},
     "network__discovery": False,
+    "rollout__rebootMode": "powercycle",
     "allowSchedulingOnControlPlanes": True,
 }
 

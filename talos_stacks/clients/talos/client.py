@@ -326,12 +326,15 @@ class Client:
         parts = [part.progress async for part in self._connection.stream(method, request, timeout)]
         return decode.installed(parts)
 
-    async def upgrade(self, image: str, *, stage: bool = False, force: bool = False, timeout: float = 600.0) -> str:
+    async def upgrade(
+        self, image: str, *, stage: bool = False, force: bool = False, timeout: float = 600.0, power_cycle: bool = False
+    ) -> str:
         """Request an upgrade, which includes the reboot, and return the actor ID of its events.
 
         Success only means that the image was pulled and Talos's etcd check passed. Nothing is installed yet.
         """
-        request = machine_pb2.UpgradeRequest(image=image, stage=stage, force=force)
+        mode = machine_pb2.UpgradeRequest.POWERCYCLE if power_cycle else machine_pb2.UpgradeRequest.DEFAULT
+        request = machine_pb2.UpgradeRequest(image=image, stage=stage, force=force, reboot_mode=mode)
         response = await self._connection.call(self._machine.Upgrade, [request], timeout)
         return self._connection.single(response.messages).actor_id
 

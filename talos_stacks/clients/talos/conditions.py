@@ -61,11 +61,14 @@ def unless_in_maintenance(*conditions: Condition) -> Condition:
     return Condition("the Talos API to respond", check)
 
 
+KEXEC_HINT = "if the machine hangs after kexec, power-cycle it and set `rollout.rebootMode: powercycle`"
+
+
 def rebooted(boot_id: str) -> Condition:
     """Return the condition that the node's boot ID differs from ``boot_id``."""
 
     async def check(client_pool: ClientPool, machine: Machine) -> Unmet | None:
-        hint = "check the node's console: it may still be shutting down, or fail to boot"
+        hint = f"check the node's console: it may still be shutting down, or fail to boot; {KEXEC_HINT}"
         try:
             has_rebooted = await (await client_pool.client(machine)).boot_id() != boot_id
         except TalosError as error:

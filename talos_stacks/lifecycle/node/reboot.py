@@ -4,7 +4,7 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import TypeVar
 
-from talos_stacks.clients.talos import ApplyMode, Client, Credentials, TalosError, etcd
+from talos_stacks.clients.talos import ApplyMode, Client, Credentials, RebootMode, TalosError, etcd
 from talos_stacks.clients.talos.conditions import Unmet, rebooted
 from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.polling import WaitOptions, poll_until, wait
@@ -64,7 +64,8 @@ class NodeReboot:
     async def reboot(self, boot: str) -> None:
         """Request a reboot, unless the boot with the ID ``boot`` is already ending. Call this inside ``drained``."""
         await self.forfeit_leadership()
-        await self.call_until_accepted(Client.reboot, unless=boot)
+        mode = RebootMode.POWERCYCLE if self._task.power_cycle else RebootMode.DEFAULT
+        await self.call_until_accepted(lambda client: client.reboot(mode), unless=boot)
 
     async def shut_down(self, is_running: PowerProbe | None = None) -> None:
         """Shut Talos down, and wait until the platform reports the machine as off. Call this inside ``drained``.

@@ -67,10 +67,12 @@ class Task:
 class Outage(Task):
     """The settings of an operation after which the node comes back.
 
-    ``accept_quorum_loss`` allows etcd to stop while one of two control planes is down.
+    ``accept_quorum_loss`` allows etcd to stop while one of two control planes is down. ``power_cycle`` reboots
+    through the firmware rather than with kexec.
     """
 
     accept_quorum_loss: bool
+    power_cycle: bool = field(default=False, kw_only=True)
 
 
 TASK_INPUTS: PropertyTypes = {

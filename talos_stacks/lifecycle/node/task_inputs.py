@@ -34,6 +34,15 @@ def task_fields(topology: Topology, node: Node, control_planes: Iterable[Node | 
     return parse_task(task_inputs(topology, node, control_plane_inputs(control_planes)))
 
 
+def outage_fields(topology: Topology, node: Node, control_planes: Iterable[Node | KubeadmNode]) -> dict[str, Any]:
+    """Return the fields of an ``Outage``, for an operation that runs outside the provider."""
+    return {
+        **task_fields(topology, node, control_planes),
+        "accept_quorum_loss": topology.rollout.accept_quorum_loss,
+        "power_cycle": topology.rollout.reboot_mode == "powercycle",
+    }
+
+
 def _leaving_flag(node: Node | KubeadmNode) -> dict[str, bool]:
     if isinstance(node, KubeadmNode):
         return {"kubeadm": True}

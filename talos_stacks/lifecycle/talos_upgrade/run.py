@@ -178,7 +178,9 @@ class _Upgrade:
 
         def upgrade(client: Client) -> Awaitable[str]:
             image, timeout = self._release.image, self._release.timeout
-            return client.upgrade(image, stage=staged, force=force, timeout=timeout)
+            return client.upgrade(
+                image, stage=staged, force=force, power_cycle=self._release.power_cycle, timeout=timeout
+            )
 
         try:
             async with self._heartbeat(f"upgrading to {self._release.version}"):

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from types import NoneType
 from typing import Any
 
 from talos_stacks.compatibility import upgrade_path_error
@@ -35,6 +36,7 @@ class TalosInstallation(Outage):
         return cls(
             **parse_task(inputs),
             accept_quorum_loss=bool(inputs["acceptQuorumLoss"]),
+            power_cycle=bool(inputs.get("powerCycle")),
             version=inputs["version"],
             schematic=inputs["schematic"],
             image=inputs["image"],
@@ -53,6 +55,7 @@ _TYPES: PropertyTypes = {
     "schematic": str,
     "image": str,
     "staged": bool,
+    "powerCycle": (bool, NoneType),
     "acceptQuorumLoss": bool,
 }
 

@@ -10,6 +10,7 @@ from typing import Any
 
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.checks.talos_access_sections import ACCESS_SOURCE, AUDIT_RULE, AUDIT_SOURCE
+from talos_stacks.machineconfig.impact import NO_KEXEC
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import Configuration
@@ -115,6 +116,12 @@ def _installer(facts: NodeFacts) -> Iterator[Setting]:
     if facts.topology.installs(facts.node):
         for key in ("versions.talos", "images"):
             yield _setting(key, "all/15-install", _field("machine.install.image", facts.installer), is_implied=True)
+
+
+def _reboot_mode(facts: NodeFacts) -> Iterator[Setting]:
+    """Require the sysctl that disables kexec for `rollout.rebootMode: powercycle`."""
+    if facts.topology.rollout.reboot_mode == "powercycle":
+        yield _setting("rollout.rebootMode", "all/16-reboot", Form(MAIN, NO_KEXEC, "1"))
 
 
 def _on_any_link(facts: NodeFacts, fields: Mapping[str, Any], values: Mapping[str, Any]) -> tuple[Form, ...]:
@@ -402,6 +409,7 @@ def managed_fields(facts: NodeFacts) -> Iterator[Setting]:
 SETTINGS: Mapping[str, Callable[[NodeFacts], Iterator[Setting]]] = {
     "unapplied-hostname": _hostname,
     "unapplied-installer": _installer,
+    "unapplied-reboot-mode": _reboot_mode,
     "unapplied-network": _network,
     "unapplied-other-links": _other_links,
     "unapplied-dns": _dns,

@@ -13,8 +13,8 @@ from talos_stacks.topology import Topology
 from talos_stacks.topology.labels import worker_may_set
 
 _HOSTNAME = ("machine", "network", "hostname")
-_KERNEL_ARGUMENTS = ("machine", "install", "extraKernelArgs")
-_USE_UKI_CMDLINE = ("machine", "install", "grubUseUKICmdline")
+KERNEL_ARGUMENTS = ("machine", "install", "extraKernelArgs")
+USE_UKI_CMDLINE = ("machine", "install", "grubUseUKICmdline")
 _KUBELET_LABELS = ("machine", "kubelet", "extraArgs", "node-labels")
 _ETCD = ("cluster", "etcd")
 
@@ -95,11 +95,11 @@ def check_kernel_arguments(node_patches: NodePatches) -> Iterator[Finding]:
     The arguments are allowed if GRUB builds the command line instead (grubUseUKICmdline: false).
     """
     contract = node_patches.topology.versions.contract
-    if [entry.text for _, entry in node_patches.fields(*_USE_UKI_CMDLINE)][-1:] == ["false"]:
+    if [entry.text for _, entry in node_patches.fields(*USE_UKI_CMDLINE)][-1:] == ["false"]:
         return
-    for part, entry in node_patches.fields(*_KERNEL_ARGUMENTS):
-        if contract >= HOSTNAME_DOCUMENT_CONTRACT and entry.items:
-            message = f"{format_path(_KERNEL_ARGUMENTS)} is not allowed from contract v1.12 on (using {contract})"
+    for part, entry in node_patches.fields(*KERNEL_ARGUMENTS):
+        if contract >= HOSTNAME_DOCUMENT_CONTRACT and entry.items and not part.patch.is_built_in:
+            message = f"{format_path(KERNEL_ARGUMENTS)} is not allowed from contract v1.12 on (using {contract})"
             hint = f"move the arguments to images.{node_patches.node.image}.extraKernelArgs in the stack file"
             yield node_patches.finding(part, entry, message, hint)
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.findings import Path
+from talos_stacks.machineconfig.checks.machine import KERNEL_ARGUMENTS
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN, Documents
 from talos_stacks.machineconfig.provenance.trace import MISSING
@@ -140,6 +141,8 @@ def _common(trees: Sequence[Mapping[str, Any]], parent: Path = ()) -> dict[str, 
         values, key_path = [other.get(key, MISSING) for other in others], (*parent, key)
         field_path = key_path[1:] if key_path[0] == MAIN else None
         has_node_fields = any(path[: len(key_path) - 1] == field_path for path in _NODE_FIELDS)
+        if field_path == KERNEL_ARGUMENTS and value == DELETE:
+            continue  # a node that is added later needs the arguments of its image
         if not has_node_fields and all(other == value for other in values):
             common[key] = value
         elif field_path is None or field_path in (*_REPLACED_MAPS, *_NODE_FIELDS):

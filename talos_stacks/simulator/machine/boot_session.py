@@ -11,7 +11,7 @@ from grpclib.const import Handler
 
 from talos_stacks.clients.talos.gen.machine_pb2 import MachineStatusEvent
 from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec
-from talos_stacks.simulator.machine import durations, sequences
+from talos_stacks.simulator.machine import durations, kernel, sequences
 from talos_stacks.simulator.machine.apid.port import ApiPort
 from talos_stacks.simulator.machine.block.volume_manager import VolumeManager
 from talos_stacks.simulator.machine.configuration import parse_config
@@ -38,7 +38,7 @@ from talos_stacks.simulator.machine.services import status
 from talos_stacks.simulator.machine.services.etcd import Etcd
 from talos_stacks.simulator.machine.services.kubelet import Kubelet
 from talos_stacks.simulator.machine.services.vip import VipElection
-from talos_stacks.simulator.machine.session_ends import REBOOT, SHUTDOWN
+from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, SHUTDOWN
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.try_mode import TryMode
 from talos_stacks.simulator.machine.views import NodeView
@@ -66,6 +66,7 @@ class BootSession:
         self.upgrading = asyncio.Lock()
         self.applying = asyncio.Lock()
         self.applied_with_reboot = False
+        self.is_kexec_disabled = False  # the kernel never enables it again
         self.cri = False
         self.etcd: Etcd | None = None
         self.kubeapi: KubeApi | ControlPlane | None = None
@@ -143,7 +144,7 @@ class BootSession:
         return (peer for peer in self.peers() if peer.settings.is_control_plane)
 
     async def run(self, boot: Callable[[Self], Coroutine[Any, Any, None]]) -> str:
-        """Wait for a configuration, start ``boot``, and return REBOOT or SHUTDOWN when the session ends."""
+        """Wait for a configuration, start ``boot``, and return the outcome when the session ends."""
         if not self.configured:
             await self._run_maintenance_mode()
         self.machine.track_config(self.settings)
@@ -180,7 +181,7 @@ class BootSession:
             self.text = text
 
     def end(self, outcome: str, actor: str = "") -> None:
-        """End the session with REBOOT or SHUTDOWN for the call with ID ``actor``. Only the first request counts."""
+        """End the session with an outcome for the call with ID ``actor``. Only the first request counts."""
         if not self.ended_with.done():
             self.actor = actor
             self.ended_with.set_result(outcome)
@@ -205,7 +206,7 @@ class BootSession:
         if self.machine.disk.unproven and (previous := self.machine.disk.roll_back()):
             self.record("turned-back", to=previous.version)
         await self.clock.sleep(durations.FATAL)
-        self.end(REBOOT, actor)
+        self.end(POWER_CYCLE, actor)
 
     async def stop_pods(self) -> None:
         """Hand the VIPs over to another control plane node, then stop the API server."""
@@ -284,6 +285,7 @@ class BootSession:
 
     def _reconcile(self) -> None:
         self.volumes.reconcile()
+        self.is_kexec_disabled |= kernel.is_kexec_disabled(self.settings, self.entry)
         self.user_pods.reconcile()
         for kind in (MACHINE_CONFIGS, RENDERED_PODS):  # the order matters: clients compare their timestamps
             versions(self, kind)

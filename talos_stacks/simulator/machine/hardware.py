@@ -28,6 +28,7 @@ class Hardware:
         assumes: The kinds of devices that the lab makes fit a configuration. By default, those that are not described.
         memory: The memory in MiB.
         architecture: The CPU architecture, as Talos and Go name it.
+        uefi: Whether the firmware is UEFI, for which Talos installs systemd-boot rather than GRUB.
         boot_media: Whether the machine can boot Talos from an ISO or the network when its disk is empty. On any
             platform but ``metal``, the disk comes from an image: Talos is preinstalled, and nothing boots after a wipe.
     """
@@ -46,6 +47,7 @@ class Hardware:
     memory: int = 4096
     architecture: str = "amd64"
     boot_media: bool = True
+    uefi: bool = False
 
     @classmethod
     def read(cls, raw: Mapping[str, Any]) -> "Hardware":

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from talos_stacks.simulator.machine import durations, releases
+from talos_stacks.simulator.machine import durations, kernel, releases
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.system_disk import image_version
 
@@ -11,19 +11,20 @@ ENVIRONMENT, IO, INSTALL = 4, 6, 7
 """Exit codes of the installer versions that distinguish between failures."""
 
 
-async def run(session: BootSession, image: str, log: Log) -> int:
+async def run(session: BootSession, image: str, log: Log, *, with_lifecycle_service: bool = False) -> int:
     """Install the version of ``image`` next to the running one, pass the output to ``log``, and return the exit code.
 
     The installer rejects an upgrade from an unsupported version. The machine keeps running whatever the exit code is.
     """
     version = image_version(image, session.hardware.talos_version)
     session.record("installer-started", version=version)
-    if code := await _install(session, image, version, log):
+    arguments = kernel.grub_arguments(session.settings, session.entry, with_lifecycle_service=with_lifecycle_service)
+    if code := await _install(session, image, version, arguments, log):
         session.record("installer-failed", code=code)
     return code
 
 
-async def _install(session: BootSession, image: str, version: str, log: Log) -> int:
+async def _install(session: BootSession, image: str, version: str, grub_arguments: list[str] | None, log: Log) -> int:
     machine = session.machine
     log(f"running Talos installer {version}")
     if not releases.can_upgrade(session.entry.version, version):
@@ -36,7 +37,7 @@ async def _install(session: BootSession, image: str, version: str, log: Log) -> 
     if machine.fault("installer-fails"):
         _log_error(log, "failed to install the boot loader")
         return _exit_code(version, int(machine.fault_value("installer-fails", "exit")))
-    machine.add_boot_entry(image, version)
+    machine.add_boot_entry(image, version, grub_arguments)
     log(f"installation of {version} complete")
     return 0
 

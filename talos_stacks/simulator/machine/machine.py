@@ -16,7 +16,7 @@ from talos_stacks.simulator.machine.devices import Disk, free_disk_name
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.machine_state import MachineState
-from talos_stacks.simulator.machine.session_ends import SHUTDOWN
+from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, REBOOT, SHUTDOWN
 from talos_stacks.simulator.machine.system_disk import BootEntry
 
 
@@ -90,8 +90,8 @@ class Machine(MachineState):
                 await self.simulation.clock.sleep(durations.POWER_OFF)
                 self.stage = "off"
                 return self.record("power-off", why="shut down")
-            self.record("reboot")
-            await self._wait_while_hung()
+            self.record("reboot", mode="kexec" if outcome == REBOOT else outcome)
+            await self._wait_while_hung(after_kexec=outcome == REBOOT)
             await self.simulation.clock.sleep(durations.FIRMWARE)
 
     async def _boot(self) -> None:
@@ -121,7 +121,8 @@ class Machine(MachineState):
                 await self._close(session, power_loss)
             finally:
                 self.session = None
-        return outcome
+        can_kexec = self.disk.installed and not session.is_kexec_disabled
+        return POWER_CYCLE if outcome == REBOOT and not can_kexec else outcome
 
     async def _close(self, session: BootSession, power_loss: bool) -> None:
         closing = asyncio.ensure_future(session.close(power_loss=power_loss))
@@ -133,8 +134,8 @@ class Machine(MachineState):
             await session.close(power_loss=True)
             raise
 
-    async def _wait_while_hung(self) -> None:
-        while self.fault("never-back"):
+    async def _wait_while_hung(self, *, after_kexec: bool) -> None:
+        while self.fault("never-back") or (after_kexec and self.fault("kexec-hangs")):
             self.stage = "hangs"
             self._fault_cleared.clear()
             await self._fault_cleared.wait()

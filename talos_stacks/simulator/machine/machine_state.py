@@ -3,13 +3,16 @@
 import shutil
 from pathlib import Path
 
+from talos_stacks.simulator.machine import kernel
 from talos_stacks.simulator.machine.block.partitions import Partitions
 from talos_stacks.simulator.machine.block.volume_config import SYSTEM_VOLUMES
+from talos_stacks.simulator.machine.configuration import parse_config
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.powered import PoweredMachine
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.system_disk import BootEntry, SystemDisk, image_schematic, image_version
+from talos_stacks.simulator.schematic import kernel_arguments_in
 
 
 class MachineState(PoweredMachine):
@@ -22,7 +25,7 @@ class MachineState(PoweredMachine):
         self.partitions = Partitions()
         if hardware.preinstalled:
             self.partitions.make_system_disk(hardware.disks[0].name)
-            self.disk.write("", hardware.talos_version, hardware.schematic)
+            self.disk.write("", hardware.talos_version, hardware.schematic, self._image_cmdline(hardware.schematic))
         self.cluster = self.role = ""  # from the last configuration, as discovery would remember them
         self.member = 0  # the etcd member ID, which belongs to the etcd data
         self.restored = False  # etcd has just been restored from a snapshot
@@ -41,7 +44,12 @@ class MachineState(PoweredMachine):
     @property
     def next_entry(self) -> BootEntry:
         """The entry that the next boot uses: from the disk, or from the boot media if Talos is not installed."""
-        return self.disk.default or BootEntry("", self.hardware.talos_version, self.hardware.schematic)
+        version, schematic = self.hardware.talos_version, self.hardware.schematic
+        return self.disk.default or BootEntry("", version, schematic, cmdline=self._image_cmdline(schematic))
+
+    def _image_cmdline(self, schematic: str) -> tuple[str, ...]:
+        arguments = kernel_arguments_in(self.simulation.registry.schematics.get(schematic, ""))
+        return kernel.command_line(self.hardware, arguments)
 
     def track_config(self, settings: Settings) -> None:
         """Remember the configuration's cluster and role, and have the journal redact its secrets."""
@@ -56,12 +64,17 @@ class MachineState(PoweredMachine):
     def install(self, image: str, text: str | None) -> None:
         """Write Talos and the configuration to an empty disk."""
         self.disk.configuration = text
-        self.add_boot_entry(image, image_version(image, self.hardware.talos_version))
+        arguments = kernel.grub_arguments(parse_config(text or ""), self.next_entry, with_lifecycle_service=False)
+        self.add_boot_entry(image, image_version(image, self.hardware.talos_version), arguments)
 
-    def add_boot_entry(self, image: str, version: str) -> None:
+    def add_boot_entry(self, image: str, version: str, grub_arguments: list[str] | None) -> None:
         """Write a Talos version to the disk, for the next boot."""
         running = self.disk.default
-        self.disk.write(image, version, image_schematic(image))
+        if grub_arguments is None or self.hardware.uefi or kernel.is_secure_boot(image):
+            cmdline = self._image_cmdline(image_schematic(image))
+        else:
+            cmdline = kernel.command_line(self.hardware, grub_arguments)
+        self.disk.write(image, version, image_schematic(image), cmdline)
         self.record("installed", image=image, version=version, beside=running.version if running else "")
 
     def pull_error(self, image: str) -> str:

@@ -11,6 +11,7 @@ class BootEntry:
     version: str
     schematic: str
     label: str = ""
+    cmdline: tuple[str, ...] = ()
 
 
 @dataclass
@@ -34,7 +35,7 @@ class SystemDisk:
         """Whether Talos is installed."""
         return self.default is not None
 
-    def write(self, image: str, version: str, schematic: str) -> BootEntry:
+    def write(self, image: str, version: str, schematic: str, cmdline: tuple[str, ...] = ()) -> BootEntry:
         """Add an entry and make it the default. The previous default becomes the fallback; any other is deleted."""
         labels_in_use = {entry.label for entry in (self.default, self.fallback) if entry}
         label = f"Talos-{version}"
@@ -42,7 +43,7 @@ class SystemDisk:
         while label in labels_in_use:
             number += 1
             label = f"Talos-{version}~{number}"
-        entry = BootEntry(image, version, schematic, label)
+        entry = BootEntry(image, version, schematic, label, cmdline)
         self.fallback, self.default = self.default, entry
         self.unproven = self.fallback is not None
         return entry

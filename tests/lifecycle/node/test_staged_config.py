@@ -49,7 +49,7 @@ async def test_config_takes_effect_after_one_reboot(cluster: Lab, name: str) -> 
     upgrade = TalosUpgrade(cluster, name)
     after_hook = await run_before_hook(upgrade, changed(upgrade, "one"))
     assert has_config(upgrade, "one")
-    assert upgrade.count("reboot") == 1
+    assert upgrade.count("reboot") == 1 and cluster.events("reboot", name)[-1]["mode"] == "powercycle"
     assert await upgrade.leftovers() == []
     await after_hook()
 
@@ -87,7 +87,7 @@ async def run_before_hook(upgrade: TalosUpgrade, text: str, timeout: int = 600) 
     lab, names = upgrade.lab, (*PLANES, "w1")
     raw = yaml.safe_load((CHECKOUT / "Pulumi.lab.yaml").read_text())["config"]["talos-stacks:cluster"]
     raw["network"] |= {"nodes": f"{lab.network}.0/24", "vip": lab.vip}
-    raw["rollout"] = {"timeout": timeout}
+    raw["rollout"] = {"timeout": timeout, "rebootMode": "powercycle"}
     disk = raw["nodes"][0]["installDisk"]
     raw["nodes"] = [
         {"name": name, "role": "controlplane" if name in PLANES else "worker", "installDisk": disk}

@@ -57,9 +57,10 @@ async def test_repeatedly_cut_installer_connection_costs_one_reboot(
 
 async def test_node_that_never_comes_back_times_out(cluster: Lab) -> None:
     upgrade = TalosUpgrade(cluster, "w1", timeout=6.0)
-    cluster.faults.set("w1", "never-back")
+    cluster.faults.set("w1", "kexec-hangs")
     expected = (
         r"w1 \(.*\): waited \d+ s for the node to come back from its reboot; last seen: .*; check the node's console"
+        r".*`rollout.rebootMode: powercycle`"
     )
     with pytest.raises(OperationError, match=expected):
         await upgrade.run()

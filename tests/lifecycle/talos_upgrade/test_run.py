@@ -89,10 +89,11 @@ class TalosUpgrade:
         return [*ours, *(["unschedulable"] if node["spec"].get("unschedulable") else [])]
 
 
-@pytest.mark.parametrize("name", ["w1", "cp2"])
-async def test_upgrade_installs_once_reboots_once_and_uncordons(cluster: Lab, name: str) -> None:
-    upgrade = TalosUpgrade(cluster, name)
+@pytest.mark.parametrize(("name", "mode"), [("w1", "kexec"), ("cp2", "powercycle")])
+async def test_upgrade_installs_once_reboots_once_and_uncordons(cluster: Lab, name: str, mode: str) -> None:
+    upgrade = TalosUpgrade(cluster, name, power_cycle=mode == "powercycle")
     await upgrade.run()
+    assert cluster.events("reboot", name)[-1]["mode"] == mode
     assert upgrade.machine.version == upgrade.version
     assert (upgrade.count("installed"), upgrade.count("reboot")) == (1, 1)
     assert await upgrade.leftovers() == []
@@ -196,8 +197,10 @@ async def test_staged_upgrade_is_installed_during_boot(cluster: Lab) -> None:
 async def test_extra_kernel_arguments_select_the_legacy_call(cluster: Lab) -> None:
     arguments = "machine: {install: {extraKernelArgs: [quiet], grubUseUKICmdline: false}}\n"
     await cluster.apply(cluster.named("w1"), cluster.configuration("w1", "worker", arguments, vip=True))
-    upgrade = TalosUpgrade(cluster, "w1")
+    upgrade = TalosUpgrade(cluster, "w1", power_cycle=True)
     await upgrade.run()
+    assert "quiet" in upgrade.machine.entry.cmdline
+    assert cluster.events("reboot", "w1")[-1]["mode"] == "powercycle"
     assert upgrade.machine.version == upgrade.version
     assert any("install and reboot in one call" in line for line in upgrade.messages)
     await cluster.apply(cluster.named("w1"), cluster.configuration("w1", "worker", vip=True))

@@ -81,6 +81,16 @@ def test_schematic_keeps_its_contents_order_and_id(tmp_path: Path) -> None:
     }
 
 
+@pytest.mark.parametrize("own", ["wipe: false", "extraKernelArgs: [a, quiet]", "grubUseUKICmdline: true"])
+def test_kernel_arguments_of_the_image_do_not_change_an_imported_config(own: str, tmp_path: Path) -> None:
+    schematic = {"customization": {"extraKernelArgs": ["quiet"]}}
+    image = f"factory.talos.dev/metal-installer/{factory_id(schematic)}:v1.13.9"
+    example = ExampleCluster(image=image, contract="v1.11", own=(STATIC,), all=(f"machine: {{install: {{{own}}}}}",))
+    imported = import_example(example, tmp_path, images=tuple(images_in([schematic])))
+    arguments = imported.config(imported.plan()).find("machine", "install", "extraKernelArgs")
+    assert list(arguments or ()) == (["a", "quiet"] if "quiet" in own else [])
+
+
 @pytest.mark.parametrize("argument", ["talos.platform=nocloud", "siderolink.api=https://a.example.net?jointoken=hush"])
 def test_invalid_or_secret_schematic_is_kept_by_id(argument: str, tmp_path: Path) -> None:
     schematic = {"customization": {"extraKernelArgs": [argument]}}

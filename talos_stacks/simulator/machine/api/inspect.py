@@ -71,6 +71,7 @@ async def read(call: Call) -> AsyncIterator[Data]:
     booted = int(session.started)  # the kernel clock uses real time, like certificates and resources
     files = {
         "/proc/sys/kernel/random/boot_id": f"{session.boot_id}\n",
+        "/proc/cmdline": f"{' '.join(session.entry.cmdline)}\n",
         "/proc/uptime": f"{time.time() - booted:.2f} 0.00\n",
         "/proc/stat": f"cpu 0 0 0 0\nbtime {booted + session.fault_value('clock-skew', 'seconds'):.0f}\n",
     }

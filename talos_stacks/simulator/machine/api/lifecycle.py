@@ -8,7 +8,7 @@ from grpclib import GRPCError, Status
 from talos_stacks.clients.talos.gen import machine_pb2
 from talos_stacks.simulator.machine import releases, sequences
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
-from talos_stacks.simulator.machine.session_ends import REBOOT, SHUTDOWN
+from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, REBOOT, SHUTDOWN
 
 _PATH = "/machine.MachineService"
 
@@ -39,9 +39,10 @@ async def bootstrap(call: Call) -> machine_pb2.BootstrapResponse:
 
 
 async def reboot(call: Call) -> machine_pb2.RebootResponse:
-    """Reboot. The mode is ignored, because a simulated machine has no kexec."""
+    """Reboot, with kexec unless the request asks for a power cycle."""
+    outcome = POWER_CYCLE if call.request.mode == machine_pb2.RebootRequest.POWERCYCLE else REBOOT
     actor = str(uuid.uuid4())
-    call.session.sequences.start(sequences.REBOOT, actor, lambda: _end(call, REBOOT, actor))
+    call.session.sequences.start(sequences.REBOOT, actor, lambda: _end(call, outcome, actor))
     return machine_pb2.RebootResponse(messages=[machine_pb2.Reboot(actor_id=actor)])
 
 

@@ -45,7 +45,7 @@ async def _install(session: BootSession, image: str, updates: "asyncio.Queue[Pro
             updates.put_nowait(Progress(message=f"{text}\n"[start : start + _CHUNK]))
 
     async with session.upgrading:
-        code = await installer.run(session, image, log)
+        code = await installer.run(session, image, log, with_lifecycle_service=True)
         updates.put_nowait(Progress(exit_code=code))
 
 

@@ -11,7 +11,7 @@ from talos_stacks.simulator.machine import drain, releases, sequences
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.etcd_client import EtcdError
-from talos_stacks.simulator.machine.session_ends import REBOOT, SHUTDOWN
+from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, REBOOT, SHUTDOWN
 
 
 async def reset(call: Call) -> machine_pb2.ResetResponse:
@@ -46,7 +46,9 @@ async def _reset(session: BootSession, request: machine_pb2.ResetRequest, labels
     elif request.mode != machine_pb2.ResetRequest.USER_DISKS:
         machine.wipe()
     machine.partitions.wipe_disks(request.user_disks_to_wipe)
-    return session.end(REBOOT if request.reboot else SHUTDOWN, actor)
+    # Talos v1.13.9, v1alpha1_sequencer.go: only a reset of single partitions uses kexec, and it has no mode.
+    reboot = REBOOT if labels else POWER_CYCLE
+    return session.end(reboot if request.reboot else SHUTDOWN, actor)
 
 
 def _check_user_disks(session: BootSession, request: machine_pb2.ResetRequest) -> None:

@@ -14,7 +14,7 @@ from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.sequences import STAGE_UPGRADE, UPGRADE
 from talos_stacks.simulator.machine.services.etcd import Etcd
-from talos_stacks.simulator.machine.session_ends import REBOOT
+from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, REBOOT
 
 _LOCK = "talos:v1:upgrade"
 _LEASE = 60  # real seconds, because etcd runs in real time
@@ -38,20 +38,22 @@ async def upgrade(call: Call) -> machine_pb2.UpgradeResponse:
     if session.etcd and not skip_etcd_check:
         await _check_etcd(session, session.etcd)
     actor = str(uuid.uuid4())
+    # Talos v1.13.9, v1alpha1_sequencer.go: the mode does not reach the second reboot of a staged upgrade.
+    outcome = POWER_CYCLE if request.reboot_mode == machine_pb2.UpgradeRequest.POWERCYCLE else REBOOT
     if request.stage:
         session.machine.disk.staged = request.image
-        session.sequences.start(STAGE_UPGRADE, actor, lambda: _reboot(session, actor))
+        session.sequences.start(STAGE_UPGRADE, actor, lambda: _reboot(session, outcome, actor))
     else:
-        session.sequences.start(UPGRADE, actor, lambda: _upgrade(session, request.image, actor))
+        session.sequences.start(UPGRADE, actor, lambda: _upgrade(session, request.image, outcome, actor))
     message = machine_pb2.Upgrade(ack="Upgrade request received", actor_id=actor)
     return machine_pb2.UpgradeResponse(messages=[message])
 
 
-async def _reboot(session: BootSession, actor: str) -> None:
-    session.end(REBOOT, actor)
+async def _reboot(session: BootSession, outcome: str, actor: str) -> None:
+    session.end(outcome, actor)
 
 
-async def _upgrade(session: BootSession, image: str, actor: str) -> None:
+async def _upgrade(session: BootSession, image: str, outcome: str, actor: str) -> None:
     await session.enter_stage("upgrading")
     if not await drain.cordon(session):
         return await session.fail_sequence("the node was not cordoned within a minute", actor)
@@ -59,7 +61,7 @@ async def _upgrade(session: BootSession, image: str, actor: str) -> None:
     await session.stop_services()
     if code := await installer.run(session, image, lambda _: None):
         return await session.fail_sequence(f"the installer ended with exit code {code}", actor)
-    return session.end(REBOOT, actor)
+    return session.end(outcome, actor)
 
 
 async def _check_etcd(session: BootSession, etcd: Etcd) -> None:

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from talos_stacks.simulator.machine.resources import wire
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
 from talos_stacks.simulator.machine.services.registry import services
-from talos_stacks.simulator.schematic import kernel_arguments_in
 
 
 def _services(session: ResourceContext) -> Iterator[Item]:
@@ -27,7 +26,7 @@ def _etcd_member(session: ResourceContext) -> Iterator[Item]:
 
 
 def _cmdline(session: ResourceContext) -> Iterator[Item]:
-    line = " ".join((f"talos.platform={session.hardware.platform}", *kernel_arguments_in(session.schematic)))
+    line = " ".join(session.entry.cmdline)
     yield Item("cmdline", wire.message((1, line)), json.dumps({"cmdline": line}))
 
 

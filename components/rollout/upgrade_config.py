@@ -1,0 +1,76 @@
+"""Give a node the parts of its new config that an upgrade needs. The whole config is applied only afterwards."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.machineconfig.impact import NO_KEXEC
+from talos_stacks.machinery import Configuration, parse_configuration
+from talos_stacks.topology import Node
+
+from .amendment import Amendment
+
+_KINDS = ("ExtensionServiceConfig", "KernelModuleConfig")
+_ARGUMENTS, _USES_IMAGE = "extraKernelArgs", "grubUseUKICmdline"
+_USES_IMAGE_SINCE = (1, 12, 0)
+_KEYWORDS = (*_KINDS, "modules:", _ARGUMENTS, NO_KEXEC[-1])
+
+
+async def prepare_upgrade(
+    node: Node,
+    desired: str,
+    applied: str,
+    arguments: Sequence[str],
+    credentials: Credentials,
+    wait_options: WaitOptions,
+) -> None:
+    """Apply the settings of the installer and of new extensions from ``desired``, and change nothing else.
+
+    ``applied`` is the config in the state, and ``arguments`` are the new image's kernel arguments. Raises NotReady and
+    TalosError.
+    """
+    if not arguments and not any(keyword in text for keyword in _KEYWORDS for text in (desired, applied)):
+        return
+    new, old = parse_configuration(desired), parse_configuration(applied)
+    await Amendment(
+        "the config that its installer and extensions need",
+        lambda current: with_installer_settings(with_extensions(current, new, old), new, arguments),
+        lambda current: with_installer_settings(current, new, arguments),
+    ).apply(node, credentials, wait_options)
+
+
+def with_installer_settings(current: Configuration, desired: Configuration, arguments: Sequence[str]) -> Configuration:
+    """Return ``current`` with GRUB's new kernel arguments, and with the sysctl that a staged upgrade needs.
+
+    The image's ``arguments`` are added even if ``desired`` lacks them, as the config of an imported node does.
+    """
+    wanted = desired.v1alpha1["machine"].get("install")
+    if wanted is None:  # an UnattendedInstallConfig always uses the image's command line, and cannot stage
+        return current
+    documents = {document.id: document.copy() for document in current.documents}
+    machine = documents["v1alpha1", ""].values["machine"]
+    install = machine.setdefault("install", {})
+    uses_image = bool(wanted.get(_USES_IMAGE)) and current.release >= _USES_IMAGE_SINCE
+    if uses_image != bool(install.get(_USES_IMAGE)):
+        install[_USES_IMAGE] = uses_image
+    own = wanted.get(_ARGUMENTS) or ()
+    for_grub = [] if uses_image else [*(argument for argument in arguments if argument not in own), *own]
+    if for_grub != (install.get(_ARGUMENTS) or []):
+        install[_ARGUMENTS] = for_grub
+    if desired.find(*NO_KEXEC) == "1" != current.find(*NO_KEXEC):
+        machine.setdefault("sysctls", {})[NO_KEXEC[-1]] = "1"
+    return replace(current, documents=tuple(documents.values()))
+
+
+def with_extensions(current: Configuration, desired: Configuration, applied: Configuration) -> Configuration:
+    """Return ``current`` with the new extension documents and modules. They replace those of an earlier attempt."""
+    applied_ids = {document.id for document in applied.documents}
+    new = {doc.id: doc for doc in desired.documents if doc.kind in _KINDS and doc.id not in applied_ids}
+    documents = {document.id: document.copy() for document in current.documents} | new
+    loaded = {module["name"] for module in current.find("machine", "kernel", "modules") or ()}
+    modules = desired.v1alpha1["machine"].get("kernel", {}).get("modules", ())
+    if missing := [module for module in modules if module["name"] not in loaded]:
+        machine = documents["v1alpha1", ""].values["machine"]
+        machine.setdefault("kernel", {}).setdefault("modules", []).extend(missing)
+    return replace(current, documents=tuple(documents.values()))

@@ -1,0 +1,60 @@
+"""The kernel of a simulated machine: its command line, and whether it can use kexec. Sources are of Talos v1.13.9."""
+
+from collections.abc import Sequence
+
+from talos_stacks.simulator.machine.documents import section
+from talos_stacks.simulator.machine.hardware import Hardware
+from talos_stacks.simulator.machine.settings import Settings
+from talos_stacks.simulator.machine.system_disk import BootEntry
+
+_DEFAULTS = ("init_on_alloc=1", "slab_nomerge", "pti=on", "consoleblank=0", "printk.devkmsg=on")
+"""Part of DefaultArgs in pkg/machinery/kernel."""
+_METAL, _CLOUD = ("console=tty0",), ("console=tty1", "console=ttyS0", "net.ifnames=0")
+_OVERWRITTEN = {"console", "talos.platform"}
+_PRESERVED = (
+    *("siderolink.api", "talos.events.sink", "talos.logging.kernel", "talos.auditd.disabled"),
+    *("talos.dashboard.disabled", "net.ifnames", "module.sig_enforce"),
+)
+"""The arguments that Talos passes from the running kernel to the installer (internal/pkg/install/install.go)."""
+_NO_KEXEC = "kernel.kexec_load_disabled"
+
+
+def command_line(hardware: Hardware, extra: Sequence[str]) -> tuple[str, ...]:
+    """Return the default arguments with the ``extra`` ones, where ``-key`` removes a key (pkg/imager/imager.go)."""
+    defaults = (f"talos.platform={hardware.platform}", *(_CLOUD if hardware.preinstalled else _METAL), *_DEFAULTS)
+    added = " ".join(extra).split()
+    line = [argument for argument in defaults if _key(argument) not in _OVERWRITTEN.intersection(map(_key, added))]
+    for argument in added:
+        if argument.startswith("-"):
+            line = [other for other in line if argument[1:] not in (other, _key(other))]
+        else:
+            line.append(argument.removesuffix("="))
+    return tuple(line)
+
+
+def grub_arguments(settings: Settings, running: BootEntry, *, with_lifecycle_service: bool) -> list[str] | None:
+    """Return the extra arguments that the installer gives GRUB, or None if it takes the image's command line.
+
+    Source: bootloader/grub/install.go. LifecycleService passes none from the configuration (app/lifecycle).
+    """
+    install = section(settings.machine.get("install"))
+    if install.get("grubUseUKICmdline") or any(settings.kind("UnattendedInstallConfig")):
+        return None
+    configured = () if with_lifecycle_service else install.get("extraKernelArgs") or ()
+    first = {_key(argument): argument for argument in reversed(running.cmdline)}
+    return [*configured, *(first[key] for key in _PRESERVED if key in first)]
+
+
+def is_secure_boot(image: str) -> bool:
+    """Return whether an installer is for Secure Boot, which has neither GRUB nor kexec."""
+    return "-secureboot/" in image
+
+
+def is_kexec_disabled(settings: Settings, entry: BootEntry) -> bool:
+    """Return whether Talos falls back to a reboot through the firmware (KexecPrepare, bootloader/kexec/kexec.go)."""
+    sysctl = section(settings.machine.get("sysctls")).get(_NO_KEXEC)
+    return str(sysctl) == "1" or f"sysctl.{_NO_KEXEC}=1" in entry.cmdline or is_secure_boot(entry.image)
+
+
+def _key(argument: str) -> str:
+    return argument.partition("=")[0]

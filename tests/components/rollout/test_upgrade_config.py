@@ -1,0 +1,89 @@
+"""The config that a node gets before it is upgraded."""
+
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from components.rollout.upgrade_config import prepare_upgrade, with_extensions, with_installer_settings
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets, parse_configuration
+from tests.simulator.machine.lab import Mode, running
+from tests.simulator.machine.test_kernel import installed
+
+SECRETS = generate_secrets("v1.6")
+ZFS = "machine: {kernel: {modules: [{name: zfs}]}}"
+
+
+def service(name: str, value: str) -> str:
+    return f"{{apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: {name}, environment: [A={value}]}}"
+
+
+def config(*patches: str) -> str:
+    return generate_configuration(GenerateArgs("demo", "https://192.0.2.1:6443", "worker", SECRETS, patches=patches))
+
+
+def extend(current: str, desired: str, applied: str) -> str:
+    return with_extensions(*map(parse_configuration, (current, desired, applied))).text
+
+
+def test_only_new_extension_services_and_modules_are_added() -> None:
+    before = config(service("lldpd", "old"))
+    desired = config(service("lldpd", "new"), service("tailscale", "key"), ZFS, "machine: {env: {WHO: me}}")
+    extended = extend(before, desired, before)
+    assert extended == config(service("lldpd", "old"), service("tailscale", "key"), ZFS)
+    assert extend(extended, desired, before) == extended
+
+
+def test_extension_config_of_an_earlier_attempt_is_replaced() -> None:
+    desired = config(service("tailscale", "right"))
+    assert extend(config(service("tailscale", "wrong")), desired, config()) == desired
+
+
+def grub(arguments: str) -> str:
+    return f"machine: {{install: {{grubUseUKICmdline: false, extraKernelArgs: [{arguments}]}}}}"
+
+
+def config_with_install(patch: str) -> str:
+    return generate_configuration(
+        GenerateArgs("demo", "https://192.0.2.1:6443", "worker", SECRETS, "v1.11", patches=[patch])
+    )
+
+
+USES_IMAGE = "machine: {install: {grubUseUKICmdline: true}}"
+NO_KEXEC = "machine: {sysctls: {kernel.kexec_load_disabled: '1'}}"
+
+
+@pytest.mark.parametrize(
+    ("current", "desired", "arguments", "talos", "expected"),
+    [
+        (grub("old"), grub("new"), ["new"], "v1.13.9", grub("new")),
+        (grub("old"), grub(""), [], "v1.13.9", grub("")),
+        (grub("own"), grub("own"), ["new"], "v1.13.9", grub("new, own")),
+        (grub("old"), USES_IMAGE, ["new"], "v1.13.9", USES_IMAGE),
+        ("debug: false", USES_IMAGE, ["new"], "v1.11.6", "machine: {install: {extraKernelArgs: [new]}}"),
+        ("debug: false", NO_KEXEC, [], "v1.13.9", NO_KEXEC),
+        (NO_KEXEC, "debug: false", [], "v1.13.9", NO_KEXEC),
+    ],
+)
+def test_installer_gets_its_new_settings(
+    current: str, desired: str, arguments: list[str], talos: str, expected: str
+) -> None:
+    before, after = (parse_configuration(config_with_install(patch), talos) for patch in (current, expected))
+    result = with_installer_settings(before, parse_configuration(config_with_install(desired)), arguments)
+    assert result.text == after.text
+
+
+async def test_installer_settings_become_active_and_a_staged_config_stays_staged(tmp_path: Path) -> None:
+    async with asynccontextmanager(running)(tmp_path) as lab:
+        machine, environment = await installed(lab, grub("old")), "machine: {env: {WHO: me}}"
+        staged, desired = (lab.configuration("a", "controlplane", grub(name), environment) for name in ("old", "fresh"))
+        await lab.apply(machine, staged, Mode.STAGED)
+        node: Any = Machine("a", machine.hardware.address)
+        await prepare_upgrade(node, desired, staged, ["fresh"], lab.credentials(), WaitOptions(timeout=30))
+        assert machine.session
+        active, stored = str(machine.session.text), str(machine.disk.configuration)
+        assert "- fresh" in active and "WHO: me" not in active
+        assert "- fresh" in stored and "WHO: me" in stored
