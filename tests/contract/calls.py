@@ -8,6 +8,7 @@ import yaml
 
 from talos_stacks.clients.talos import ApplyMode, Client, clocks
 from talos_stacks.clients.talos.kubernetes_images import API_SERVER, KUBELET, STATIC_PODS, Component
+from talos_stacks.clients.talos.models import WipeMode
 
 ADMIN, OPERATOR, READER, ETCD_BACKUP = "os:admin", "os:operator", "os:reader", "os:etcd:backup"
 ANONYMOUS = "none"
@@ -111,6 +112,28 @@ _HARMLESS: Mapping[str, Call] = {
     "pull_ok": lambda client, inputs: client.pull(inputs.installer, timeout=inputs.timeout),
     "install_nothing": lambda client, inputs: client.install("", timeout=inputs.timeout),
 }
+_SCSI_DISK = "/pci0000:00/0000:00:06.0/virtio3/host0/target0:0:0/0:0:0:0"
+_METAL: Mapping[str, Call] = {
+    "partitions": lambda client, _: client.partitions(),
+    "extensions": lambda client, _: client.extensions(),
+    "dry_disk_missing": _dry_run(install={"disk": "/dev/disk/by-path/pci-0000:00:09.0"}),
+    "dry_disk_by_path": _dry_run(install={"disk": "/dev/disk/by-path/pci-0000:00:05.0"}),
+    "dry_disk_partition": _dry_run(install={"disk": "/dev/sr0"}),
+    "dry_selector_no_match": _dry_run(install={"diskSelector": {"serial": "NOPE"}}),
+    "dry_selector_buspath": _dry_run(install={"diskSelector": {"busPath": _SCSI_DISK}}),
+    "dry_selector_buspath_slash": _dry_run(install={"diskSelector": {"busPath": f"{_SCSI_DISK}/"}}),
+    "dry_selector_two": _dry_run(install={"diskSelector": {"model": "QEMU*"}}),
+    "dry_selector_cdrom": _dry_run(install={"diskSelector": {"model": "QEMU CD-ROM"}}),
+    "pull_installer": _HARMLESS["pull_ok"],
+    **dict.fromkeys(
+        ("install_not_pulled", "install_fails"),
+        lambda client, inputs: client.install(inputs.installer, timeout=inputs.timeout),
+    ),
+    "reset_unknown_user_disk": lambda client, _: client.reset(
+        graceful=False, reboot=True, mode=WipeMode.USER_DISKS, user_disks=("/dev/nope",)
+    ),
+}
+"""The calls that only the recordings in metal mode have. Their disks are those of the recorded machine."""
 CALLS: Mapping[str, Call] = {
     **_HARMLESS,
     "apply": lambda client, inputs: client.apply(inputs.configuration, timeout=inputs.timeout),
@@ -123,6 +146,7 @@ CALLS: Mapping[str, Call] = {
     "reboot": lambda client, _: client.reboot(),
     "recover_junk": lambda client, inputs: client.etcd_recover(_junk(), timeout=inputs.timeout),
     "reset_bad_label": lambda client, _: client.reset(graceful=False, reboot=True, labels=("NOPE",)),
+    **_METAL,
 }
 
 Plan = tuple[tuple[str, str], ...]

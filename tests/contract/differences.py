@@ -34,7 +34,7 @@ _RIG = (
         for call, path in (("services", "*.services(kubelet).*"), ("machine_status", "*(services).reason"))
     ),
 )
-_NOT_SIMULATED = (
+SHARED_DIFFERENCES = (
     Difference("*", "*", "*.metadata.owner", "the simulator has no controllers, and no client reads the owner"),
     Difference("*", "schematic", "*.metadata.description", "no client reads the description of an extension"),
     Difference(
@@ -55,4 +55,18 @@ _NOT_SIMULATED = (
         for call in ("dry_empty", "dry_junk", "dry_unknown", "dry_invalid")
     ),
 )
-DIFFERENCES = (*_CONTAINER_MODE, *_RIG, *_NOT_SIMULATED)
+DIFFERENCES = (*_CONTAINER_MODE, *_RIG, *SHARED_DIFFERENCES)
+METAL_DIFFERENCES = (
+    *(
+        Difference("*", "services", f"*.services({service}).*", "the recorded build lacked the service")
+        for service in ("auditd", "dashboard")
+    ),
+    Difference("*", "*", "List.(schematic).*._decoded.metadata.*", "the recorded image came from a mock Image Factory"),
+    Difference("*-installed", "disks", "*(/dev/sr0).size", "the ISO was in the drive"),
+    Difference(
+        "*-installed", "partitions", "List.(*", "the recording ends after 16 directories, which no client reads"
+    ),
+    Difference("*-iso", "partitions", "*.metadata.[fl]*", "no client reads finalizers or labels"),
+    Difference("*", "pull_installer", "Pull.[np]*", "the recording ends before the result"),
+    Difference("*", "install_fails", "*.message", "the installer fails for another reason"),
+)

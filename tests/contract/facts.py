@@ -24,8 +24,9 @@ _LEFT_OUT = re.compile(r"\.(member|built)$")
 """The new etcd leader, which is empty after an election, and the build date, which a release may lack."""
 _REPLACEMENTS = (
     (r"(?s)\n@@ .*", "\n<hunks>"),
-    (r"[\w./-]+/[\w.-]+(:v[\d.]*\d|@sha256:\w+)", "<image>"),
+    (r"[\w.:/-]+/[\w.-]+(:v[\d.]*\d|@sha256:\w+)", "<image>"),
     (r'node "[^"]+"', "node <name>"),
+    (r"&&\n", "&& "),
     (r"(kube-system/kube-(apiserver|controller-manager|scheduler))-\S+", r"\1-<name>"),
     (r"(?s) \((last log|PID) .*", ""),
 )
@@ -61,7 +62,7 @@ def _leaves(path: str, value: Any) -> Iterator[tuple[str, Any]]:
             yield from _leaves(f"{path}.{key}".lstrip("."), inner)
     elif isinstance(value, list) and isinstance(value[0], dict):
         for item in value[-1:] if path.endswith("events") else value:  # the client reads a service's last event
-            name = item.get("id") if path.endswith("services") else item.get("name")
+            name = item.get("id") if path.endswith("services") else item.get("device_name", item.get("name"))
             yield from _leaves(f"{path}({name})" if name else path, item)
     else:
         yield path, value

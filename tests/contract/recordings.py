@@ -20,6 +20,8 @@ def find(pattern: str) -> list[str]:
 
 
 STATES = [name for name in find("*") if name.partition("/")[2] in PLANS]
+METAL = "v1.13/metal"
+METAL_STATES = [f"{METAL}/{name}" for name in ("maintenance-iso", "controlplane-installed", "installer-fails")]
 
 
 @cache

@@ -116,6 +116,8 @@ def _restored(answer: Document) -> Document:
         return answer
     if resource["metadata"]["type"].startswith("Manifests."):
         spec = ParseDict({"items": [{"object": MANIFEST}]}, resources_pb2.ManifestSpec())
+    elif resource["metadata"]["type"].startswith("VolumeStatuses."):
+        spec = resources_pb2.VolumeStatusSpec(phase="MISSING")
     else:
         spec = resources_pb2.MachineConfigSpec(yaml_marshalled=CONFIGURATION.encode())
     return {"resource": {**resource, "spec": {"proto_spec": base64.b64encode(spec.SerializeToString()).decode()}}}

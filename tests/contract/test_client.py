@@ -12,7 +12,7 @@ import pytest
 from talos_stacks.clients.talos import ApplyMode, Code, TalosError, models
 from talos_stacks.clients.talos.kubernetes_images import KUBELET, STATIC_PODS
 from tests.contract.calls import ANONYMOUS, CALLS, PLANS, Inputs
-from tests.contract.recordings import CLOSED, HANG, STATES, UNTRUSTED, find, load, outcome
+from tests.contract.recordings import CLOSED, HANG, METAL_STATES, STATES, UNTRUSTED, find, load, outcome
 from tests.contract.replay import CONFIGURATION, MANIFEST, content, replaying
 
 TIMEOUT, HANG_TIMEOUT = 60.0, 0.2  # seconds
@@ -63,7 +63,8 @@ def disks(wire):
         models.Disk(
             size=int(disk.get("size", 0)),
             **{key: disk.get(key, "") for key in ("device_name", "model", "serial", "wwid", "bus_path")},
-            **{key: key in disk for key in ("system_disk", "readonly")},
+            system_disk="system_disk" in disk,
+            readonly="readonly" in disk or disk.get("type") == "CD",
         )
         for disk in message(wire).get("disks", ())
     )
@@ -131,7 +132,7 @@ def applied(wire):
     return models.ApplyResult(mode, answer.get("mode_details", ""), tuple(answer.get("warnings", ())))
 
 
-WITHOUT_RESULT = ("pull_ok", "bootstrap", "bootstrap_recover", "defragment", "disarm", "forfeit")
+WITHOUT_RESULT = ("pull_ok", "pull_installer", "bootstrap", "bootstrap_recover", "defragment", "disarm", "forfeit")
 RESULTS = {
     "version": version,
     "hostname": lambda wire: message(wire)["hostname"],
@@ -147,6 +148,9 @@ RESULTS = {
     "schematic": schematic,
     **{pod.name: component for pod in (*STATIC_PODS, KUBELET)},
     "manifests": lambda wire: {resource["metadata"]["id"]: [MANIFEST] for resource in resources(wire)},
+    "extensions": lambda _: (),
+    "partitions": lambda _: frozenset(),
+    "install_fails": lambda wire: models.InstallResult(1, (wire[0]["answers"][-2]["progress"]["message"].strip(),)),
     "kubeconfig": kubeconfig,
     "members": members,
     "members_local": members,
@@ -175,7 +179,8 @@ def expected(call):
 
 def installer(call):
     requests = (exchange.get("request", {}) for exchange in call["wire"])
-    return next((request["image_ref"] for request in requests if "image_ref" in request), "")
+    images = (request.get("image_ref") or request.get("source", {}).get("image_name") for request in requests)
+    return next(filter(None, images), "")
 
 
 async def mismatches(call):
@@ -194,7 +199,7 @@ async def mismatches(call):
     return [f"{call['call']} as {call['as']}: {problem}" for problem in problems]
 
 
-@pytest.mark.parametrize("name", STATES)
+@pytest.mark.parametrize("name", [*STATES, *METAL_STATES])
 async def test_client_reads_the_recorded_answers(name):
     calls = {json.dumps([call["call"], call["as"] == ANONYMOUS, call["wire"]]): call for call in load(name)["calls"]}
     problems = [line for lines in await asyncio.gather(*map(mismatches, calls.values())) for line in lines]

@@ -28,6 +28,11 @@ def test_second_preview_is_empty(openstack: Rehearsal) -> None:
     assert openstack.steps() == {}
 
 
+def test_volumes_are_on_attached_disks(openstack: Rehearsal) -> None:
+    assert not any(entry["disks"] for entry in openstack.journal("hardware-assumed"))
+    assert openstack.journal("volume-failed") == []
+
+
 @pytest.mark.exhaustive
 def test_volume_over_quota_grows_only_after_a_refresh(openstack: Rehearsal) -> None:
     openstack.topology["nodes"][-1]["volumes"]["data"]["size"] = 200

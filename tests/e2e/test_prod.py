@@ -57,7 +57,7 @@ def test_all_thirteen_nodes_join_without_a_violation(prod: Rehearsal) -> None:
     assert {entry["machine"] for entry in prod.journal("configuration")} == names
     assert [entry["machine"] for entry in prod.journal("etcd-bootstrap")] == ["cp-01"]
     eventually(lambda: {*prod.machines_with("kubelet-joined")} == names, what="the join of every kubelet")
-    for event in ("violation", "address-lost", "install-failed", "defect"):
+    for event in ("violation", "address-lost", "install-failed", "volume-failed", "defect"):
         assert prod.journal(event) == []
 
 

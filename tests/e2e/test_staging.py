@@ -52,6 +52,7 @@ def test_unchanged_stack_files_deploy_a_cluster(staging: Rehearsal) -> None:
     names = {node["name"] for node in staging.topology["nodes"]}
     eventually(lambda: {entry["machine"] for entry in staging.journal("kubelet-joined")} == names, what="every kubelet")
     assert staging.steps() == {} and staging.journal("violation") == []
+    assert not any(entry["disks"] for entry in staging.journal("hardware-assumed"))
 
 
 @pytest.mark.exhaustive

@@ -7,7 +7,6 @@ from pathlib import Path
 from talos_stacks.clients.talos import decode
 from talos_stacks.clients.talos.gen import lifecycle_pb2, resources_pb2, storage_pb2
 from talos_stacks.clients.talos.models import InstallResult
-from tests.shared import shared
 
 
 def layer(name: str, version: str, details: str = "") -> bytes:
@@ -34,14 +33,6 @@ def test_installer_result_has_exit_code_and_last_lines() -> None:
     output = ["one\ntw", "o\n", " \n", "three\n", "four"]
     assert decode.installed(progress(*output, 6)) == InstallResult(6, ("two", "three", "four"))
     assert decode.installed(progress("done", 0)) == InstallResult(0, ("done",))
-
-
-def test_failed_installer_is_reported_by_its_error_and_not_its_usage():
-    calls = json.loads(shared("recorded/talos-metal/installer-fails.json").read_text())["calls"]
-    answers = next(call for call in calls if call["call"] == "install_fails")["wire"][0]["answers"]
-    output = [value for answer in answers for value in answer["progress"].values()]
-    error = "failed to detect bootloader: error probing disk /dev/nope: open /dev/nope: no such file or directory"
-    assert decode.installed(progress(*output)) == InstallResult(1, (error,))
 
 
 def test_cd_rom_is_not_writable():

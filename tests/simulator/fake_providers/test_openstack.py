@@ -204,7 +204,7 @@ async def test_image_must_be_uncompressed_and_match_its_format(openstack: Plugin
     assert error.endswith("the file does not begin like a raw image")
 
 
-async def test_volume_attaches_once_and_can_only_grow(openstack: Plugin, factory: str) -> None:
+async def test_volume_attaches_once_and_can_only_grow(openstack: Plugin, factory: str, machines: FakeMachines) -> None:
     server_id, _ = await openstack.create(SERVER, await server(openstack, factory))
     inputs = {"name": "data", "size": 100, "enableOnlineResize": True}
     volume, state = await openstack.create(VOLUME, inputs)
@@ -213,6 +213,7 @@ async def test_volume_attaches_once_and_can_only_grow(openstack: Plugin, factory
         openstack.create(ATTACH, {"instanceId": server_id, "volumeId": volume})
     )
     assert (await openstack.update(VOLUME, volume, state, inputs | {"size": 200}))["size"] == 200
+    assert machines.hardware["disks"][1:] == [{"name": "/dev/vdb", "size": 200 * 1024**3, "serial": volume[:20]}]
     error = await error_of(openstack.update(VOLUME, volume, state, inputs | {"size": 50}))
     assert error.endswith("new size for extend must be greater than current size (200 GiB)")
 

@@ -45,6 +45,13 @@ async def test_started_vm_boots_at_its_cloud_init_address(
     assert machines.calls == [("create", "talos-worker-01"), ("delete", machines.hardware["uuid"])]
 
 
+async def test_machine_sees_a_disk_that_is_added(proxmox: Plugin, factory: str, machines: FakeMachines) -> None:
+    await download_image(proxmox, factory)
+    disks = [*machine()["disks"], {"interface": "scsi1", "serial": "data"}]
+    await proxmox.update(VM, *await proxmox.create(VM, machine()), machine() | {"disks": disks})
+    assert [disk["serial"] for disk in machines.hardware["disks"]] == ["", "data"]
+
+
 async def test_preview_leaves_only_computed_values_unknown(proxmox: Plugin, machines: FakeMachines) -> None:
     _, planned = await proxmox.create(VM, machine(), preview=True)
     assert planned["vmId"] == 122

@@ -290,6 +290,17 @@ async def test_volume_grows_in_place_and_shrinks_by_replacement(scaleway: Plugin
     assert list((await scaleway.diff(VOLUME, state, inputs | {"sizeInGb": 50})).replaces) == ["sizeInGb"]
 
 
+async def test_machine_sees_a_volume_that_is_attached_and_resized(scaleway: Plugin, machines: FakeMachines) -> None:
+    instance, inputs = await server(scaleway), {"name": "data", "sizeInGb": 100, "iops": 5000}
+    volume, state = await scaleway.create(VOLUME, inputs)
+    await scaleway.update(
+        SERVER, *await scaleway.create(SERVER, instance), instance | {"additionalVolumeIds": [volume]}
+    )
+    assert machines.hardware["disks"][1]["size"] == 100 * 10**9
+    await scaleway.update(VOLUME, volume, state, inputs | {"sizeInGb": 200})
+    assert machines.hardware["disks"][1]["size"] == 200 * 10**9
+
+
 async def test_other_project_is_denied(scaleway: Plugin) -> None:
     other = "00000000-0000-0000-0000-000000000000"
     error = await error_of(scaleway.create(BUCKET, {"name": "images", "projectId": other}))

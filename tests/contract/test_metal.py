@@ -1,0 +1,98 @@
+"""With the disks of the recorded virtual machine, the simulator answers as Talos did in metal mode."""
+
+import re
+
+from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
+from talos_stacks.simulator.registry import Registry
+from tests.contract.calls import ADMIN, Inputs
+from tests.contract.differences import METAL_DIFFERENCES, SHARED_DIFFERENCES
+from tests.contract.recorder import record
+from tests.contract.recordings import METAL, METAL_STATES, load
+from tests.contract.test_simulator import mismatches
+from tests.simulator.machine.devices import (
+    ENCRYPTION,
+    configure,
+    document,
+    get,
+    install,
+    restart,
+    volume,
+    volume_status,
+)
+from tests.simulator.machine.test_reset import labels
+
+MAINTENANCE, INSTALLED, INSTALLER_FAILS = METAL_STATES
+(SCHEMATIC,) = Registry().schematics
+REPOSITORY = f"factory.talos.dev/metal-installer/{SCHEMATIC}"
+INSTALL = install(disk="/dev/vda", image=f"{REPOSITORY}:v1.13.9")
+
+
+def answers(recording, name):
+    return next(call for call in recording["calls"] if call["call"] == name)["wire"][0]["answers"]
+
+
+async def recorded_machine(lab):
+    disks = [
+        {
+            "name": disk["device_name"],
+            "size": int(disk.get("size", 0)),
+            "transport": {None: "", "NVME": "nvme"}.get(disk.get("type"), "virtio"),
+            "rotational": disk.get("type") == "HDD",
+            "cdrom": disk.get("type") == "CD",
+            "readonly": "readonly" in disk,
+            **{key: disk.get(key, "") for key in ("model", "serial", "wwid", "modalias", "bus_path")},
+        }
+        for disk in answers(load(MAINTENANCE), "disks")[0]["messages"][0]["disks"]
+    ]
+    return await lab.in_maintenance("a", 11, disks=disks, schematic=SCHEMATIC, talos_version="v1.13.9")
+
+
+def installer_output(recording):
+    """Return the size of the largest chunk, and whether the error comes before and after a long usage text."""
+    chunks = [answer["progress"].get("message", "") for answer in answers(recording, "install_fails")]
+    has_error_twice = re.search(r"\nError: (.+)\nUsage:\n(?s:.{700,1000})\n\1\n$", "".join(chunks))
+    return max(map(len, chunks)), bool(has_error_twice)
+
+
+async def test_simulator_answers_as_recorded(lab):
+    async def record_state(name):
+        plan = tuple((call["as"], call["call"]) for call in load(name)["calls"])
+        inputs = Inputs(lab.configuration("a", "controlplane", INSTALL), f"{REPOSITORY}:v1.13.8", 60.0)
+        credentials = {ADMIN: lab.credentials()}
+        simulated[name] = await record(name, machine.hardware.address, credentials, inputs, machine="", plan=plan)
+
+    simulated, machine = {}, await recorded_machine(lab)
+    await record_state(MAINTENANCE)
+    await configure(lab, machine, INSTALL)
+    await record_state(INSTALLED)
+    lab.faults.set("a", "installer-fails")
+    await record_state(INSTALLER_FAILS)
+
+    actual = [mismatch for name in METAL_STATES for mismatch in mismatches(name, simulated)]
+    listed = (*SHARED_DIFFERENCES, *METAL_DIFFERENCES)
+    unlisted = [str(mismatch) for mismatch in actual if not any(map(mismatch.is_covered_by, listed))]
+    assert not unlisted, "\n".join(unlisted)
+    assert [entry for entry in METAL_DIFFERENCES if not any(mismatch.is_covered_by(entry) for mismatch in actual)] == []
+    assert installer_output(simulated[INSTALLER_FAILS]) == installer_output(load(INSTALLER_FAILS)) == (512, True)
+
+
+async def test_volumes_fail_as_recorded(lab):
+    async def assert_statuses(resources):
+        await volume_status(machine, resources[-1]["metadata"]["id"])
+        statuses = await get(lab, machine, "VolumeStatuses.block")
+        for resource in resources:
+            assert statuses[resource["metadata"]["id"]] == {
+                key: value for key, value in resource["spec"].items() if key in fields
+            }
+
+    fields = VolumeStatusSpec.DESCRIPTOR.fields_by_camelcase_name
+    machine, data = await recorded_machine(lab), "disk.wwid == 'naa.5000c500aabb0001'"
+    await configure(lab, machine, INSTALL, volume("local", data))
+    await volume_status(machine, "u-local")
+    await configure(lab, machine, INSTALL, volume("local", data), volume("big", "disk.serial == 'NVME1'", "100GiB"))
+    await assert_statuses([load(f"{METAL}/worker-volume-too-large")])
+
+    await restart(lab, machine, "Reset", labels("STATE", "EPHEMERAL"))
+    system = (document("VolumeConfig", name=name, encryption=ENCRYPTION) for name in ("STATE", "EPHEMERAL"))
+    await configure(lab, machine, INSTALL, *system, volume("local", data, encryption=ENCRYPTION))
+    await assert_statuses(load(f"{METAL}/worker-volume-failed")["resources"])
