@@ -1,7 +1,7 @@
 """Turn machines into a cluster: apply the configs, bootstrap etcd once, wait for health and fetch the kubeconfig."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Any
 
@@ -22,7 +22,7 @@ from talos_stacks.topology import KubeadmNode, Node, Topology
 from .changes.config_impact import ConfigImpactReporter
 from .changes.manifests import manifest_hooks
 from .changes.node_removal import replacement_hooks
-from .nodes.base import ProvisionedNode
+from .nodes.base import ProvisionedNode, SecretInputs
 from .recovery import Recovery
 from .relay.endpoints import RelayEndpoints
 from .relay.server import Relay
@@ -30,6 +30,7 @@ from .relay.trust import NodeTrust
 from .resources.kubernetes import Kubernetes
 from .resources.manifests import Manifests, visible_manifests
 from .resources.node import LifecycleProvider, Membership, Release
+from .resources.secrets import ManifestSecrets
 from .resources.talos_access import TalosAccess
 from .rollout.apply_mode import choose_apply_mode
 from .rollout.dependencies import NodeOrder
@@ -70,6 +71,8 @@ class BringUpArgs:
     """The talos-lifecycle provider."""
     everything: Sequence[pulumi.Resource]
     """All other components of the cluster. The protected kubeconfig depends on them, which protects them too."""
+    secrets: SecretInputs = field(default_factory=dict)
+    """The Secrets to write through the Kubernetes API."""
 
     @property
     def topology(self) -> Topology:
@@ -121,8 +124,10 @@ class BringUp(pulumi.ComponentResource):
             bootstraps = [] if deployed.is_migrated else [self._add_bootstrap()]
             bootstrap_id = bootstraps[0].id if bootstraps else bootstrap_id
             control_planes = [registry.applies[node.name] for node in topology.controlplanes]
-            manifests = self._add_manifests(after=[*bootstraps, *control_planes])
-            resources += [*bootstraps, manifests]
+            # The Secrets wait for one control plane only, because the others may need them to become healthy.
+            secrets = self._add_secrets(self._control_planes, depends_on=bootstraps or control_planes[:1])
+            manifests = self._add_manifests(after=[*bootstraps, *control_planes, *secrets])
+            resources += [*bootstraps, *secrets, manifests]
             if topology.talos_access:
                 resources.append(self._add_talos_access(manifests))
         self.kubeconfig = self._add_kubeconfig([*resources, *registry.applies.values(), *registry.memberships.values()])
@@ -158,7 +163,12 @@ class BringUp(pulumi.ComponentResource):
     def _add_migrating_nodes(self, order: MigrationOrder) -> list[pulumi.Resource]:
         """Register the nodes in migration order, and return the Kubernetes resource and the kubeadm node removals."""
         self._order = order
-        for node in order.nodes_in_order(self._lifecycle_options(hooks=self._args.rollout.kubeadm_removal_gate())):
+        args, preflight = self._args, self._args.rollout.kubeadm_removal_gate()
+        # Already the first Talos node may need the Secrets, so a kubeadm control plane takes them.
+        secrets = self._add_secrets(
+            control_plane_inputs((*args.leaving, *args.topology.controlplanes)), hooks=preflight
+        )
+        for node in order.nodes_in_order(self._lifecycle_options(hooks=preflight), *secrets):
             self._add_release(node)
             order.add_apply(node, self._add_apply(node))
         return [self._add_kubernetes(after=self._registry.applies.values()), *order.removals]
@@ -248,7 +258,17 @@ class BringUp(pulumi.ComponentResource):
     def _add_manifests(self, *, after: Sequence[pulumi.Resource]) -> Manifests:
         """The manifests follow the applies of the control planes, whose configs declare them."""
         args, options = self._args, self._lifecycle_options(depends_on=list(after), hooks=manifest_hooks())
-        return Manifests(args.plan, args.machines, args.configurations, self._deployed.is_bootstrapped, options)
+        return Manifests(
+            args.plan, args.machines, args.configurations, self._deployed.is_bootstrapped, options, secrets=args.secrets
+        )
+
+    def _add_secrets(self, control_planes: ControlPlaneInputs, **options: Any) -> list[ManifestSecrets]:
+        """A stack without Secrets has no such resource."""
+        args = self._args
+        if not args.secrets:
+            return []
+        config, timeout = args.configurations[args.topology.controlplanes[0].name], args.topology.rollout.timeout
+        return [ManifestSecrets(args.secrets, config, control_planes, timeout, self._lifecycle_options(**options))]
 
     def _add_talos_access(self, manifests: Manifests) -> TalosAccess:
         """It needs the CRD from the manifests. A destroy deletes those too, and then does not wait for the cluster."""

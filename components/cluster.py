@@ -35,6 +35,7 @@ from .nodes.base import (
     ProvisionedNode,
     cloud_settings,
     platform_errors,
+    platform_secrets,
     provision,
     replaced_nodes,
 )
@@ -44,7 +45,7 @@ from .nodes.obstacles import ObstacleCheck
 from .nodes.reboots import RebootWarnings, reboot_causes
 from .nodes.replacements import ReplacementGuard
 from .oidc_kubeconfig import oidc_kubeconfig
-from .plan import Plan, check_changes, validation_error
+from .plan import Plan, check_changes, filled_secrets, validation_error
 from .providers import talos_provider
 from .recovery import Recovery
 from .registry import current_program
@@ -248,6 +249,7 @@ class Cluster(pulumi.ComponentResource):
                     *(component for machine in machines.values() for component in machine.dependencies),
                     *retained,
                 ],
+                secrets={**platform_secrets(self._platform), **filled_secrets(self._plan)},
             )
         )
         if self._machines and self._record.is_bootstrapped and not pulumi.runtime.is_dry_run():

@@ -4,13 +4,15 @@ import os
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import pulumi
 
-from talos_stacks.findings import Finding, plural
+from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.lifecycle.snapshots.settings import check_recipients
 from talos_stacks.machineconfig import PlanError, make_plan, plan
 from talos_stacks.machineconfig.checks import check_all
+from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_objects
 from talos_stacks.machineconfig.model import Patch, redact_finding
 from talos_stacks.machineconfig.orphaned_patches import find_orphaned_patches
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
@@ -33,7 +35,7 @@ from .changes.analysis import Severity, analyze
 from .changes.change import StackChange
 from .changes.firewall_lockout import check_firewall_lockout
 from .nodes import PLATFORMS
-from .nodes.base import HasProvider
+from .nodes.base import HasProvider, SecretInputs
 from .providers import check_lifecycle_plugin, has_provider
 from .state.address_mapping import check_port_forwards
 
@@ -67,6 +69,21 @@ class Plan(plan.Plan):
 
         secrets = {key: self.config.require_secret(key) for key in keys}
         return pulumi.Output.secret(pulumi.Output.all(**secrets).apply(fill_and_check))
+
+
+def filled_secrets(stack_plan: Plan) -> SecretInputs:
+    """Return the Kubernetes Secrets of a plan with the secret values filled in."""
+    patches = stack_plan.secret_manifests
+
+    def fill(values: Mapping[str, Any]) -> Secrets:
+        try:
+            return secret_objects(patches, values)
+        except FindingsError as error:
+            raise pulumi.RunError("\n".join(error.lines)) from None
+
+    secrets = {key: stack_plan.config.require_secret(key) for patch in patches for key in patch.secrets}
+    filled = pulumi.Output.from_input(secrets).apply(fill)
+    return {key: filled[key] for key in secret_objects(patches, {})}
 
 
 def default_config() -> pulumi.Config:
@@ -115,12 +132,19 @@ def prepare(
         pulumi.log.warn(str(warning))
     if note := describe_differences(rendered.topology, PROJECT):
         pulumi.log.info(note)
-    return Plan(rendered.topology, rendered.schematics, rendered.patches, config, source)
+    return Plan(
+        rendered.topology,
+        rendered.schematics,
+        rendered.patches,
+        config,
+        source,
+        secret_manifests=rendered.secret_manifests,
+    )
 
 
 def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Plan:
     """Validate and render only what machine configs need, without the platform's credentials or the machine secrets."""
-    rendered, errors = _try_plan(topology)
+    rendered, errors = _try_plan(topology, inline_secrets=True)  # without a Cluster, only Talos can create them
     errors += missing_secrets(config, rendered.secrets) if rendered else ()
     if rendered is None or errors:
         raise validation_error(errors)
@@ -178,10 +202,10 @@ def check_environment(expected: Mapping[str, str | None], environment: Mapping[s
     ]
 
 
-def _try_plan(topology: object) -> tuple[plan.Plan | None, list[str]]:
+def _try_plan(topology: object, *, inline_secrets: bool = False) -> tuple[plan.Plan | None, list[str]]:
     """Return the plan, which is partial or None if there are errors, together with those errors."""
     try:
-        return make_plan(topology, patches=PATCHES), []
+        return make_plan(topology, patches=PATCHES, inline_secrets=inline_secrets), []
     except PlanError as error:
         return error.plan, list(error.lines)
 

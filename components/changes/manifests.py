@@ -39,18 +39,25 @@ async def _report(args: pulumi.ResourceHookArgs) -> None:
     versions = [read_version(inputs.get("talos")) for inputs in (old, new)]
     has_inventory = all(version and version.contract.after(_LAST_MINOR_WITHOUT_INVENTORY) for version in versions)
     outcome = _PRUNED if has_inventory else _ORPHANED
-    for line in _describe_changes(old.get("manifests") or {}, new.get("manifests") or {}, outcome):
+    old_secrets, secrets = (set(inputs.get("secrets") or ()) for inputs in (old, new))
+    hidden = "its objects other than the stack's Secrets" if secrets else "its objects"
+    for line in _describe_changes(old.get("manifests") or {}, new.get("manifests") or {}, outcome, hidden):
         pulumi.log.info(line)
+    for name in sorted(old_secrets - secrets):
+        pulumi.log.info(f"Secret {name}: removed; {_PRUNED} or a manifest has it")
     for name, drift in (outputs.get("drift") or {}).items():
         pulumi.log.info(f"{name} {drift}")
 
 
-def _describe_changes(old: Mapping[str, Any], new: Mapping[str, Any], outcome: str) -> Iterator[str]:
-    """Yield a line per changed manifest. ``outcome`` describes what happens to objects that are dropped."""
+def _describe_changes(old: Mapping[str, Any], new: Mapping[str, Any], outcome: str, hidden: str) -> Iterator[str]:
+    """Yield a line per changed manifest. ``outcome`` describes what happens to objects that are dropped.
+
+    ``hidden`` stands for the objects of a manifest of which the state has only a digest.
+    """
     remaining = {name for text in new.values() for name in objects_of(str(text))}
     for manifest, change in changes(old, new).items():
         objects = objects_of(str(old.get(manifest, "")))
         dropped = [name for name in objects if name not in remaining]
         if change == REMOVED and not objects:
-            dropped = ["its objects"]  # The state has only a digest of this manifest.
+            dropped = [hidden]
         yield f"manifest {manifest}: {change}{f'; {outcome}: ' if dropped else ''}{', '.join(dropped)}"

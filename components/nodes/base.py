@@ -99,6 +99,8 @@ class ProvisionedNode:
         return [self.component] if self.component else []
 
 
+SecretInputs = Mapping[str, pulumi.Input[Mapping[str, Any]]]
+"""Kubernetes Secrets by ``namespace/name``."""
 OutputsLookup = Callable[[str, str], Mapping[str, Any]]
 """Returns a resource's outputs in the state by kind (such as ``Server``) and name; empty for a new resource."""
 
@@ -197,6 +199,14 @@ class ReplacesMachines(Protocol):
 
 
 @runtime_checkable
+class ProvidesSecrets(Protocol):
+    """A ``Platform`` component that passes what it has created to workloads in the cluster."""
+
+    def kubernetes_secrets(self) -> SecretInputs:
+        """Return the Secrets to write in addition to those of the stack's manifests."""
+
+
+@runtime_checkable
 class QueriesMachines(Protocol):
     """A ``Platform`` component that asks its platform about the machines in the state, by node name."""
 
@@ -241,3 +251,8 @@ def replaced_nodes(module: PlatformModule, topology: Topology, state: Sequence[M
 def cloud_settings(module: PlatformModule, topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
     """Return the cloud connection settings for stopping kubeadm machines, or None if there are none."""
     return module.cloud(topology, config) if isinstance(module, StopsMachines) else None
+
+
+def platform_secrets(platform: pulumi.ComponentResource) -> SecretInputs:
+    """Return the Kubernetes Secrets of a ``Platform`` component, if it has any."""
+    return platform.kubernetes_secrets() if isinstance(platform, ProvidesSecrets) else {}

@@ -31,6 +31,8 @@ class Manifests(pulumi.CustomResource):
         configs: Mapping[str, pulumi.Output[str]],
         is_bootstrapped: bool,
         opts: pulumi.ResourceOptions,
+        *,
+        secrets: Iterable[str] = (),
     ) -> None:
         """Read the manifests from the control plane configs. ``is_bootstrapped`` refers to the start of this update."""
         topology = plan.topology
@@ -44,6 +46,7 @@ class Manifests(pulumi.CustomResource):
             "manifests": texts.apply(partial(_manifest_inputs, visible_manifests(plan))),
             "timeout": topology.rollout.timeout,
             "living": is_bootstrapped,
+            "secrets": sorted(secrets) or None,  # those of the ManifestSecrets resource, which are not pruned
         }
         super().__init__(f"{PACKAGE}:index:Manifests", "manifests", properties, opts)
 

@@ -42,13 +42,13 @@ class MigrationOrder:
         self._address_freed[node.name] = asyncio.get_running_loop().create_future()
         return (self._address_freed[node.name],)
 
-    def nodes_in_order(self, removal_options: pulumi.ResourceOptions) -> Iterator[Node]:
+    def nodes_in_order(self, removal_options: pulumi.ResourceOptions, *after: pulumi.Resource) -> Iterator[Node]:
         """Yield the nodes in order. The caller must register each one and call `add_apply` before taking the next."""
         self._removal_options = removal_options
         for node in self._migration.now:
             batch_size = 1 if node.is_controlplane else self._topology.rollout.workers_at_once
             workers = self._worker_steps[: max(0, len(self._worker_steps) - batch_size + 1)]
-            dependencies = self._dependencies[node.name] = [*self._control_plane_steps, *workers]
+            dependencies = self._dependencies[node.name] = [*after, *self._control_plane_steps, *workers]
             old = self._migration.replaced_by(node)
             if old and old.address == node.address:
                 dependencies.append(self._register_removal(old, node, dependencies))

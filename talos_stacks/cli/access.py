@@ -27,6 +27,7 @@ from talos_stacks.machinery import talosconfig
 from talos_stacks.machinery.identity import ROLES, ClientIdentity, issue_identity
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import Topology
+from talos_stacks.topology.talos_access import ROLES_HELP
 
 MIN_LIFETIME, MAX_LIFETIME = timedelta(minutes=1), timedelta(days=7)
 STDOUT = "-"
@@ -40,7 +41,9 @@ Each certificate is logged in talos-stacks/audit.jsonl under $XDG_STATE_HOME (de
 If the log cannot be written, nothing is issued.
 
 JSON output is the log entry, plus the talosconfig or the name of its file."""
-_EPILOG = """examples:
+_EPILOG = f"""{ROLES_HELP}
+
+examples:
   talos-stacks access --stack homelab --out reader.yaml
   talosctl --talosconfig reader.yaml version
   talos-stacks access --stack homelab --role os:operator --lifetime 30m --out operator.yaml

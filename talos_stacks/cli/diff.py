@@ -3,7 +3,7 @@
 import argparse
 import sys
 from collections.abc import Callable, Iterable
-from dataclasses import replace
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +28,7 @@ from talos_stacks.cli.render_input import RenderedConfig, RenderedStack
 from talos_stacks.cli.render_input import read as read_folders
 from talos_stacks.cli.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.running_configs import RunningConfig
+from talos_stacks.cli.secrets_file import SecretDifference, diff_secrets
 from talos_stacks.cli.stackfile import StackFile, read
 from talos_stacks.cli.state import State
 from talos_stacks.cli.terminal import colorize, print_json, print_result, warn
@@ -49,7 +50,9 @@ Credentials and secrets come from the Pulumi state, which is decrypted in memory
 (role os:admin), the state is not needed and secrets are not compared.
 
 Without nodes, state or credentials, you can compare two Git revisions, or two directories written by
-`render`. The causing file is not named if either directory was rendered with --no-origins."""
+`render`. The causing file is not named if either directory was rendered with --no-origins.
+These two modes also list changed Secrets of the manifests, which are in no machine config. To compare
+those with a running cluster, use `pulumi preview --refresh`."""
 _EPILOG = """examples:
   talos-stacks diff --stack lab                              # all running nodes
   talos-stacks diff --stack lab --node lab-worker-01 --output json
@@ -93,8 +96,8 @@ def run(options: argparse.Namespace) -> int:
     return _report(options, *_compare_nodes(options))
 
 
-Comparison = tuple[list[NodeDifference], list[str]]
-"""The differences per node, and the errors of the nodes that could not be compared."""
+Comparison = tuple[list[NodeDifference], list[SecretDifference], list[str]]
+"""The differences per node and per Secret, and the errors of the nodes that could not be compared."""
 
 
 def _compare_folders(options: argparse.Namespace) -> Comparison:
@@ -104,15 +107,17 @@ def _compare_folders(options: argparse.Namespace) -> Comparison:
         if not old and not new:
             raise CliError(f"neither directory contains a rendering of stack {options.stack}")
     diffs: list[NodeDifference] = []
+    secrets: list[SecretDifference] = []
     for stack in sorted(old.keys() | new.keys()):
         left, right = old.get(stack, RenderedStack.empty()), new.get(stack, RenderedStack.empty())
         if left.nodes and right.nodes and left.secrets != right.secrets:
             raise CliError(f"{stack}: only one rendering shows secrets; use --show-secrets for both or for neither")
+        secrets += diff_secrets(stack, left.kubernetes_secrets, right.kubernetes_secrets)
         diffs += one_sided_nodes(stack, left.nodes, right.nodes)
         for name in sorted(left.nodes.keys() & right.nodes.keys()):
             before, after = left.nodes[name], right.nodes[name]
             diffs.append(diff_node(stack, name, before.config, after.config, _cause_of_rendered(before, after)))
-    return _filter_nodes(options, diffs), []
+    return _filter_nodes(options, diffs), secrets, []
 
 
 def _cause_of_rendered(before: RenderedConfig, after: RenderedConfig) -> Cause:
@@ -134,7 +139,12 @@ def _compare_revisions(options: argparse.Namespace) -> Comparison:
         ]
         if options.stack and pairs == [(None, None)]:
             raise CliError(f"neither revision has a stack {options.stack}")
-        return _filter_nodes(options, [diff for pair in pairs for diff in _compare_stacks(*pair)]), []
+        secrets = [
+            diff
+            for name, pair in zip(names, pairs, strict=True)
+            for diff in diff_secrets(name, *(side.kubernetes_secrets() if side else {} for side in pair))
+        ]
+        return _filter_nodes(options, [diff for pair in pairs for diff in _compare_stacks(*pair)]), secrets, []
 
 
 def _prepare_revision(name: str, folder: Path, revision: str) -> PreparedStack | None:
@@ -178,7 +188,7 @@ def _compare_nodes(options: argparse.Namespace) -> Comparison:
     for answer in answers:
         if not answer.error:
             diffs.append(_compare_node(prepared, answer.node, answer.text, secrets=stack_state is not None))
-    return diffs, [_describe_error(answer, stack, stack_state) for answer in answers if answer.error]
+    return diffs, [], [_describe_error(answer, stack, stack_state) for answer in answers if answer.error]
 
 
 def _describe_error(answer: RunningConfig, stack: StackFile, stack_state: State | None) -> str:
@@ -214,20 +224,28 @@ def _filter_nodes(options: argparse.Namespace, diffs: list[NodeDifference]) -> l
     return [diff for diff in diffs if not options.node or diff.node in options.node]
 
 
-def _report(options: argparse.Namespace, diffs: list[NodeDifference], errors: list[str]) -> int:
+def _report(
+    options: argparse.Namespace, diffs: list[NodeDifference], secrets: list[SecretDifference], errors: list[str]
+) -> int:
+    secrets = [] if options.node else secrets
     differing = [diff for diff in diffs if diff.differs]
     if options.output == "json":
-        print_json({"nodes": [diff.to_json() for diff in diffs], "errors": errors})
+        listed = {"secrets": list(map(asdict, secrets))} if secrets else {}
+        print_json({"nodes": [diff.to_json() for diff in diffs], **listed, "errors": errors})
     else:
         has_several_stacks = len({diff.stack for diff in diffs}) > 1
         for diff in differing:
             for line in diff.lines(name_stack=has_several_stacks):
                 print_result(line)
+        for secret in secrets:
+            print_result(str(secret))
         if diffs or not errors:
             total = plural(len(diffs), "node")
-            print_result(f"{len(differing)} of {len(diffs)} nodes differ" if differing else f"no difference ({total})")
+            print_result(
+                f"{len(differing)} of {len(diffs)} nodes differ" if differing or secrets else f"no difference ({total})"
+            )
     for error in errors:
         sys.stderr.write(f"{colorize('error:', 'red', sys.stderr)} {error}\n")
     if errors:
         return 1
-    return 2 if differing else 0
+    return 2 if differing or secrets else 0

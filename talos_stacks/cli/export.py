@@ -8,6 +8,7 @@ from talos_stacks.cli import state
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.render import patch_files
 from talos_stacks.cli.rendered_configs import PreparedStack, prepare
+from talos_stacks.cli.secrets_file import SECRETS_FILE, format_secrets
 from talos_stacks.cli.state import State
 from talos_stacks.cli.terminal import print_progress, print_result
 from talos_stacks.cli.write_files import write_all
@@ -22,6 +23,13 @@ the talosctl commands to manage the cluster without talos-stacks. The files cont
 cluster, and only you can read them.
 
 Nothing is changed, and the stack keeps working. Manage a cluster with only one tool at a time."""
+_SECRETS_HELP = f"""
+The Secrets of the manifests are in Kubernetes, but in no machine config. To change or recreate them:
+
+```console
+kubectl apply --server-side --field-manager talos --filename {SECRETS_FILE}
+```
+"""
 _EPILOG = """examples:
   talos-stacks export --stack prod --out prod-files"""
 
@@ -61,6 +69,8 @@ def _files(prepared: PreparedStack, stack_state: State) -> Iterator[tuple[str, s
     yield "secrets.yaml", write_secrets_yaml(stack_state.bundle)
     addresses = [list(map(str, group)) for group in (topology.talosconfig_endpoints, topology.talosconfig_nodes)]
     yield "talosconfig", talosconfig(topology.name, ca.crt, client_certificate(ca), *addresses)
+    if secrets := prepared.kubernetes_secrets():
+        yield SECRETS_FILE, format_secrets(secrets)
     for node in topology.nodes:
         yield f"machines/{node.name}.yaml", prepared.final(node)
         for name, patch in patch_files(prepared.patches(node)):
@@ -109,4 +119,4 @@ talosctl gen config {topology.name} {topology.endpoint.url} --with-secrets secre
   --output-types controlplane --output new.yaml \\
   $(printf -- '--config-patch @%s ' patches/{node.name}/*)
 ```
-"""
+{_SECRETS_HELP if prepared.plan.secret_manifests else ""}"""

@@ -21,6 +21,7 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.render_output import MANIFEST, Rendering, write
 from talos_stacks.cli.rendered_configs import PreparedStack, prepare, prepare_with
+from talos_stacks.cli.secrets_file import SECRETS_FILE, format_secrets
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.cli.terminal import print_json, print_result, warn
 from talos_stacks.findings import plural
@@ -46,6 +47,7 @@ credentials or network access, and the same input always gives the same bytes.
   <node>/patches/NN-<level>-<file>   the patches, in the order in which they apply
   <node>/final.yaml                  the machine config that the node receives
   <node>/origins.json                the file and line that set each value
+  kubernetes-secrets.json            the Secrets of the manifests, which no node receives
 
 Either everything is written or nothing. Unchanged files are not touched, and obsolete files are
 removed. With --node, the files of other nodes are kept.
@@ -140,6 +142,8 @@ def _render_files(prepared: PreparedStack, options: argparse.Namespace) -> dict[
         "origins": options.origins,
     }
     files = {MANIFEST: _json(manifest)}
+    if objects := prepared.kubernetes_secrets():
+        files[SECRETS_FILE] = hide(format_secrets(objects))
     for node in prepared.nodes(options.node):
         for name, patch in patch_files(prepared.patches(node)):
             files[f"{node.name}/patches/{name}"] = hide(patch.text)

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +10,7 @@ from talos_stacks.cli.compare import ComparableConfig, with_secret_paths
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.render import FINAL, ORIGINS, SECRETS
 from talos_stacks.cli.render_output import MANIFEST
+from talos_stacks.cli.secrets_file import SECRETS_FILE, parse_secrets
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.paths import Documents, all_paths, format_config_path
 from talos_stacks.machineconfig.redaction import DocumentPath, marked_paths
@@ -30,6 +31,7 @@ class RenderedStack:
 
     secrets: str
     nodes: Mapping[str, RenderedConfig]
+    kubernetes_secrets: Mapping[str, Any] = field(default_factory=dict, repr=False)
 
     @classmethod
     def empty(cls) -> "RenderedStack":
@@ -57,7 +59,9 @@ def _read_rendering(folder: Path) -> tuple[str, RenderedStack]:
             path.parent.name: _read_node(path.parent, secrets == "shown", has_origins)
             for path in sorted(folder.glob(f"*/{FINAL}"))
         }
-        return str(manifest["stack"]), RenderedStack(secrets, nodes)
+        file = folder / SECRETS_FILE
+        objects = parse_secrets(file.read_text(encoding="utf-8")) if file.exists() else {}
+        return str(manifest["stack"]), RenderedStack(secrets, nodes, objects)
     except (OSError, ValueError, LookupError, TypeError, ConfigError):
         raise CliError(f"the rendering in {folder} cannot be read; render it again") from None
 

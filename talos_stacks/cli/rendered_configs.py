@@ -10,6 +10,7 @@ from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig import Patch, Plan, PlanError, make_plan
 from talos_stacks.machineconfig.generation import argument_sources, generate_args
+from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_objects
 from talos_stacks.machineconfig.model import redact_finding
 from talos_stacks.machineconfig.placeholder import (
     machine_secrets,
@@ -73,6 +74,10 @@ class PreparedStack:
         """Return a node's rendered patches, in the order in which they apply."""
         patches = self.plan.patches[node.name]
         return patches if self.values is None else tuple(resolve_patch_secrets(patch, self.values) for patch in patches)
+
+    def kubernetes_secrets(self) -> Secrets:
+        """Return the Secrets that are written through the Kubernetes API. Raises FindingsError."""
+        return secret_objects(self.plan.secret_manifests, self.values or {})
 
     def final(self, node: Node) -> str:
         """Return a node's final machine config. Raises CliError."""

@@ -3,10 +3,11 @@
 import json
 import re
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 
 from talos_stacks.findings import Finding, Location, nearest
 from talos_stacks.machineconfig.charts import chart_path, check_stale, markers_to_placeholders, without_header
+from talos_stacks.machineconfig.kubernetes_secrets import split_manifest
 from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.render import TemplateFile
@@ -25,14 +26,30 @@ _SECRET = re.compile(r"^ *\"?kind\"?: \"?Secret\b", re.MULTILINE)
 _INDENT = " " * 8
 
 
-def manifest_patches(topology: Topology, sources: Sources) -> tuple[tuple[Patch, ...], tuple[Finding, ...]]:
+@dataclass
+class ManifestPatches:
+    """The inline manifest patches for the machine config, those with the Secrets that it must not have, and errors."""
+
+    inline: list[Patch] = field(default_factory=list)
+    secrets: list[Patch] = field(default_factory=list)
+    errors: list[Finding] = field(default_factory=list)
+
+
+def manifest_patches(topology: Topology, sources: Sources, *, inline_secrets: bool) -> ManifestPatches:
     """Return an inline manifest patch for each chart and each file in a manifest folder, and their errors."""
-    results = (*_chart_patches(topology, sources), *_folder_patches(topology, sources))
-    patches = tuple(result for result in results if isinstance(result, Patch))
-    return patches, tuple(result for result in results if isinstance(result, Finding))
+    patches = ManifestPatches()
+    for result in (*_chart_manifests(topology, sources), *_folder_manifests(topology, sources)):
+        if isinstance(result, Finding):
+            patches.errors.append(result)
+            continue
+        name, manifest = result
+        others, secrets = (manifest, None) if inline_secrets else split_manifest(manifest)
+        patches.inline += [_as_inline_manifest(name, others)] if others else []
+        patches.secrets += [_as_inline_manifest(f"{name}.secrets", secrets)] if secrets else []
+    return patches
 
 
-def _chart_patches(topology: Topology, sources: Sources) -> Iterator[Patch | Finding]:
+def _chart_manifests(topology: Topology, sources: Sources) -> Iterator[tuple[str, Patch] | Finding]:
     renderings = sources.own_files(f"{MANIFESTS}/{topology.name}")
     for name, chart in topology.manifests.charts.items():
         source = chart_path(topology, name)
@@ -44,9 +61,7 @@ def _chart_patches(topology: Topology, sources: Sources) -> Iterator[Patch | Fin
         yield from check_stale(topology, name, text)
         if text is not None:
             for title, objects, lines in _split_off_secrets(name, text):
-                yield _as_inline_manifest(
-                    title, Patch(source, markers_to_placeholders(objects, chart.secrets), chart.secrets, lines)
-                )
+                yield title, Patch(source, markers_to_placeholders(objects, chart.secrets), chart.secrets, lines)
 
 
 def _split_off_secrets(name: str, rendering: str) -> Iterator[tuple[str, str, tuple[int, ...]]]:
@@ -63,7 +78,7 @@ def _split_off_secrets(name: str, rendering: str) -> Iterator[tuple[str, str, tu
         yield title, "---\n".join(texts), (*lines, lines[-1])
 
 
-def _folder_patches(topology: Topology, sources: Sources) -> Iterator[Patch | Finding]:
+def _folder_manifests(topology: Topology, sources: Sources) -> Iterator[tuple[str, Patch] | Finding]:
     for index, name in enumerate(topology.manifests.folders):
         folder = f"{MANIFESTS}/{name}"
         yield from sources.findings_in(folder)
@@ -77,7 +92,7 @@ def _folder_patches(topology: Topology, sources: Sources) -> Iterator[Patch | Fi
                 message, hint = _NO_NODE_VARIABLES if uses_node else (error.message, error.hint)
                 yield Finding(Location(project_path(source), error.line), message, hint)
             else:
-                yield _as_inline_manifest(f"{name}-{path.name.partition('.')[0]}", patch)
+                yield f"{name}-{path.name.partition('.')[0]}", patch
 
 
 def _empty_folder_error(name: str, sources: Sources) -> tuple[str, str]:

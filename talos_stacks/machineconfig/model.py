@@ -21,6 +21,8 @@ class Patch:
     """A warning for each deprecated template variable that the file used."""
     is_built_in: bool = field(default=False, compare=False)
     """Whether the file is in the package rather than in the project."""
+    is_withheld: bool = False
+    """Whether no node gets the patch, because its Secrets are written through the Kubernetes API."""
 
     @property
     def file(self) -> str:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from talos_stacks.findings import Finding, FindingsError
+from talos_stacks.machineconfig.kubernetes_secrets import is_gitops_key
 from talos_stacks.machineconfig.manifests import manifest_patches
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.render import render_nodes
@@ -25,6 +26,8 @@ class Plan:
     """By node name, in merge order."""
     warned: tuple[Finding, ...] = field(default=(), kw_only=True)
     """The warnings about patches and machine configs."""
+    secret_manifests: tuple[Patch, ...] = field(default=(), kw_only=True)
+    """The patches with the Secrets that are written through the Kubernetes API. No node gets them."""
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -35,7 +38,8 @@ class Plan:
     def secrets(self) -> Mapping[str, str]:
         """The name of each secret that a patch uses, with the first file that uses it."""
         files: dict[str, str] = {}
-        for patch in (patch for node in self.topology.nodes for patch in self.patches.get(node.name, ())):
+        of_nodes = (patch for node in self.topology.nodes for patch in self.patches.get(node.name, ()))
+        for patch in (*of_nodes, *self.secret_manifests):
             for name in sorted(patch.secrets):
                 files.setdefault(name, patch.file)
         return files
@@ -57,17 +61,21 @@ class PlanError(FindingsError):
         self.plan = plan
 
 
-def make_plan(raw_cluster: object, *, patches: Path) -> Plan:
+def make_plan(raw_cluster: object, *, patches: Path, inline_secrets: bool = False) -> Plan:
     """Load the stack file's ``cluster`` value, render its patches and check the result.
 
     ``patches`` is the project's patches/ folder, which need not exist. The plan has placeholders instead of secrets.
-    Raises PlanError with every error.
+    ``inline_secrets`` leaves the Kubernetes Secrets in the machine configs. Raises PlanError with every error.
     """
-    return plan_from_sources(raw_cluster, Sources(patches))
+    return plan_from_sources(raw_cluster, Sources(patches), inline_secrets=inline_secrets)
 
 
 def plan_from_sources(
-    raw_cluster: object, sources: Sources, *, before_checks: Callable[[Plan], None] | None = None
+    raw_cluster: object,
+    sources: Sources,
+    *,
+    before_checks: Callable[[Plan], None] | None = None,
+    inline_secrets: bool = False,
 ) -> Plan:
     """Like ``make_plan``, for a given selection of patch files.
 
@@ -77,7 +85,7 @@ def plan_from_sources(
         topology = load(raw_cluster)
     except TopologyError as error:
         raise PlanError(error.findings) from None
-    plan, findings = _render(topology, sources)
+    plan, findings = _render(topology, sources, inline_secrets=inline_secrets)
     if before_checks and not findings:
         before_checks(plan)
     return _check(plan, findings, sources)
@@ -99,31 +107,40 @@ def render_stack(topology: Topology, root: Path) -> tuple[dict[str, tuple[Patch,
     return dict(plan.patches), findings
 
 
-def _render(topology: Topology, sources: Sources) -> tuple[Plan, tuple[Finding, ...]]:
+def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = False) -> tuple[Plan, tuple[Finding, ...]]:
     schematics = {node.name: Schematic.of(topology.image_of(node)) for node in topology.nodes}
     patches, findings, warnings = render_nodes(topology, sources)
-    manifests, manifest_findings = manifest_patches(topology, sources)
     for node in topology.nodes:
         if node.name in patches and topology.image_of(node).extra_kernel_args:
             from talos_stacks.machineconfig.kernel_arguments import with_kernel_arguments  # imports the slow checks
 
             patches[node.name] = with_kernel_arguments(topology, node, patches[node.name])
+    manifests = manifest_patches(topology, sources, inline_secrets=inline_secrets)
+    keys: list[Patch] = []
     for node in topology.controlplanes:
         if node.name in patches:
-            patches[node.name] += manifests
+            keys = [] if inline_secrets else list(filter(is_gitops_key, patches[node.name]))
+            patches[node.name] = (*(patch for patch in patches[node.name] if patch not in keys), *manifests.inline)
             if topology.talos_access:
                 from talos_stacks.machineconfig.talos_access import with_talos_access  # imports the slow checks
 
                 patches[node.name] = with_talos_access(topology, node, patches[node.name])
-    warnings += tuple(warning for patch in manifests for warning in patch.deprecations)
-    return Plan(topology, schematics, patches, warned=warnings), findings + manifest_findings
+    warnings += tuple(
+        dict.fromkeys(warning for patch in (*manifests.inline, *manifests.secrets) for warning in patch.deprecations)
+    )
+    withheld = tuple(replace(patch, is_withheld=True) for patch in (*keys, *manifests.secrets))
+    plan = Plan(topology, schematics, patches, warned=warnings, secret_manifests=withheld)
+    return plan, (*findings, *manifests.errors)
 
 
 def _check(plan: Plan, findings: tuple[Finding, ...], sources: Sources) -> Plan:
     from talos_stacks.machineconfig.checks import check_all  # slow to import, and `status` rarely needs it
 
     topology = plan.topology
-    checked = check_all(topology, plan.patches, complete=not findings, sources=sources)
+    # The checks also cover the withheld patches, and verify the stack keys that only those apply.
+    withheld = {node.name: plan.secret_manifests for node in topology.controlplanes}
+    patches = {name: (*own, *withheld.get(name, ())) for name, own in plan.patches.items()}
+    checked = check_all(topology, patches, complete=not findings, sources=sources)
     warnings = (*sources.warnings, *plan.warned, *checked.warnings, *find_unused_data(topology, sources))
     plan = replace(plan, warned=warnings)
     if errors := (*findings, *checked.errors):

@@ -75,7 +75,7 @@ def render_node(topology: Topology, node: Node, sources: Sources) -> RenderedNod
                 sources.remember_error(path, error)
                 location = Location(project_path(source), error.line, nodes=(node.name,))
                 template_errors.append(Finding(location, error.message, error.hint))
-    non_empty = tuple(patch for patch in patches if _has_content(patch.text))
+    non_empty = tuple(patch for patch in patches if has_content(patch.text))
     warnings = tuple(warning for patch in patches for warning in patch.deprecations)
     return RenderedNode(non_empty, tuple(layout_errors), tuple(template_errors), warnings)
 
@@ -116,7 +116,7 @@ class TemplateFile:
 
 
 @lru_cache(maxsize=128)  # most patches are the same for most nodes
-def _has_content(text: str) -> bool:
+def has_content(text: str) -> bool:
     """Return whether the text has more than comments, blank lines and document separators."""
     return any(
         line.strip() and not line.lstrip().startswith("#") and not _is_separator(line) for line in text.splitlines()

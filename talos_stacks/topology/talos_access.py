@@ -15,3 +15,14 @@ MANUAL = "docs/how-to/single-sign-on.md"
 def account_name(role: str) -> str:
     """Return the name of a role's Talos ServiceAccount, and of its Secret, Role and RoleBinding."""
     return role.removeprefix("os:").replace(":", "-")
+
+
+ROLES_HELP = f"""roles:
+  os:reader       status, the logs of all pods, and Talos's manifests, which contain the bootstrap token
+  os:operator     the same, and reboots, packet captures and etcd snapshots
+  os:etcd:backup  etcd snapshots and status
+  os:admin        everything, including the CA keys
+
+The bootstrap token does not expire. It gives the identity of any node, and so the Secrets of its pods.
+When someone leaves, run `rotate-ca talos`, `rotate-token` and `rotate-ca kubernetes`, and replace the
+Secrets that they may have read ({MANUAL}#remove-access)."""

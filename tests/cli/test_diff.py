@@ -29,6 +29,17 @@ class TestFolders:
             assert run("render", "--stack", "lab", "--out", name)[0] == 0
         assert run("diff", "--from", "a", "--to", "b") == (0, "no difference (5 nodes)\n", "")
 
+    def test_changed_secret_is_listed_without_its_content(self, run: Run, checkout: Path) -> None:
+        with (checkout / "Pulumi.lab.yaml").open("a") as file:
+            file.write("    manifests: { folders: [own] }\n")
+        (checkout / "patches/manifests/own").mkdir(parents=True)
+        for name in ("a", "b"):
+            secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "key"}, "stringData": {"a": name}}
+            (checkout / "patches/manifests/own/key.yaml").write_text(json.dumps(secret))
+            assert run("render", "--stack", "lab", "--out", name)[0] == 0
+        expected = "lab: Secret default/key: changed\n0 of 5 nodes differ\n"
+        assert run("diff", "--from", "a", "--to", "b") == (2, expected, "")
+
     def test_changes_name_their_file_and_removals_come_first(self, run: Run, checkout: Path) -> None:
         own = checkout / "patches/worker/70-own.yaml"
         own.write_text(PATCH)

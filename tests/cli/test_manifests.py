@@ -11,6 +11,7 @@ import yaml
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
+from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.machineconfig.placeholder import placeholder
 from tests.cli.charts import Charts
 from tests.cli.conftest import ROOT, Run
@@ -117,7 +118,7 @@ def test_unreproducible_output_is_rejected_without_showing_values(run: Run, chec
     ]
 
 
-def test_secrets_become_placeholders_in_file_and_machine_config(run: Run, checkout: Path, charts: Charts) -> None:
+def test_secrets_become_placeholders_in_file_and_plan(run: Run, checkout: Path, charts: Charts) -> None:
     """This includes secrets that the chart encodes in base64. One that is encoded with other text is rejected."""
     store = charts.add("store", secret=SECRET)
     cluster = set_charts(checkout, store={**store, "values": {"token": 'secret("storeToken")'}})
@@ -126,7 +127,7 @@ def test_secrets_become_placeholders_in_file_and_machine_config(run: Run, checko
     assert "data" not in secret
     assert secret["stringData"] == {"token": "<secret storeToken>", "dsn": "postgres://app:<secret storeToken>@db"}
     plan = make_plan(cluster, patches=checkout / "patches")
-    assert "storeToken" in plan.secrets and placeholder("storeToken", 1) in plan.patches["lab-controlplane-01"][-1].text
+    assert "storeToken" in plan.secrets and placeholder("storeToken", 1) in plan.secret_manifests[-1].text
 
     hidden = "kind: ConfigMap\nmetadata: {name: a}\ndata: {a: {{ printf `u:%s` .Values.token | b64enc }}}\n"
     other = charts.add("other", one=hidden)
@@ -201,5 +202,6 @@ def test_staging_embeds_cni_cloud_controller_storage_and_runtimes(run: Run, chec
     assert {("RuntimeClass", "gvisor"), ("RuntimeClass", "kata")} < objects.keys()
     assert ("Deployment", "scaleway-cloud-controller-manager") in objects
     port, secret = (objects["ConfigMap", name]["data"]["greeting"] for name in ("cilium", "scaleway-csi"))
-    assert int(port) == final.find("machine", "features", "kubePrism", "port") and ("Secret", secret) in objects
+    assert int(port) == final.find("machine", "features", "kubePrism", "port")
+    assert f"kube-system/{secret}" in secret_objects(plan.secret_manifests, {})
     assert final.find("cluster", "network", "cni", "name") == "none" and final.find("cluster", "proxy", "disabled")

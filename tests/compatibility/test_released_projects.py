@@ -27,6 +27,12 @@ def test_machine_configs_are_unchanged(release, stack, tmp_path):
     released = {file.stem: list(yaml.safe_load_all(file.read_text())) for file in tmp_path.glob(f"final/{stack}/*")}
     rendered = project.glob(f"out/{stack}/*/final.yaml")
     assert released
+    for cluster in (documents[0]["cluster"] for documents in released.values() if stack == "staging"):
+        # The one intended change: the Secret is written through the Kubernetes API, with the same content.
+        for manifest in [item for item in cluster.get("inlineManifests", ()) if item["name"] == "scaleway-credentials"]:
+            cluster["inlineManifests"].remove(manifest)
+            written = json.loads((project / "out/staging/kubernetes-secrets.json").read_text())
+            assert written["items"] == [yaml.safe_load(manifest["contents"])]
     assert {file.parent.name: list(yaml.safe_load_all(file.read_text())) for file in rendered} == released
 
 

@@ -19,7 +19,7 @@ from tests.e2e.support.kubeadm import (
     migrate_until_blocked_drain,
     operator,
 )
-from tests.e2e.support.kubernetes_api import node_leftovers
+from tests.e2e.support.kubernetes_api import node_leftovers, secrets_in
 from tests.e2e.support.leaks import ProcessWatcher
 from tests.e2e.support.pod_monitor import monitor_pods
 from tests.e2e.support.probing import monitor_readyz
@@ -49,6 +49,15 @@ def assert_cleanup_succeeds(rehearsal: Rehearsal) -> None:
     assert rehearsal.steps() == {} and rehearsal.journal("violation") == []
 
 
+def with_secret(migration: Rehearsal, _: Json) -> None:
+    """The stack has a Secret, in a namespace that the kubeadm cluster lacks."""
+    migration.topology["manifests"] = {"folders": ["own"]}
+    secret = "{apiVersion: v1, kind: Secret, metadata: {name: key, namespace: keys}, stringData: {a: b}}"
+    migration.patch("manifests/own/key.yaml", secret)
+    migration.patch("manifests/own/namespace.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: keys}}")
+
+
+@pytest.mark.parametrize("migration", [with_secret], indirect=True)
 def test_migration_survives_a_kill_and_a_blocked_drain(migration: Rehearsal) -> None:
     kubeconfig, before = admin_kubeconfig(migration), etcd_inventory(migration, "10.5.0.11")
     with (
@@ -60,6 +69,7 @@ def test_migration_survives_a_kill_and_a_blocked_drain(migration: Rehearsal) -> 
     ):
         # At this point the first old machine is off, but its etcd member has not been removed.
         kill_and_recover(migration, "power-off")
+        assert migration.call(secrets_in, kubeconfig, "keys")["key"]["data"] == {"a": "b"}
         assert "violate the pod's disruption budget" in migrate_until_blocked_drain(migration, "old-1")
         assert powered_off[:2] == ["master-1", "master-2"] and "old-1" not in powered_off
         migrate(migration)

@@ -18,7 +18,7 @@ from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.machineconfig.charts import with_header
 from talos_stacks.topology import load
 from tests.e2e.support.killing import Progress, kill_and_recover, kill_when, recover
-from tests.e2e.support.kubernetes_api import config_maps, overwrite_config_map, pin_pods, unpin_pods
+from tests.e2e.support.kubernetes_api import config_maps, overwrite_config_map, pin_pods, secrets_in, unpin_pods
 from tests.e2e.support.pod_monitor import monitor_pods
 from tests.e2e.support.probing import monitor_readyz
 from tests.e2e.support.rehearsal import CHECKOUT, Json, Rehearsal
@@ -37,10 +37,24 @@ MAX_API_GAP = 60.0
 INTERRUPTIONS_PER_RESTART = 2
 """How often clients may have to retry when one API server stops."""
 MANIFESTS_PATCH = "controlplane/70-manifests.yaml"
+SECRETS = "manifests/own/secrets.yaml"
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap"}
 EMBEDDED = {"chart": {"a": "1"}, "folder": {"a": "1"}}
 """The ConfigMaps that the stack file embeds into a new cluster."""
 VIP = "https://127.0.10.5:6443"
+
+
+def secret(name: str, **data: str) -> str:
+    metadata = {"name": name, "namespace": "keys"}
+    return yaml.safe_dump({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data})
+
+
+def embed_secrets(rehearsal: Rehearsal) -> None:
+    """Add two Secrets to the manifest folder, and one that Talos creates, as it did with all in earlier releases."""
+    rehearsal.patch("manifests/own/namespace.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: keys}}")
+    rehearsal.patch(SECRETS, secret("changed", a="1", b="1") + "---\n" + secret("removed", a="1"))
+    inline = [{"name": "moved", "contents": secret("moved", a="hunter2-moved")}]
+    rehearsal.patch(MANIFESTS_PATCH, yaml.safe_dump({"cluster": {"inlineManifests": inline}}))
 
 
 def embed_manifests(rehearsal: Rehearsal) -> None:
@@ -79,6 +93,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory, real_kubernetes: None) -> 
     rehearsal.topology["backup"] = {"recipients": [keys.recipient_of(keys.new_identity())], "to": "backups"}
     add_load_balancer(rehearsal)
     embed_manifests(rehearsal)
+    embed_secrets(rehearsal)
     rehearsal.save()
     with rehearsal.deployed():
         yield rehearsal
@@ -110,6 +125,24 @@ def assert_available(cluster: Rehearsal, kubeconfig: str, *, restarts: int = 3) 
 
 def test_first_update_waits_for_the_manifests(cluster: Rehearsal, kubeconfig: str) -> None:
     assert cluster.call(config_maps, kubeconfig) == EMBEDDED
+
+
+def test_secrets_move_over_in_place_and_are_updated_and_pruned(cluster: Rehearsal, kubeconfig: str) -> None:
+    before = cluster.call(secrets_in, kubeconfig, "keys")
+    assert {name: item["of_talos"] for name, item in before.items()} == {
+        "changed": False,
+        "moved": True,
+        "removed": False,
+    }
+    cluster.patch(MANIFESTS_PATCH, "")
+    cluster.patch(SECRETS, secret("changed", a="hunter2-new") + "---\n" + secret("moved", a="hunter2-moved"))
+    output = cluster.up("--diff")
+    assert cluster.call(secrets_in, kubeconfig, "keys") == {
+        "changed": before["changed"] | {"data": {"a": "hunter2-new"}},
+        "moved": before["moved"] | {"of_talos": False},
+    }
+    assert "hunter2-" not in output + json.dumps([cluster.state(), cluster.configurations()])
+    assert cluster.steps("--refresh") == {}
 
 
 def test_talos_upgrade_stops_at_disruption_budget_and_resumes(cluster: Rehearsal, kubeconfig: str) -> None:

@@ -74,4 +74,7 @@ def test_format_3_previews_without_changes(stack, open_stack):
     changes = preview(lab) + (preview(lab, "--stack", lab.foundation) if lab.foundation else [])
     # The providers get the credentials of the new lab, and a stack reference is read in every preview.
     others = ("openstack ", "proxmoxve ", "scaleway ", "talos-lifecycle ", "StackReference ")
-    assert [name for name in changes if not name.startswith(others)] == []
+    # Only staging has a Secret, which leaves the configs of its control planes.
+    applies = [f"ConfigurationApply staging-controlplane-0{number}" for number in (1, 2, 3)]
+    expected = [*applies, "ManifestSecrets manifest-secrets", "Manifests manifests"] if stack == "staging" else []
+    assert sorted(name for name in changes if not name.startswith(others)) == expected

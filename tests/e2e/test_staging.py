@@ -17,6 +17,7 @@ from talos_stacks.simulator import bringup, scaleway
 from talos_stacks.simulator.fake_providers.scaleway.cloud import LIMITS
 from talos_stacks.simulator.stackfile import read
 from tests.e2e.support.killing import Progress, background_up, kill_engine_when, lock_holder, recover
+from tests.e2e.support.kubernetes_api import secrets_in
 from tests.e2e.support.rehearsal import Rehearsal, first_json
 from tests.waiting import eventually
 
@@ -53,6 +54,15 @@ def test_unchanged_stack_files_deploy_a_cluster(staging: Rehearsal) -> None:
     eventually(lambda: {entry["machine"] for entry in staging.journal("kubelet-joined")} == names, what="every kubelet")
     assert staging.steps() == {} and staging.journal("violation") == []
     assert not any(entry["disks"] for entry in staging.journal("hardware-assumed"))
+
+
+def test_cloud_controller_gets_its_key_and_network_without_a_machine_config(staging: Rehearsal) -> None:
+    secrets = staging.call(secrets_in, staging.kubeconfig(), "kube-system")
+    state, key = staging.state(), secrets["scaleway-secret"]["data"]["SCW_SECRET_KEY"]
+    networks = {item["inputs"]["privateNetworkId"] for item in state if "privateNetworkId" in item.get("inputs", {})}
+    assert networks == {f"fr-par/{secrets['scaleway-network']['data']['PN_ID']}"}
+    assert key not in str((state, staging.configurations()))
+    assert "ManifestSecrets manifest-secrets" not in staging.steps("--refresh")
 
 
 @pytest.mark.exhaustive

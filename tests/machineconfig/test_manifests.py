@@ -10,9 +10,11 @@ import pytest
 import yaml
 
 from talos_stacks.clients.talos.manifests import declared, objects_of
+from talos_stacks.findings import FindingsError
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.charts import with_header
 from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
+from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.topology import load
 from tests.machineconfig.stacks import PATCHES, raw, write
@@ -20,6 +22,7 @@ from tests.machineconfig.stacks import PATCHES, raw, write
 CHART = {"repository": "https://charts.example.net", "version": "1.2.3", "digest": f"sha256:{'0' * 64}"}
 SCALEWAY = {"scaleway": {"region": "fr-par", "zone": "fr-par-1", "project": "one"}, "scalewayNetwork": "two"}
 OBJECT = "apiVersion: v1\nkind: {}\nmetadata: {{name: {}}}\n"
+SECRET = OBJECT.format("Secret", "s") + 'stringData:\n  a: {{ secret("own") | flow }}\n  b: 007\nimmutable: true\n'
 KEY = '-----BEGIN KEY-----\n"a: b"\n'
 TWO_CONTROL_PLANES = raw()["nodes"] + [
     {"name": "cp2", "role": "controlplane", "address": "192.168.1.123", "cores": 4, "memory": 8192}
@@ -47,6 +50,11 @@ def manifests(plan: Plan, node: str, **secrets: str) -> dict[str, str]:
     return result
 
 
+def written(plan: Plan, **secrets: str) -> dict[str, Any]:
+    """Return the Secrets that are written through the Kubernetes API."""
+    return secret_objects(plan.secret_manifests, secrets)
+
+
 def test_only_control_planes_get_the_same_manifests(tmp_path: Path) -> None:
     files = {"manifests/own/one.yaml.j2": "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: {{ cluster.name }}}\n"}
     plan = plan_with(tmp_path, files, {"folders": ["own", "runtime-classes"]}, nodes=TWO_CONTROL_PLANES)
@@ -71,13 +79,17 @@ def test_scaleway_folder_sets_up_the_cloud_controller(tmp_path: Path) -> None:
     for node in plan.topology.nodes:
         final = build_final_config(plan.topology, node, plan.patches[node.name])
         assert isinstance(final, FinalConfig) and final.find("cluster", "externalCloudProvider", "enabled") is True
-    result = manifests(plan, "cp1", scalewayClusterAccessKey="a: b", scalewayClusterSecretKey="123")
-    secret, controller = (yaml.safe_load(result[f"scaleway-{name}"]) for name in ("credentials", "controller"))
+    (secret,) = written(plan, scalewayClusterAccessKey="a: b", scalewayClusterSecretKey="123").values()
+    controller = yaml.safe_load(manifests(plan, "cp1")["scaleway-controller"])
+    assert "scaleway-credentials" not in manifests(plan, "cp1")
     assert secret["stringData"]["SCW_ACCESS_KEY"] == "a: b" and secret["stringData"]["SCW_SECRET_KEY"] == "123"
     assert secret["stringData"]["PN_ID"] == "two"
     pod = controller["spec"]["template"]["spec"]
     assert "node.cloudprovider.kubernetes.io/uninitialized" in {item["key"] for item in pod["tolerations"]}
-    assert pod["containers"][0]["envFrom"] == [{"secretRef": {"name": secret["metadata"]["name"]}}]
+    assert [item["secretRef"]["name"] for item in pod["containers"][0]["envFrom"]] == [
+        "scaleway-network",
+        secret["metadata"]["name"],
+    ]
 
 
 @pytest.mark.parametrize(("tool", "kinds"), [("argocd", ["Application"]), ("flux", ["GitRepository", "Kustomization"])])
@@ -87,10 +99,12 @@ def test_gitops_key_is_passed_unchanged(tmp_path: Path, tool: str, kinds: list[s
     folder = "argocd" if tool == "argocd" else "runtime-classes"
     plan = plan_with(tmp_path, {}, {"folders": [folder], "gitops": gitops | hosts})
     result = manifests(plan, "cp1", gitopsKey=KEY, argocdRedis="123")
-    assert tool == "flux" or yaml.safe_load(result["argocd-redis"])["stringData"] == {"auth": "123"}
+    secrets = written(plan, gitopsKey=KEY, argocdRedis="123")
+    assert not any(patch.is_secret for patch in plan.patches["cp1"]) and "gitopsKey" in plan.secrets
+    assert tool == "flux" or secrets["argocd/argocd-redis"]["stringData"] == {"auth": "123"}
     assert [item.split()[0] for item in objects_of(result["gitops"])] == kinds
     assert "refs/tags/v1" in result["gitops"] and KEY not in result["gitops"]
-    texts = yaml.safe_load(result["gitops-key"])["stringData"]
+    texts = secrets[f"{plan.topology.manifests.gitops_namespace}/gitops"]["stringData"]
     assert texts["identity" if tool == "flux" else "sshPrivateKey"] == KEY
     assert texts.get("known_hosts", "") == "\n".join(hosts.get("knownHosts", ()))
 
@@ -155,3 +169,52 @@ def test_config_above_the_message_size_limit_is_rejected(tmp_path: Path, monkeyp
     large = f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: a}}\ndata:\n  a: {'b' * 40_000}\n"
     (line, *_) = errors(tmp_path, {"manifests/own/one.yaml": large}, {"folders": ["own"]})
     assert "over the maintenance mode limit of 40000; largest keys: cluster.inlineManifests" in line
+
+
+def test_secrets_of_folders_and_charts_are_in_no_machine_config(tmp_path: Path) -> None:
+    settings = {"folders": ["own"], "charts": {"web": {**CHART, "values": {"key": '{{ secret("own") }}'}}}}
+    reference = OBJECT.format("Gateway", "g") + "spec:\n  kind: Secret\n"
+    chart = OBJECT.format("Secret", "c") + f'stringData: {{a: "<secret own>"}}\n---\n{reference}'
+    files = {
+        "manifests/own/one.yaml.j2": f"{reference}--- # key\n{SECRET}---\n{OBJECT.format('Secret', 'empty')}",
+        "manifests/homelab/web.yaml": with_header(load(raw(manifests=settings)), "web", chart),
+    }
+    plan = plan_with(tmp_path, files, settings)
+    assert [objects_of(text) for text in manifests(plan, "cp1").values()] == [
+        ["Gateway g"],
+        ["Gateway g", "Secret empty"],
+    ]
+    secrets = written(plan, own=KEY)
+    assert {key: item["stringData"] for key, item in secrets.items()} == {
+        "default/c": {"a": KEY},
+        "default/s": {"a": KEY, "b": "007"},
+    }
+    assert secrets["default/s"]["immutable"] is True
+    inline = make_plan(raw(manifests=settings), patches=tmp_path / "patches", inline_secrets=True)
+    assert not inline.secret_manifests and "Secret s" in objects_of(manifests(inline, "cp1")["own-one"])
+
+
+def test_withheld_secret_is_still_checked_at_its_line(tmp_path: Path) -> None:
+    text = f"{OBJECT.format('ConfigMap', 'a')}---\n{SECRET.replace('name: s', '')}"
+    (line,) = errors(tmp_path, {"manifests/own/one.yaml.j2": text}, {"folders": ["own"]})
+    assert "one.yaml.j2:5" in line and "missing metadata.name" in line
+
+
+def test_value_that_breaks_a_secret_is_not_shown(tmp_path: Path) -> None:
+    plan = plan_with(tmp_path, {"manifests/own/one.yaml.j2": SECRET.replace(" | flow", "")}, {"folders": ["own"]})
+    with pytest.raises(FindingsError, match=r"one\.yaml\.j2.*set own to") as error:
+        written(plan, own="hunter2: a: b")
+    assert "hunter2" not in str(error.value)
+
+
+@pytest.mark.parametrize("access", [{}, {"developers": "os:reader"}])
+def test_secret_that_stays_inline_warns_with_talos_access(tmp_path: Path, access: dict[str, str]) -> None:
+    own = {"name": "mine", "contents": OBJECT.format("Secret", "mine") + "data: {a: Yg==}\n"}
+    files = {
+        "controlplane/80-own.yaml": yaml.safe_dump({"cluster": {"inlineManifests": [own]}}),
+        "manifests/own/map.yaml.j2": OBJECT.format("ConfigMap", "a") + 'data: {a: {{ secret("own") | flow }}}\n',
+        "manifests/own/secret.yaml.j2": SECRET,
+    }
+    plan = plan_with(tmp_path, files, {"folders": ["own"]}, talosAccess=access)
+    warned = [item.location.file for item in plan.warned if item.check == "talos-access-secret"]
+    assert warned == [f"patches/{name}" for name in list(files)[:2] if access]

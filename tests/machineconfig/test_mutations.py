@@ -33,7 +33,7 @@ TESTED_ELSEWHERE = {
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),
     *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses"),
     *("unknown-argument", "unverified-argument", "etcd-image", "runtime-value", "resource-quantity"),
-    *(f"talos-access-{name}" for name in ("admin", "audit", "disabled", "identity", "namespaces")),
+    *(f"talos-access-{name}" for name in ("admin", "audit", "disabled", "identity", "namespaces", "secret")),
     *SETTINGS,
     *CHANGE_CHECKS,
 }

@@ -85,7 +85,9 @@ def clusters_using() -> dict[str, list[dict[str, Any]]]:
     using: dict[str, list[dict[str, Any]]] = {}
     for cluster in clusters():
         plan = make_plan(copy.deepcopy(cluster), patches=Path("/nonexistent/patches"))
-        for source in {patch.source for patches in plan.patches.values() for patch in patches}:
+        for source in {
+            patch.source for patches in (*plan.patches.values(), plan.secret_manifests) for patch in patches
+        }:
             using.setdefault(source, []).append(cluster)
     return using
 

@@ -6,7 +6,7 @@ from typing import Any
 import pulumi
 
 from ...sdk_patches import run_blocking
-from ..base import PlatformArgs
+from ..base import PlatformArgs, SecretInputs
 from .api_endpoint import create_load_balancer
 from .deployed import Deployed
 from .images import Images
@@ -43,7 +43,20 @@ class Platform(pulumi.ComponentResource):
         self.images = Images(args, child)
         self.volume_removal_hook = _volume_removal_hook()
         self.replacement_hook = replacement_hook(topology, self.deployed, args.config)
+        self._has_cloud_controller = "scaleway" in topology.manifests.folders
         self.register_outputs({})
+
+    def kubernetes_secrets(self) -> SecretInputs:
+        """Return the private network's ID for the cloud controller manager, which takes it without the region.
+
+        Secrets are written in the order of their names, so this one exists once scaleway-secret lets the pod start.
+        """
+        if not self._has_cloud_controller:
+            return {}
+        network = pulumi.Output.from_input(self.network.id).apply(lambda regional: regional.rpartition("/")[2])
+        metadata = {"namespace": "kube-system", "name": "scaleway-network"}
+        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {"PN_ID": network}}
+        return {"/".join(metadata.values()): secret}
 
     async def is_running(self, name: str) -> bool | None:
         """Return whether Scaleway reports a node's Instance as running, or None if it does not answer."""

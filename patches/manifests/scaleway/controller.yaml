@@ -7,6 +7,8 @@ metadata:
   name: scaleway-cloud-controller-manager
   namespace: kube-system
 spec:
+  strategy:
+    rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } # two pods on one host's network would need the same port
   selector:
     matchLabels: { app: scaleway-cloud-controller-manager }
   template:
@@ -30,6 +32,7 @@ spec:
             - { name: KUBERNETES_SERVICE_HOST, value: localhost }
             - { name: KUBERNETES_SERVICE_PORT, value: "7445" }
           envFrom:
+            - secretRef: { name: scaleway-network, optional: true } # PN_ID, if the stack's platform is Scaleway
             - secretRef: { name: scaleway-secret }
           resources:
             requests: { cpu: 100m, memory: 50Mi }

@@ -8,7 +8,7 @@ from talos_stacks.cli.login.kubectl import Kubectl
 from talos_stacks.cli.login.talosconfig import default_path, merge_context
 from talos_stacks.cli.options import Parsers, add_command, add_output_option
 from talos_stacks.cli.terminal import print_json, print_result
-from talos_stacks.topology.talos_access import MANUAL, TALOS_ROLES
+from talos_stacks.topology.talos_access import MANUAL, ROLES_HELP, TALOS_ROLES
 
 _ABOUT = f"""Get a Talos role that the stack key talosAccess gives to one of your groups. This needs kubectl and
 your own kubeconfig, but neither the project nor the Pulumi state. kubectl signs you in as usual.
@@ -16,7 +16,9 @@ your own kubeconfig, but neither the project nor the Pulumi state. kubectl signs
 The credentials are saved in your talosconfig as the context sso@CLUSTER, which becomes the current
 one. Other contexts stay as they are. The credentials expire after one to six hours; then log in
 again. See {MANUAL}."""
-_EPILOG = """examples:
+_EPILOG = f"""{ROLES_HELP}
+
+examples:
   talos-stacks login
   talos-stacks login --context oidc@prod --role os:reader
   talos-stacks login --kubeconfig prod.yaml --talosconfig prod-talos.yaml"""

@@ -21,7 +21,7 @@ from talos_stacks.machineconfig.impact import Impact, effects
 from talos_stacks.topology import Node, port_forwards
 
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
-_TALOS_ACCESS = "TalosAccess"
+_SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"
 _NODE_PACKAGES = frozenset({"pulumi", "talos", "talos-lifecycle", "talos-stacks"})
 """The packages whose resources are reported by their effect on nodes, rather than as platform resources."""
 _IMAGE_PATHS = frozenset(".".join((*component.path, "image")) for component in COMPONENTS)
@@ -67,7 +67,7 @@ class Preview:
     unreachable: tuple[str, ...] = ()
     """Nodes that did not return their machine config, each with the reason."""
     manifests: bool = False
-    """Whether the stack's or Talos's manifests will be applied to the running cluster again."""
+    """Whether manifests or their Secrets will be applied to the running cluster again."""
     resources: tuple[Step, ...] = ()
     workers_at_once: int = field(default=1)
     notes: tuple[str, ...] = ()
@@ -94,7 +94,7 @@ class Preview:
             tuple(step.name for step in applies if step.op == "create"),
             tuple(step.name for step in applies if step.op == "replace"),
             tuple(step.name for step in applies if step.op == "delete"),
-            manifests=any(step.kind == _MANIFESTS for step in digest.steps),
+            manifests=any(step.kind in (_MANIFESTS, _SECRETS) for step in digest.steps),
             resources=tuple(step for step in digest.steps if step.package not in _NODE_PACKAGES),
             notes=digest.notes,
             talos_access=tuple(

@@ -10,7 +10,7 @@ _LABELS = {"kustomize.toolkit.fluxcd.io/name": "Flux", "helm.toolkit.fluxcd.io/n
 
 def external_owner(live: Object) -> str:
     """Return the name of the tool or inventory that claims an object, or an empty string."""
-    if (other := inventory.owner(live)) not in ("", inventory.NAME):
+    if (other := inventory.owner(live)) not in ("", inventory.NAME, inventory.SECRETS):
         return f"the inventory {other}"
     metadata = live["metadata"]
     for markers, present in ((_ANNOTATIONS, metadata.get("annotations")), (_LABELS, metadata.get("labels"))):

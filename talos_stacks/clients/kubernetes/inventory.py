@@ -1,12 +1,14 @@
 """The inventory of objects that Talos 1.13 and later has applied: the keys of a ConfigMap, in talosctl's format."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
 from http import HTTPStatus
 
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError, unless_not_found
 from talos_stacks.clients.kubernetes.objects import Object, Reference
 
 NAME = "talos-bootstrap-manifests-inventory"
+SECRETS = "talos-stacks-secrets-inventory"
+"""A second inventory in the same format, of the Secrets that talos-stacks writes itself."""
 ANNOTATION = "config.k8s.io/owning-inventory"
 """The annotation that names an object's inventory."""
 _CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
@@ -18,26 +20,34 @@ def owner(live: Object) -> str:
     return str((live["metadata"].get("annotations") or {}).get(ANNOTATION, ""))
 
 
-async def read(client: Client) -> set[Reference]:
+async def read(client: Client, name: str = NAME) -> set[Reference]:
     """Return the inventory's entries; an empty set if it does not exist yet."""
     with unless_not_found():
-        config_map = await client.get(f"{_CONFIG_MAPS}/{NAME}")
+        config_map = await client.get(f"{_CONFIG_MAPS}/{name}")
         return set(map(_reference, config_map.get("data") or ()))
     return set()
 
 
-async def write(client: Client, *, add: Iterable[Reference] = (), remove: Iterable[Reference] = ()) -> None:
+async def write(
+    client: Client, name: str = NAME, *, add: Iterable[Reference] = (), remove: Iterable[Reference] = ()
+) -> None:
     """Add and remove entries without touching the others, because the control planes also write to the inventory."""
     data = {_key(reference): "" for reference in add} | dict.fromkeys(map(_key, remove))
     if not data:
         return
     try:
-        await client.merge(f"{_CONFIG_MAPS}/{NAME}", {"data": data})
+        await client.merge(f"{_CONFIG_MAPS}/{name}", {"data": data})
     except KubernetesError as error:
         if error.status != HTTPStatus.NOT_FOUND:
             raise
         added = {key: value for key, value in data.items() if value is not None}
-        await client.post(_CONFIG_MAPS, {"metadata": {"name": NAME}, "data": added})
+        await client.post(_CONFIG_MAPS, {"metadata": {"name": name}, "data": added})
+
+
+async def move(client: Client, references: Set[Reference], *, source: str, target: str) -> None:
+    """Make sure that ``target`` has these entries, and then that ``source`` does not."""
+    await write(client, target, add=references - await read(client, target))
+    await write(client, source, remove=references & await read(client, source))
 
 
 def _key(reference: Reference) -> str:

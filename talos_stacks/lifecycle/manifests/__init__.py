@@ -5,4 +5,6 @@
    has taken over are skipped. Repeat from step 1 if the lists have changed meanwhile.
 3. Delete the inventory's objects that no manifest has anymore (``prune``). This needs Talos 1.13 or later.
 4. Wait for the rollouts of the applied workloads.
+
+The stack's Secrets are in no manifest. They are written before all this (``secrets``), and pruned in step 3.
 """

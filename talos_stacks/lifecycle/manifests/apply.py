@@ -1,7 +1,7 @@
 """Apply the objects of the manifests with server-side apply, except those that another tool has taken over."""
 
 import base64
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any
@@ -40,24 +40,32 @@ class Outcome:
     live: dict[Reference, tuple[str, Object]] = field(default_factory=dict)
     """The applied objects, each as its API path and its live state."""
 
+    @property
+    def actions(self) -> dict[Reference, str]:
+        """Whether each changed object was ``created`` or ``updated``."""
+        return {key: "created" if before == "is missing" else "updated" for key, before in self.changed.items()}
+
 
 class Applier:
     """Applies objects through one API server. A dry run only finds out what would change."""
 
-    def __init__(self, client: Client, *, inventoried: bool, dry_run: bool = False) -> None:
-        """With ``inventoried``, objects are annotated as part of Talos's inventory."""
+    def __init__(self, client: Client, *, inventory_name: str, dry_run: bool = False) -> None:
+        """Objects are annotated as part of the inventory ``inventory_name``, unless that is empty."""
         self.objects = Objects(client)
         self._client = client
-        self._inventoried = inventoried
+        self._inventory_name = inventory_name
         self._dry_run = dry_run
 
-    async def resolve(self, manifests: Mapping[str, Sequence[Object]]) -> dict[Reference, DesiredObject]:
-        """Resolve all objects and return them in apply order. Of duplicates, the last one wins."""
+    async def resolve(
+        self, manifests: Mapping[str, Sequence[Object]], skipped: Container[Reference] = ()
+    ) -> dict[Reference, DesiredObject]:
+        """Resolve all objects but ``skipped``, and return them in apply order. Of duplicates, the last one wins."""
         resolved: dict[Reference, DesiredObject] = {}
         for manifest, listed in manifests.items():
             for item in listed:
                 reference, resource = await self.objects.locate(item)
-                resolved[reference] = DesiredObject(manifest, reference, resource, item)
+                if reference not in skipped:
+                    resolved[reference] = DesiredObject(manifest, reference, resource, item)
         return dict(sorted(resolved.items(), key=lambda pair: _STAGES.get(pair[0].kind, _LAST)))
 
     async def run(self, desired: Mapping[Reference, DesiredObject]) -> Outcome:
@@ -106,8 +114,8 @@ class Applier:
         metadata.pop("namespace", None)
         if resource.namespaced:
             metadata["namespace"] = desired.reference.namespace
-        if self._inventoried:
-            metadata["annotations"] = {**metadata.get("annotations", {}), inventory.ANNOTATION: inventory.NAME}
+        if self._inventory_name:
+            metadata["annotations"] = {**metadata.get("annotations", {}), inventory.ANNOTATION: self._inventory_name}
         return _encode_string_data({**desired.object, "metadata": metadata})
 
     async def _upgrade_managers(self, path: str, live: Object | None) -> bool:

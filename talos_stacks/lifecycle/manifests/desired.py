@@ -3,7 +3,8 @@
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 
-from talos_stacks.clients.kubernetes.objects import Object
+from talos_stacks.clients.kubernetes import inventory
+from talos_stacks.clients.kubernetes.objects import Object, Reference
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.manifest_status import unloaded_manifests
@@ -33,9 +34,24 @@ class DesiredManifests:
     staged: tuple[str, ...] = ()
     shown: frozenset[str] = frozenset()
 
+    @property
+    def inventory_name(self) -> str:
+        """The name of Talos's inventory, or an empty string if Talos keeps none."""
+        return inventory.NAME if self.prunes else ""
+
+    @property
+    def pruned_inventories(self) -> list[str]:
+        """The inventories to prune. Secrets stay while manifests are staged, because the old workloads still run."""
+        return [name for name in (self.inventory_name, "" if self.staged else inventory.SECRETS) if name]
+
     def display_name(self, manifest: str) -> str:
         """Return a manifest's name for messages."""
         return describe_manifest(name_of(manifest), self.shown)
+
+
+def secret_references(manifests: Manifests) -> set[Reference]:
+    """Return the stack's Secrets. A sync neither prunes them, nor applies the copy that an older config has."""
+    return {Reference("Secret", *key.split("/", 1)) for key in manifests.secrets}
 
 
 async def read_desired_manifests(

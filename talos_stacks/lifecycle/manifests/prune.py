@@ -25,8 +25,11 @@ class PruneResult:
 class Pruner:
     """Prunes through one API server. Methods raise KubernetesError."""
 
-    def __init__(self, client: Client, objects: Objects, desired: Collection[Reference]) -> None:
-        """``desired`` has the objects of the current manifests."""
+    def __init__(
+        self, client: Client, objects: Objects, desired: Collection[Reference], inventories: Collection[str]
+    ) -> None:
+        """``desired`` has the objects to keep, and ``inventories`` names the inventories to prune."""
+        self._inventories = inventories
         self._client = client
         self._objects = objects
         self._desired = frozenset(desired)
@@ -51,7 +54,8 @@ class Pruner:
                 result.kept[reference] = reason
             else:
                 result.deleted.append(reference)
-        await inventory.write(self._client, remove=unlisted)
+        for name in self._inventories:
+            await inventory.write(self._client, name, remove={*unlisted} & await inventory.read(self._client, name))
         return result
 
     async def _delete(self, path: str, live: Object) -> str:
@@ -65,7 +69,8 @@ class Pruner:
         return ""
 
     async def _unlisted(self) -> list[Reference]:
-        stale = await inventory.read(self._client) - self._desired
+        entries = [await inventory.read(self._client, name) for name in self._inventories]
+        stale = set[Reference]().union(*entries) - self._desired
         return sorted(stale, key=lambda reference: (_LAST.get(reference.kind, 0), reference))
 
     async def _locate(self, reference: Reference) -> tuple[str, Object] | None:

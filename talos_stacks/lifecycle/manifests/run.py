@@ -1,7 +1,7 @@
 """Sync the manifests that the control planes list to Kubernetes. Every retry starts from the live state."""
 
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, rollouts
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
@@ -11,14 +11,15 @@ from talos_stacks.clients.talos.polling import Report, WaitOptions, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome
-from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests
+from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests, secret_references
 from talos_stacks.lifecycle.manifests.errors import describe_rejection
 from talos_stacks.lifecycle.manifests.prune import Pruner
 from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, ready_api
+from talos_stacks.lifecycle.node.spec import Machine
 
-_MANUAL = "docs/how-to/manifests.md#object-ownership"
-_REJECTED_HINT = (
+MANUAL = "docs/how-to/manifests.md#object-ownership"
+REJECTED_HINT = (
     "correct the manifest or revert the change; to change an immutable field, `kubectl delete` the object and run `up`"
     " again to recreate it"
 )
@@ -41,6 +42,7 @@ class _Sync:
 
     def __init__(self, manifests: Manifests, client_pool: ClientPool, wait_options: WaitOptions) -> None:
         self._manifests = manifests
+        self._secrets = secret_references(manifests)
         self._client_pool = client_pool
         self._wait_options = wait_options
         self._listing = DesiredManifests({}, prunes=False)
@@ -66,44 +68,34 @@ class _Sync:
         self._report_taken_over()
         if self._outcome.rejected:
             lines = [f"{self._name(reference)}: {reason}" for reference, reason in self._outcome.rejected.items()]
-            raise OperationError("\n".join([*lines, f"{_REJECTED_HINT}; nothing was deleted"]))
-        if current.prunes:
-            await self._retry("obsolete objects to be pruned", self._prune if prunes else self._record_prunable)
+            raise OperationError("\n".join([*lines, f"{REJECTED_HINT}; nothing was deleted"]))
+        await self._retry("obsolete objects to be pruned", self._prune if prunes else self._record_prunable)
         await self._retry("the manifests' workloads to roll out", self._rolled_out)
         return {**dict.fromkeys(current.staged, STAGED), **self._drift}
 
     async def _retry(self, waiting_for: str, work: Callable[[Client], Awaitable[str]]) -> None:
-        """Call ``work`` with a ready API server until it returns an empty string, which means that it is done."""
-        control_planes = self._manifests.control_planes
-
-        async def probe() -> Unmet | None:
-            try:
-                api = await ready_api(self._client_pool, control_planes, control_planes[-1], self._wait_options)
-                missing = await work(api)
-            except KubernetesError as error:
-                missing = str(error) if error.status is None else describe_rejection(error)
-            hint = "see `kubectl describe`, then run `up` again to resume"
-            return Unmet(missing, hint, waiting_for) if missing else None
-
-        await poll_until(control_planes[0], probe, self._wait_options)
+        await retry_with_api(self._manifests.control_planes, self._client_pool, self._wait_options, waiting_for, work)
 
     async def _apply(self, api: Client) -> str:
-        applying = Applier(api, inventoried=self._listing.prunes)
-        self._desired = await applying.resolve(self._listing.manifests)
+        applying = Applier(api, inventory_name=self._listing.inventory_name)
+        self._desired = await applying.resolve(self._listing.manifests, self._secrets)
         if self._listing.prunes:
             # Update the inventory first, so that an interrupted update leaves no untracked object.
             known = {item.reference for item in self._desired.values() if item.resource}
-            await inventory.write(api, add=known - await inventory.read(api))
+            await inventory.move(api, known, source=inventory.SECRETS, target=inventory.NAME)
+            # A control plane puts a Secret back into Talos's inventory for as long as its config has a copy.
+            await inventory.move(api, self._secrets, source=inventory.NAME, target=inventory.SECRETS)
         self._outcome = await applying.run(self._desired)
-        for reference, before in self._outcome.changed.items():
+        for reference, verb in self._outcome.actions.items():
             self._changed.add(reference)
-            self._wait_options.report(
-                f"{self._name(reference)} was {'created' if before == 'is missing' else 'updated'}"
-            )
-        return "" if self._outcome.rejected else _format_reasons(self._outcome.waiting)
+            self._wait_options.report(f"{self._name(reference)} was {verb}")
+        return "" if self._outcome.rejected else format_reasons(self._outcome.waiting)
+
+    def _pruner(self, api: Client) -> Pruner:
+        return Pruner(api, Objects(api), {*self._desired, *self._secrets}, self._listing.pruned_inventories)
 
     async def _prune(self, api: Client) -> str:
-        unlisted = await Pruner(api, Objects(api), self._desired).run()
+        unlisted = await self._pruner(api).run()
         for reference in unlisted.deleted:
             self._wait_options.report(f"{reference} is no longer in any manifest and was deleted")
         for reference, reason in unlisted.kept.items():
@@ -111,7 +103,7 @@ class _Sync:
         return ""
 
     async def _record_prunable(self, api: Client) -> str:
-        prunable = await Pruner(api, Objects(api), self._desired).dry_run()
+        prunable = await self._pruner(api).dry_run()
         self._drift = dict.fromkeys(map(str, prunable), UNLISTED)
         return ""
 
@@ -123,7 +115,7 @@ class _Sync:
                 missing[reference] = rollouts.pending_reason(
                     await api.get(path), down=down or 0, require_available=reference in self._changed
                 )
-        return _format_reasons({reference: reason for reference, reason in missing.items() if reason})
+        return format_reasons({reference: reason for reference, reason in missing.items() if reason})
 
     def _report_taken_over(self) -> None:
         """Report the objects that other tools have taken over, in one line for each manifest and tool."""
@@ -133,12 +125,34 @@ class _Sync:
         for (manifest, by), objects in groups.items():
             self._wait_options.report(
                 f"{', '.join(objects)} of {manifest}: skipped, because {by} took over the fields that would change;"
-                f" remove it from the patch to hand it over permanently, or take it back ({_MANUAL})"
+                f" remove it from the patch to hand it over permanently, or take it back ({MANUAL})"
             )
 
     def _name(self, reference: Reference) -> str:
         return f"{reference} of {self._listing.display_name(self._desired[reference].manifest)}"
 
 
-def _format_reasons(reasons: Mapping[Reference, str]) -> str:
+async def retry_with_api(
+    control_planes: Sequence[Machine],
+    client_pool: ClientPool,
+    wait_options: WaitOptions,
+    waiting_for: str,
+    work: Callable[[Client], Awaitable[str]],
+) -> None:
+    """Call ``work`` with a ready API server until it returns an empty string, which means that it is done."""
+
+    async def probe() -> Unmet | None:
+        try:
+            api = await ready_api(client_pool, control_planes, control_planes[-1], wait_options)
+            missing = await work(api)
+        except KubernetesError as error:
+            missing = str(error) if error.status is None else describe_rejection(error)
+        hint = "see `kubectl describe`, then run `up` again to resume"
+        return Unmet(missing, hint, waiting_for) if missing else None
+
+    await poll_until(control_planes[0], probe, wait_options)
+
+
+def format_reasons(reasons: Mapping[Reference, str]) -> str:
+    """Join each object and its reason into one line."""
     return "; ".join(f"{reference}: {reason}" for reference, reason in reasons.items())

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.kubernetes import KubernetesError, inventory
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.conditions import in_maintenance
 from talos_stacks.clients.talos.kubernetes_images import images
@@ -13,10 +13,10 @@ from talos_stacks.clients.talos.polling import Report, WaitOptions, label
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.clients.talos.reconfigure import UNVERIFIED, is_confirmed, reconfigure_hint
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
-from talos_stacks.lifecycle.manifests.apply import Applier
-from talos_stacks.lifecycle.manifests.desired import read_desired_manifests
+from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
+from talos_stacks.lifecycle.manifests.desired import read_desired_manifests, secret_references
 from talos_stacks.lifecycle.manifests.prune import Pruner
-from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests
+from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests, Secrets
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
 from talos_stacks.lifecycle.node.spec import MAINTENANCE, Machine
@@ -111,22 +111,36 @@ async def _images(client_pool: ClientPool, member: NodeImages) -> Mapping[str, s
 
 async def manifests(spec: Manifests, credentials: Credentials) -> dict[str, Any]:
     """Return the ``drift`` output, by object or node; nothing if the cluster cannot be read."""
-    control_planes = spec.control_planes
+    control_planes, written = spec.control_planes, secret_references(spec)
     try:
         async with _QUICK_PROBE.client_pool(credentials) as client_pool:
             desired = await read_desired_manifests(spec, client_pool, _QUICK_PROBE)
             drift = dict.fromkeys(desired.staged, STAGED)
             if desired.manifests:
                 api = await ready_api(client_pool, control_planes, control_planes[-1], _QUICK_PROBE)
-                applying = Applier(api, inventoried=desired.prunes, dry_run=True)
-                resolved = await applying.resolve(desired.manifests)
-                outcome = await applying.run(resolved)
-                drift |= {
-                    str(reference): description
-                    for reference, description in (outcome.changed | outcome.rejected).items()
-                }
-                if desired.prunes:
-                    drift |= dict.fromkeys(map(str, await Pruner(api, applying.objects, resolved).dry_run()), UNLISTED)
+                applying = Applier(api, inventory_name=desired.inventory_name, dry_run=True)
+                resolved = await applying.resolve(desired.manifests, written)
+                drift |= _drift(await applying.run(resolved))
+                pruner = Pruner(api, applying.objects, {*resolved, *written}, desired.pruned_inventories)
+                drift |= dict.fromkeys(map(str, await pruner.dry_run()), UNLISTED)
     except (NotReady, TalosError, CredentialsError, KubernetesError):
         return {}
     return {"drift": drift or None}
+
+
+async def secrets(spec: Secrets, credentials: Credentials) -> dict[str, Any]:
+    """Return the ``drift`` output, by Secret; nothing if the cluster cannot be read."""
+    try:
+        async with _QUICK_PROBE.client_pool(credentials) as client_pool:
+            api = await ready_api(client_pool, spec.control_planes, spec.control_planes[-1], _QUICK_PROBE)
+            applying = Applier(api, inventory_name=inventory.SECRETS, dry_run=True)
+            resolved = await applying.resolve({"": spec.objects})
+            untracked = resolved.keys() - await inventory.read(api, inventory.SECRETS)  # as in an older etcd snapshot
+            drift = dict.fromkeys(map(str, untracked), "is not in the inventory") | _drift(await applying.run(resolved))
+    except (NotReady, TalosError, CredentialsError, KubernetesError):
+        return {}
+    return {"drift": drift or None}
+
+
+def _drift(outcome: Outcome) -> dict[str, str]:
+    return {str(reference): description for reference, description in (outcome.changed | outcome.rejected).items()}

@@ -210,6 +210,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("talos-access-namespaces", talos_access.check_shared_roles, warning=True),
     Check("talos-access-audit", talos_access.check_audit_stages),
     Check("talos-access-identity", talos_access.check_authenticator, warning=True),
+    Check("talos-access-secret", manifests.check_exposed_secrets, warning=True),
     Check("static-pod", static_pods.check_static_pod_fields, ignores_placeholders=True),
     Check("static-pod-twice", static_pods.check_static_pod_names),
     Check("missing-extension", extensions.check_required_extensions),

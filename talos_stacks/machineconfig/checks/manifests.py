@@ -5,8 +5,10 @@ from dataclasses import replace
 from functools import lru_cache
 
 from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.documents import Entry, parse
+from talos_stacks.machineconfig.kubernetes_secrets import has_secret, listed_objects
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import ScalarNode
@@ -23,6 +25,18 @@ def check_inline_manifests(node_patches: NodePatches) -> Iterator[Finding]:
             yield node_patches.finding(
                 part, location, f"manifest {part.format_value(name)} {message}", hint, called=name
             )
+
+
+def check_exposed_secrets(final: FinalConfig) -> Iterator[Finding]:
+    """Warn about a secret in an inline manifest if `talosAccess` is set, because `os:reader` can read manifests."""
+    if not (final.topology.talos_access and final.node.is_controlplane):
+        return
+    node_patches = NodePatches(final.topology, final.node, [patch for patch in final.patches if not patch.is_withheld])
+    for part, name, text in _inline_manifests(node_patches):
+        if has_placeholder(text.text) or has_secret(text.text):
+            message = f"manifest {part.format_value(name)} has a secret that os:reader and os:operator can read"
+            hint = "move it to a Secret of its own in a manifest folder (docs/how-to/manifests.md#secrets)"
+            yield node_patches.finding(part, text, message, hint, called=name)
 
 
 def _inline_manifests(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, Entry]]:
@@ -48,18 +62,12 @@ def _manifest_errors(text: str) -> tuple[tuple[int, str, str], ...]:
         (problem,) = error.problems
         return ((problem.line or 1, f"is not valid YAML: {problem.message}", "fix the syntax"),)
     roots = (document.root for document in documents if not _is_opaque(document.root))
-    return tuple(error for root in roots for entry in _objects(root) for error in _missing_keys(entry))
+    return tuple(error for root in roots for entry in listed_objects(root) for error in _missing_keys(entry))
 
 
 def _is_opaque(root: Entry) -> bool:
     """Return whether a document is entirely a secret, or is empty, which Talos skips."""
     return (isinstance(root.node, ScalarNode) and has_placeholder(root.text)) or not (root.text or root.keys)
-
-
-def _objects(root: Entry) -> tuple[Entry, ...]:
-    """Return the items of a List document, or the document itself."""
-    kind, items = root.get("kind"), root.get("items")
-    return items.items if kind and kind.text.endswith("List") and items else (root,)
 
 
 def _missing_keys(entry: Entry) -> Iterator[tuple[int, str, str]]:

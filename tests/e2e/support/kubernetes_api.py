@@ -1,6 +1,7 @@
 """Kubernetes API calls for ``Rehearsal.call``. Each takes the text of a kubeconfig."""
 
 import asyncio
+import base64
 import socket
 import sys
 from collections.abc import AsyncIterator
@@ -8,7 +9,7 @@ from contextlib import asynccontextmanager, suppress
 from itertools import chain
 from typing import Any
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
+from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, nodes
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.ports import TALOS_API_PORT
 
@@ -160,3 +161,18 @@ async def _not_ready(client: Client) -> list[str]:
 
 def _taints(node: dict[str, Any]) -> list[str]:
     return [taint["key"] for taint in node["spec"].get("taints", ())]
+
+
+async def secrets_in(kubeconfig: str, namespace: str) -> dict[str, dict[str, Any]]:
+    """Return each Secret's UID and decoded data, and whether Talos's inventory lists it."""
+    async with connect(kubeconfig) as client:
+        items = (await client.get(f"/api/v1/namespaces/{namespace}/secrets"))["items"]
+        listed = set(map(str, await inventory.read(client)))
+    return {
+        item["metadata"]["name"]: {
+            "uid": item["metadata"]["uid"],
+            "data": {key: base64.b64decode(value).decode() for key, value in item["data"].items()},
+            "of_talos": f"Secret {namespace}/{item['metadata']['name']}" in listed,
+        }
+        for item in items
+    }

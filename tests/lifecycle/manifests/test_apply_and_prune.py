@@ -28,14 +28,14 @@ def deployment(**spec: Any) -> Json:
 
 async def applied(store: Store, *objects: Json, dry_run: bool = False) -> Outcome:
     async with store.client() as client:
-        applying = Applier(client, inventoried=True, dry_run=dry_run)
+        applying = Applier(client, inventory_name=inventory.NAME, dry_run=dry_run)
         return await applying.run(await applying.resolve({"99-own": objects}))
 
 
 async def pruned(store: Store, *entries: str, wanted: tuple[Reference, ...] = ()) -> PruneResult:
     store.put(INVENTORY, "ConfigMap", data=dict.fromkeys(entries, ""))
     async with store.client() as client:
-        return await Pruner(client, Objects(client), wanted).run()
+        return await Pruner(client, Objects(client), wanted, [inventory.NAME]).run()
 
 
 def by_name(results: dict[Reference, str]) -> dict[str, str]:

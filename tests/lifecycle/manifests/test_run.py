@@ -13,13 +13,16 @@ from talos_stacks.clients.talos.polling import Backoff
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.run import sync_manifests
-from talos_stacks.lifecycle.manifests.spec import Manifests
+from talos_stacks.lifecycle.manifests.secrets import write_secrets
+from talos_stacks.lifecycle.manifests.spec import Manifests, Secrets
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.lifecycle.provider import refresh
 from tests.clients.kubernetes.store import Json, Store
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{inventory.NAME}"
+NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "web", "labels": {"a": "b"}}}
+SECRET = "/api/v1/namespaces/web/secrets/key"
 NODES = "/api/v1/nodes"
 BUILT_IN: dict[str, list[Json]] = {"11-core-dns": []}
 NO_CREDENTIALS = Credentials(b"", b"", b"")
@@ -69,12 +72,16 @@ class Cluster:
     store: Store
     control_planes: dict[str, ControlPlane]
     messages: list[str] = field(default_factory=list)
+    secrets: tuple[str, ...] = ()
 
     @property
     def manifests(self) -> Manifests:
         """The resource's inputs, with the manifest names that are safe to show."""
         return Manifests(
-            tuple(Machine(name, name) for name in self.control_planes), frozenset({"own", "old"}), timeout=60
+            tuple(Machine(name, name) for name in self.control_planes),
+            frozenset({"own", "old"}),
+            timeout=60,
+            secrets=self.secrets,
         )
 
     async def sync(self, *, prunes: bool = True) -> dict[str, str]:
@@ -222,3 +229,71 @@ async def test_list_becoming_empty_during_sync_blocks_pruning(cluster: Cluster) 
     with pytest.raises(OperationError, match="no longer list any manifests; nothing was deleted"):
         await cluster.sync()
     assert config_maps(cluster) == {"own", "old"}
+
+
+def secret(value: str) -> Json:
+    return {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "key", "namespace": "web"}, "data": {"a": value}}
+
+
+def secrets(cluster: Cluster, *namespaces: Json) -> Secrets:
+    return Secrets(cluster.manifests.control_planes, [secret("new")], namespaces, timeout=60)
+
+
+async def write(cluster: Cluster, *namespaces: Json) -> dict[str, str]:
+    cluster.secrets = ("web/key",)
+    return await write_secrets(secrets(cluster, *namespaces), NO_CREDENTIALS, cluster.messages.append)
+
+
+async def test_inline_secret_moves_over_while_the_old_config_still_runs(cluster: Cluster) -> None:
+    node, objects = cluster.control_planes["cp1"], cluster.store.objects
+    node.lists["99-own"] = [NAMESPACE, secret("old")]
+    await cluster.sync()
+    await write(cluster)
+    assert "web_key__Secret" not in objects[INVENTORY]["data"]
+    for listed in ([NAMESPACE, secret("old")], [NAMESPACE]):
+        node.lists["99-own"] = listed
+        objects[INVENTORY]["data"]["web_key__Secret"] = ""  # as a control plane with the old config does
+        assert await refresh.manifests(cluster.manifests, NO_CREDENTIALS) == {"drift": None}
+        await cluster.sync()
+        assert objects[SECRET]["data"] == {"a": "new"} and inventory.owner(objects[SECRET]) == inventory.SECRETS
+        assert "web_key__Secret" not in objects[INVENTORY]["data"]
+
+
+@pytest.mark.parametrize("tag", ["v1.12.4", "v1.13.9"])
+async def test_removed_secret_is_pruned_once_nothing_is_staged(cluster: Cluster, tag: str) -> None:
+    await write(cluster, NAMESPACE)
+    node = cluster.control_planes["cp1"]
+    cluster.secrets, node.tag, node.staged = (), tag, ["other"]
+    assert await cluster.sync() and SECRET in cluster.store.objects
+    node.staged = None
+    assert not await cluster.sync() and SECRET not in cluster.store.objects
+
+
+async def test_secret_that_moves_into_a_patch_is_kept(cluster: Cluster) -> None:
+    await write(cluster, NAMESPACE)
+    cluster.secrets, cluster.control_planes["cp1"].lists["99-own"] = (), [secret("inline")]
+    await cluster.sync()
+    assert inventory.owner(cluster.store.objects[SECRET]) == inventory.NAME
+
+
+async def test_secret_waits_for_the_namespace_of_a_staged_manifest_url(cluster: Cluster) -> None:
+    node = cluster.control_planes["cp1"]
+    node.staged = ["https://m.example/web.yaml"]
+    assert list(await write(cluster)) == ["Secret web/key"] and SECRET not in cluster.store.objects
+    node.staged, node.lists["99-https://m.example/web.yaml"] = None, [NAMESPACE]
+    assert await write(cluster) == {} and SECRET in cluster.store.objects
+    assert cluster.store.objects["/api/v1/namespaces/web"]["metadata"]["labels"] == {"a": "b"}
+
+
+async def test_refresh_finds_a_secret_that_a_restore_has_lost(cluster: Cluster) -> None:
+    await write(cluster, NAMESPACE)
+    assert await refresh.secrets(secrets(cluster), NO_CREDENTIALS) == {"drift": None}
+    del cluster.store.objects[SECRET]
+    assert await refresh.secrets(secrets(cluster), NO_CREDENTIALS) == {"drift": {"Secret web/key": "is missing"}}
+
+
+async def test_rejected_secret_is_named_without_its_value(cluster: Cluster) -> None:
+    cluster.store.fixed.add(SECRET)
+    with pytest.raises(OperationError, match=r"Secret web/key: .* is immutable") as caught:
+        await write(cluster, NAMESPACE)
+    assert "hunter2" not in str(caught.value)

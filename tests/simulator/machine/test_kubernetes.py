@@ -223,7 +223,7 @@ async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab
 
 async def apply(client: Client, manifest: dict[str, Any]) -> Outcome:
     """Apply one object, as the provider does."""
-    applier = Applier(client, inventoried=True)
+    applier = Applier(client, inventory_name=inventory.NAME)
     return await applier.run(await applier.resolve({"99-own": [manifest]}))
 
 

@@ -14,6 +14,7 @@ from talos_stacks.lifecycle.provider.resources.password import PasswordResource
 from talos_stacks.lifecycle.provider.resources.release import ReleaseResource
 from talos_stacks.lifecycle.provider.resources.rotated_secrets import RotatedSecretsResource
 from talos_stacks.lifecycle.provider.resources.rotation import RotationResource
+from talos_stacks.lifecycle.provider.resources.secrets import ManifestSecretsResource
 from talos_stacks.lifecycle.provider.resources.talos_access import TalosAccessResource
 
 RESOURCES: Mapping[str, Resource] = {
@@ -27,6 +28,7 @@ RESOURCES: Mapping[str, Resource] = {
     "talos-lifecycle:index:Release": ReleaseResource(),
     "talos-lifecycle:index:RotatedSecrets": RotatedSecretsResource(),
     "talos-lifecycle:index:Rotation": RotationResource(),
+    "talos-lifecycle:index:ManifestSecrets": ManifestSecretsResource(),
     "talos-lifecycle:index:TalosAccess": TalosAccessResource(),
 }
 """The resources by type token. They import the API clients lazily, because a preview needs none."""

@@ -13,6 +13,13 @@ _DIFF_KINDS = {
 }
 
 
+def diff_by_path(changes: dict[str, str]) -> DiffResponse:
+    """Return the diff for these property paths and their kinds of change."""
+    kinds = {path: PropertyDiff(_DIFF_KINDS[change], input_diff=False) for path, change in changes.items()}
+    diffs = list(dict.fromkeys(path.partition("[")[0] for path in changes))
+    return DiffResponse(changes=bool(changes), diffs=diffs, detailed_diff=kinds)
+
+
 class ManifestsResource(Resource):
     """The objects in Talos's bootstrap manifests.
 
@@ -23,10 +30,7 @@ class ManifestsResource(Resource):
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Report each changed manifest, and any stored drift."""
-        changes = spec.changed(state, inputs)
-        kinds = {path: PropertyDiff(_DIFF_KINDS[change], input_diff=False) for path, change in changes.items()}
-        diffs = list(dict.fromkeys(path.partition("[")[0] for path in changes))
-        return DiffResponse(changes=bool(changes), diffs=diffs, detailed_diff=kinds)
+        return diff_by_path(spec.changed(state, inputs))
 
     async def create(self, inputs: Values, call: Call) -> Values:
         """Sync an existing cluster without pruning. In a new cluster, Talos creates the objects itself."""

@@ -128,6 +128,8 @@ async def _environment(pod: Mapping[str, Any], kubelet: KubeletRequest) -> Mappi
     for source in container.get("envFrom", ()):
         name = source["secretRef"]["name"]
         secret = await kubelet(f"/api/v1/namespaces/{pod['metadata']['namespace']}/secrets/{name}")
+        if secret and secret.status == 404 and source["secretRef"].get("optional"):
+            continue
         if secret is None or secret.status != 200:
             raise ControllerError(f"there is no Secret {name}")
         variables |= {key: base64.b64decode(value).decode() for key, value in secret.json()["data"].items()}

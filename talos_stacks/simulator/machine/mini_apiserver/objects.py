@@ -82,13 +82,7 @@ class Objects:
 
         def replace(stored: bytes | None) -> bytes:
             before = json.loads(stored) if stored else {}
-            after = change(before)
-            identity = before.get("metadata") or {"uid": str(uuid.uuid4()), "creationTimestamp": timestamp()}
-            metadata = {**after["metadata"], **{key: identity.get(key) for key in ("uid", "creationTimestamp")}}
-            metadata |= {"name": name, **({"namespace": namespace} if namespace else {})}
-            return json.dumps(
-                {**after, "apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata}
-            ).encode()
+            return json.dumps(as_stored(kind, namespace, name, before, change(before))).encode()
 
         await local_etcd(self._session).update(_prefix(kind, namespace) + name, replace)
 
@@ -101,6 +95,14 @@ class Objects:
                 owners = [owner["uid"] for owner in item["metadata"].get("ownerReferences", ())]
                 if kind == NAMESPACE or owners == [obj["metadata"].get("uid")]:
                     await self.delete(inner_kind, item)
+
+
+def as_stored(kind: Kind, namespace: str, name: str, before: Object, after: Mapping[str, Any]) -> Object:
+    """Return an object with the fields that the server sets. ``before`` is empty for a new one."""
+    identity = before.get("metadata") or {"uid": str(uuid.uuid4()), "creationTimestamp": timestamp()}
+    metadata = {**after["metadata"], **{key: identity.get(key) for key in ("uid", "creationTimestamp")}}
+    metadata |= {"name": name, **({"namespace": namespace} if namespace else {})}
+    return {**after, "apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata}
 
 
 def local_etcd(session: BootContext) -> EtcdClient:

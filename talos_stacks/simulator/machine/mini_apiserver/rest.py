@@ -7,7 +7,14 @@ from typing import Self
 
 from talos_stacks.simulator.machine.http import Request, Response
 from talos_stacks.simulator.machine.mini_apiserver import rbac, selectors
-from talos_stacks.simulator.machine.mini_apiserver.objects import NAMESPACE, Kind, Object, Objects, merge_patch
+from talos_stacks.simulator.machine.mini_apiserver.objects import (
+    NAMESPACE,
+    Kind,
+    Object,
+    Objects,
+    as_stored,
+    merge_patch,
+)
 from talos_stacks.simulator.machine.mini_apiserver.status import failure
 
 _PATH = re.compile(r"(/api/v1|/apis/[^/]+/[^/]+)(?:/namespaces/([^/]+))?/([^/]+)(?:/([^/]+))?")
@@ -45,7 +52,7 @@ class Target:
     async def serve(self, request: Request) -> Response:
         """Authorize and answer a request."""
         kind, verb = self.kind, _VERBS.get((request.method, bool(self.name)))
-        if verb is None or "dryRun" in request.query:
+        if verb is None or (verb != "patch" and "dryRun" in request.query):
             return failure(405, f"this {request.method} request is not simulated")
         if not await rbac.is_allowed(self.objects, request, verb, kind, self.namespace, self.name):
             scope = f'in the namespace "{self.namespace}"' if self.namespace else "at the cluster scope"
@@ -86,6 +93,8 @@ class Target:
             kept = before or existing if content_type == _MERGE else {"status": before.get("status")}
             return dict(merge_patch(kept, body))
 
+        if "dryRun" in request.query:
+            return Response.of(as_stored(kind, self.namespace, name, existing or {}, change(existing or {})))
         await objects.write(kind, self.namespace, name, change)
         return Response.of(await objects.get(kind, self.namespace, name), 200 if existing else 201)
 

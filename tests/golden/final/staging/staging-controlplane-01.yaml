@@ -122,6 +122,8 @@ cluster:
               name: scaleway-cloud-controller-manager
               namespace: kube-system
             spec:
+              strategy:
+                rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } # two pods on one host's network would need the same port
               selector:
                 matchLabels: { app: scaleway-cloud-controller-manager }
               template:
@@ -145,24 +147,10 @@ cluster:
                         - { name: KUBERNETES_SERVICE_HOST, value: localhost }
                         - { name: KUBERNETES_SERVICE_PORT, value: "7445" }
                       envFrom:
+                        - secretRef: { name: scaleway-network, optional: true } # PN_ID, if the stack's platform is Scaleway
                         - secretRef: { name: scaleway-secret }
                       resources:
                         requests: { cpu: 100m, memory: 50Mi }
-        - name: scaleway-credentials
-          contents: |
-            # For the cloud controller manager and the storage driver. The key needs rights for load balancers, Instances (read),
-            # block storage and IPAM (read), in this one project.
-            apiVersion: v1
-            kind: Secret
-            metadata:
-              name: scaleway-secret
-              namespace: kube-system
-            stringData:
-              SCW_ACCESS_KEY: "<secret scalewayClusterAccessKey>"
-              SCW_SECRET_KEY: "<secret scalewayClusterSecretKey>"
-              SCW_DEFAULT_PROJECT_ID: "2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40"
-              SCW_DEFAULT_REGION: "fr-par"
-              SCW_DEFAULT_ZONE: "fr-par-1"
         - name: scaleway-rights
           contents: |
             # What the cloud controller manager may do in Kubernetes.

@@ -1,0 +1,45 @@
+"""The resource that writes the stack's Secrets through the Kubernetes API."""
+
+import json
+from collections.abc import Collection
+from functools import partial
+from typing import Any
+
+import pulumi
+
+from talos_stacks.clients.talos.manifests import declared, parse_objects
+from talos_stacks.lifecycle.node.task_inputs import ControlPlaneInputs
+
+from ..nodes.base import SecretInputs
+from .node import PACKAGE
+
+
+class ManifestSecrets(pulumi.CustomResource):
+    """The Secrets that are kept out of the machine configs. ``Manifests`` deletes those that the stack has dropped."""
+
+    def __init__(
+        self,
+        secrets: SecretInputs,
+        config: pulumi.Output[str],
+        control_planes: ControlPlaneInputs,
+        timeout: int,
+        opts: pulumi.ResourceOptions,
+    ) -> None:
+        """``config`` is a control plane's machine config, whose manifests have the namespaces of the Secrets."""
+        namespaces = {key.partition("/")[0] for key in secrets}
+        properties: dict[str, pulumi.Input[Any]] = {
+            "controlPlanes": control_planes,
+            "secrets": {
+                key: pulumi.Output.secret(pulumi.Output.json_dumps(secret, sort_keys=True))
+                for key, secret in secrets.items()
+            },
+            "namespaces": pulumi.Output.secret(config.apply(partial(_namespaces_json, namespaces))),
+            "timeout": timeout,
+        }
+        super().__init__(f"{PACKAGE}:index:ManifestSecrets", "manifest-secrets", properties, opts)
+
+
+def _namespaces_json(names: Collection[str], config: str) -> str:
+    texts = (text for text in declared(config).manifests.values() if "Namespace" in text)
+    namespaces = (item for text in texts for item in parse_objects(text) or () if item.get("kind") == "Namespace")
+    return json.dumps([item for item in namespaces if item["metadata"]["name"] in names])

@@ -1,0 +1,83 @@
+"""Write the stack's Secrets, which are in no machine config. The sync of the manifests prunes them.
+
+They have an inventory of their own, because `talosctl upgrade-k8s` deletes what is in Talos's inventory and in no
+manifest. It stops at an object that is annotated with another inventory (go-kubernetes, ssa/apply.go).
+"""
+
+from collections.abc import Mapping
+
+from talos_stacks.clients.kubernetes import Client, inventory, managers
+from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.polling import Report, WaitOptions
+from talos_stacks.clients.talos.pool import ClientPool, has_talos
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome
+from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests
+from talos_stacks.lifecycle.manifests.run import MANUAL, REJECTED_HINT, format_reasons, retry_with_api
+from talos_stacks.lifecycle.manifests.spec import Manifests, Secrets
+from talos_stacks.lifecycle.node.kubernetes_node import operation_context
+
+_NO_NAMESPACE = "is not written, because its namespace does not exist yet"
+
+
+async def write_secrets(secrets: Secrets, credentials: Credentials, report: Report) -> dict[str, str]:
+    """Create and update the Secrets, and return those that are left for the next update. Raises OperationError."""
+    async with operation_context(secrets.timeout, credentials, report) as (client_pool, wait_options):
+        return await _Writer(secrets, client_pool, wait_options).run()
+
+
+class _Writer:
+    """Writes the Secrets of one cluster, and holds the results of its latest attempt."""
+
+    def __init__(self, secrets: Secrets, client_pool: ClientPool, wait_options: WaitOptions) -> None:
+        self._secrets = secrets
+        self._client_pool = client_pool
+        self._wait_options = wait_options
+        self._outcome = Outcome()
+        self._postponed: list[Reference] = []
+
+    async def run(self) -> dict[str, str]:
+        control_planes, report = self._secrets.control_planes, self._wait_options.report
+        await retry_with_api(
+            control_planes, self._client_pool, self._wait_options, "the Secrets to be written", self._write
+        )
+        for reference, by in self._outcome.taken_over.items():
+            report(f"{reference}: skipped, because {by} took it over; remove it or take it back ({MANUAL})")
+        if self._outcome.rejected:
+            raise OperationError(f"{format_reasons(self._outcome.rejected)}; {REJECTED_HINT}")
+        for reference in self._postponed:
+            report(f"{reference} {_NO_NAMESPACE}; run `up` again once it does")
+        return dict.fromkeys(map(str, self._postponed), _NO_NAMESPACE)
+
+    async def _write(self, api: Client) -> str:
+        applying = Applier(api, inventory_name=inventory.SECRETS)
+        desired = await applying.resolve({"": self._secrets.objects})
+        await inventory.move(api, desired.keys(), source=inventory.NAME, target=inventory.SECRETS)
+        self._postponed = await self._create_namespaces(api, desired)
+        self._outcome = await applying.run({key: item for key, item in desired.items() if key not in self._postponed})
+        for reference, verb in self._outcome.actions.items():
+            self._wait_options.report(f"{reference} was {verb}")
+        return "" if self._outcome.rejected else format_reasons(self._outcome.waiting)
+
+    async def _create_namespaces(self, api: Client, desired: Mapping[Reference, DesiredObject]) -> list[Reference]:
+        """Create missing namespaces as the manifests have them. Return the Secrets whose namespace may come later."""
+        paths = {reference.namespace: f"/api/v1/namespaces/{reference.namespace}" for reference in desired}
+        missing = {name for name, path in paths.items() if await Objects(api).get(path) is None}
+        known = {item["metadata"]["name"]: item for item in self._secrets.namespaces}
+        listing = DesiredManifests({}, prunes=False)
+        if missing - known.keys() and all(map(has_talos, self._secrets.control_planes)):
+            # Only Talos knows the content of a manifest URL.
+            manifests = Manifests(self._secrets.control_planes, frozenset(), self._secrets.timeout)
+            listing = await read_desired_manifests(manifests, self._client_pool, self._wait_options)
+            known = _namespaces(listing) | known
+        for name in sorted(missing & known.keys()):
+            await api.apply(paths[name], known[name], managers.TALOS)
+        if listing.manifests and not listing.staged:
+            return []
+        return [reference for reference in desired if reference.namespace in missing - known.keys()]
+
+
+def _namespaces(listing: DesiredManifests) -> dict[str, Object]:
+    objects = (item for listed in listing.manifests.values() for item in listed)
+    return {item["metadata"]["name"]: item for item in objects if item.get("kind") == "Namespace"}
