@@ -17,6 +17,7 @@ from talos_stacks.machineconfig.schematic import Schematic, installed_schematic
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.pulumi_state import machines_by_node
 from talos_stacks.topology import KubeadmNode, Node, Topology
+from talos_stacks.topology.platform_trust import check_platform_trust
 from talos_stacks.topology.state_check import CHECK_DELETION, DELETION_PREFIX, ONLY_STATE, RESULT_PREFIX
 
 from .bring_up import BringUp, BringUpArgs
@@ -194,6 +195,7 @@ class Cluster(pulumi.ComponentResource):
         check_changes(
             StackChange(self._record, self._plan, self._platform_module.WORDS, self._plan.secrets_source),
             [
+                *check_platform_trust(self._plan.topology, self._previous.resources, os.environ),
                 *check_disk_sizes(self._platform_module, self._plan.topology, self._previous.resources),
                 *platform_errors(self._platform_module, self._plan.topology, self._previous.resources),
             ],

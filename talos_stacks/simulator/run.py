@@ -152,6 +152,8 @@ class Run:
         inherited = {
             name: value for name, value in os.environ.items() if not name.lower().startswith(EXCLUDED_PREFIXES)
         }
+        if endpoint := self.settings().get("proxmox"):  # The lab has put its own URL into the stack file's copy.
+            inherited["TALOS_STACKS_TRUST_PLATFORM"] = endpoint
         return inherited | {
             "PATH": os.pathsep.join([str(self.bin), inherited.get("PATH", os.defpath)]),
             "PULUMI_HOME": str(self.folder / "home"),

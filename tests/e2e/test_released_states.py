@@ -78,3 +78,6 @@ def test_format_3_previews_without_changes(stack, open_stack):
     applies = [f"ConfigurationApply staging-controlplane-0{number}" for number in (1, 2, 3)]
     expected = [*applies, "ManifestSecrets manifest-secrets", "Manifests manifests"] if stack == "staging" else []
     assert sorted(name for name in changes if not name.startswith(others)) == expected
+    if lab.topology["platform"]["kind"] in ("proxmox", "openstack"):
+        lab.pulumi("config", "set", "--path", "cluster.platform.insecure", "true")
+        assert "platform.insecure: true would send the platform's credential" in lab.pulumi("preview", fails=True)

@@ -10,6 +10,18 @@ from talos_stacks.topology.topology import Topology
 
 
 @dataclass(frozen=True)
+class ApiLocation:
+    """Where the URL is stored to which a platform's credential goes."""
+
+    package: str
+    """The package of the Pulumi provider."""
+    url_key: str
+    """The key in ``platform``, and in the provider's inputs."""
+    url_field: str
+    """The attribute of the platform's settings."""
+
+
+@dataclass(frozen=True)
 class PlatformKind:
     """An entry of ``PLATFORMS``."""
 
@@ -27,3 +39,5 @@ class PlatformKind:
     """Returns the resources that two stacks cannot share, besides names and addresses, by stack file path."""
     user_data: int | None = None
     """The user data limit in base64 bytes, or None if nodes get their config through the Talos API."""
+    api: ApiLocation | None = None
+    """None if the stack file cannot choose the URL of the platform's API."""

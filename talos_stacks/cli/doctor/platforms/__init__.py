@@ -1,6 +1,7 @@
 """Query the stack's platform, read-only, for what the next update needs."""
 
 import asyncio
+import os
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
@@ -15,6 +16,7 @@ from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.topology import Topology
+from talos_stacks.topology.platform_trust import check_platform_trust
 from talos_stacks.topology.platforms import PLATFORMS
 
 _Check = Callable[[Access], Coroutine[None, None, list[Diagnosis]]]
@@ -33,6 +35,9 @@ def check_platform(subject: CheckTarget) -> Iterator[Diagnosis]:
         check = _platform_check(stack, topology)
     except CliError as error:
         yield Diagnosis(kind, "notice", f"not checked: {error}")
+        return
+    if topology and (finding := next(check_platform_trust(topology, access.state, os.environ), None)):
+        yield Diagnosis(kind, "bad", f"{stack.locate(finding).location}: {finding.message}", finding.hint)
         return
     for result in asyncio.run(check(access)):
         yield replace(result, message=_hide(result.message, access.secrets.values()))

@@ -1,6 +1,6 @@
 """The OpenStack platform: settings, node model and rules."""
 
-from talos_stacks.topology.platforms.base import PlatformKind
+from talos_stacks.topology.platforms.base import ApiLocation, PlatformKind
 from talos_stacks.topology.platforms.openstack import rules
 from talos_stacks.topology.platforms.openstack.node import OpenStackNode
 from talos_stacks.topology.platforms.openstack.settings import OpenStackSettings
@@ -33,6 +33,7 @@ PLATFORM = PlatformKind(
         Rule(rules.check_unique_ports),
         Rule(rules.check_volume_sizes),
     ),
+    api=ApiLocation("openstack", "authUrl", "auth_url"),
     secrets=("openstackSecret",),
     claims=rules.exclusive_resources,
 )

@@ -1,6 +1,6 @@
 """The Proxmox VE platform: settings, node model and rules."""
 
-from talos_stacks.topology.platforms.base import PlatformKind
+from talos_stacks.topology.platforms.base import ApiLocation, PlatformKind
 from talos_stacks.topology.platforms.proxmox import rules
 from talos_stacks.topology.platforms.proxmox.node import ProxmoxNode
 from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings
@@ -31,6 +31,7 @@ PLATFORM = PlatformKind(
         Rule(rules.check_secure_boot_keys, warning=True, reads=(("images", "*"),)),
         Rule(rules.check_volume_slots_and_serials),
     ),
+    api=ApiLocation("proxmoxve", "endpoint", "endpoint"),
     secrets=("proxmoxApiToken",),
     claims=rules.exclusive_resources,
 )

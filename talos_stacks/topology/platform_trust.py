@@ -1,0 +1,52 @@
+"""Keep a change to the stack file alone from sending the platform's credential to another server."""
+
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+
+from talos_stacks.findings import Finding, show
+from talos_stacks.pulumi_state import MEMBERSHIP_TYPE, Resource, of_type, reveal
+from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.topology import Topology
+
+TRUST_PLATFORM = "TALOS_STACKS_TRUST_PLATFORM"
+"""The environment variable with the confirmed URLs, separated by spaces. ``insecure:URL`` confirms ``insecure`` too."""
+
+
+def check_platform_trust(
+    topology: Topology, state: Sequence[Resource], environment: Mapping[str, str]
+) -> Iterator[Finding]:
+    """Reject a platform URL, or a loss of TLS verification, that neither the state nor the environment has."""
+    api = PLATFORMS[topology.platform.kind].api
+    if api is None:
+        return
+    url, insecure = getattr(topology.platform, api.url_field), getattr(topology.platform, "insecure", False)
+    providers = (reveal(item.get("inputs") or {}) for item in of_type(state, f"pulumi:providers:{api.package}"))
+    deployed = [
+        _entry(inputs[api.url_key], insecure=inputs.get("insecure") in ("true", True))
+        for inputs in providers
+        if inputs.get(api.url_key)
+    ]
+    if not deployed and not _is_on_another_platform(state, api.package):
+        return
+    trusted = {*deployed, *(entry.rstrip("/") for entry in environment.get(TRUST_PLATFORM, "").split())}
+    needed = _entry(url, insecure=insecure)
+    if needed in trusted or _entry(url, insecure=True) in trusted:
+        return
+    hint = (
+        f"restore it, or confirm it with {TRUST_PLATFORM}={shlex.quote(needed)} in the environment until the next `up`"
+    )
+    if _entry(url, insecure=False) in trusted:
+        message = "would send the platform's credential to a server that is not verified"
+        yield Finding.at(("platform", "insecure"), insecure, message, hint)
+    else:
+        previous = show(deployed[0]) if deployed else "another platform"
+        message = f"would receive the platform's credential, but the state has {previous}"
+        yield Finding.at(("platform", api.url_key), url, message, hint)
+
+
+def _entry(url: str, *, insecure: bool) -> str:
+    return f"{'insecure:' if insecure else ''}{url.rstrip('/')}"
+
+
+def _is_on_another_platform(state: Sequence[Resource], package: str) -> bool:
+    return any(of_type(state, MEMBERSHIP_TYPE)) and not any(item["type"].startswith(f"{package}:") for item in state)
