@@ -80,3 +80,16 @@ def test_renovate_updates_talos_first_and_by_minor_version() -> None:
     assert CONFIG["separateMultipleMinor"] is True
     (first,) = (rule for rule in CONFIG["packageRules"] if rule.get("prPriority", 0) > 0)
     assert first["matchDepNames"] == ["siderolabs/talos"]
+
+
+def test_renovate_opens_a_pull_request_for_each_stack() -> None:
+    (rule,) = (rule for rule in CONFIG["packageRules"] if rule.get("matchFileNames") == ["Pulumi.*.yaml"])
+    assert "{{packageFile}}" in rule["additionalBranchPrefix"]
+
+
+def test_renovate_reads_every_pipeline_and_the_dockerfile() -> None:
+    managers = [*CONFIG["customManagers"], *(CONFIG[name] for name in CONFIG["enabledManagers"] if name in CONFIG)]
+    pattern = "|".join(pattern.strip("/") for manager in managers for pattern in manager["managerFilePatterns"])
+    pipelines = [path.as_posix() for path in FILES if path.parts[0] == "pipelines" and path.suffix in (".yml", ".yaml")]
+    assert pipelines and all(re.search(pattern, path) for path in pipelines)
+    assert "dockerfile" in CONFIG["enabledManagers"]
