@@ -27,6 +27,6 @@ jobs:
           rm "$RUNNER_TEMP/key"
         env:
           SIGNING_KEY: ${{ secrets.SIGNING_KEY }}
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file dist/release/notes.md dist/release/{*.whl,*.json,*.txt,SHA256SUMS*}
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file dist/release/notes.md dist/release/{*.whl,*.json,*.txt,SHA256SUMS*,allowed_signers}
         env:
           GH_TOKEN: ${{ github.token }}

@@ -43,9 +43,8 @@ def test_release_has_wheel_sbom_and_signed_checksums(copy: Path, tmp_path: Path)
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
     subprocess.run([copy / "tools/release/build", key], check=True, capture_output=True)
     release = copy / "dist/release"
-    (release / "signers").write_text(f"release {key.with_suffix('.pub').read_text()}")
-    check = "ssh-keygen -q -Y verify -f signers -I release -n talos-stacks -s SHA256SUMS.sig < SHA256SUMS"
-    subprocess.run(["bash", "-c", f"set -e; sha256sum --quiet --check SHA256SUMS; {check}"], cwd=release, check=True)
+    (commands,) = re.findall(r"```console\n(ssh-keygen .*?)```", (ROOT / "docs/how-to/install.md").read_text(), re.S)
+    subprocess.run(["bash", "-ec", commands], cwd=release, check=True)
     assert len((release / "SHA256SUMS").read_text().splitlines()) == 3
     assert "pulumiverse-talos==0.8.1" in (release / "constraints.txt").read_text().splitlines()
     versions = {
