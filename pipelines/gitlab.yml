@@ -71,12 +71,14 @@ preview:
   environment: &reads
     name: preview/$STACK
     action: access # provides the environment's variables without creating a deployment
+  allow_failure:
+    exit_codes: [3] # a change that needs review gets no preview, but can be merged
   script:
-    # Run the target branch's code with the merge request's stack files and patches.
-    - git archive --format tar.gz --prefix request/ --output /tmp/request.tar.gz "$CI_COMMIT_SHA"
-    - git checkout --quiet --force "$CI_MERGE_REQUEST_DIFF_BASE_SHA"
-    - pipelines/run take /tmp/request.tar.gz
-    - pipelines/run preview "$STACK"
+    # Run the target branch's latest code with the merge request's stack files and patches.
+    - git fetch --quiet origin "refs/heads/$CI_DEFAULT_BRANCH"
+    - git rm -r --quiet --force . # the request's .gitattributes applied to these files
+    - git checkout --quiet --force "$(git rev-parse FETCH_HEAD)"
+    - pipelines/run request "$CI_COMMIT_SHA" "$STACK"
 
 plan:
   extends: .closed
@@ -110,7 +112,8 @@ drift:
   extends: .closed
   stage: drift
   rules:
-    - if: $CI_PIPELINE_SOURCE == "schedule"
+    # A Developer can schedule any unprotected branch.
+    - if: $CI_PIPELINE_SOURCE == "schedule" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
   resource_group: $STACK
   environment: *reads
   script:

@@ -15,7 +15,9 @@ metadata: { name: prod, namespace: pulumi }
 spec:
   serviceAccountName: talos-stacks
   projectRepo: https://git.example.net/platform/clusters.git
-  branch: main
+  gitAuth: # remove this for a public repository
+    accessToken: { type: Secret, secret: { name: clusters-git, key: accessToken } }
+  branch: main # polled every minute
   stack: prod
   backend: s3://pulumi-state?region=eu-central-1
   envRefs:
@@ -25,7 +27,7 @@ spec:
   preview: true # changes nothing; remove this line when the previews look right
   useLocalStackOnly: true # so that a misspelled name does not create a second cluster
   destroyOnFinalize: false # deleting this object does not destroy the cluster
-  resyncFrequencySeconds: 3600
+  refresh: true # after the platform has rejected a change, an update without a refresh fails
   workspaceTemplate:
     spec:
       # The operator runs the pod as user 1000, for which only the nonroot image has an account and a home.

@@ -24,6 +24,7 @@ INTEGRATION = (
     "tests/cli/html_report/test_page.py::test_browser",
     "tests/pipelines/test_files.py::test_actionlint",
     "tests/pipelines/test_gitlab.py",
+    "tests/pipelines/test_take.py::test_pulumi_reads",
     "tests/pipelines/test_renovate.py::test_renovates_validator",
     "tests/tools/release/test_release.py::test_release_has",
     "tests/tools/release/test_release.py::test_wheel_installs",

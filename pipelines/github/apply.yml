@@ -30,6 +30,8 @@ jobs:
       - run: pipelines/run plan "$STACK"
         env: &state
           STACK: ${{ matrix.stack }}
+          GITHUB_TOKEN: ${{ github.token }} # Pulumi downloads plugins through GitHub's rate-limited API
+          TALOS_STACKS_TRUST_PLATFORM: ${{ vars.TALOS_STACKS_TRUST_PLATFORM }}
           PULUMI_BACKEND_URL: ${{ vars.PULUMI_BACKEND_URL }}
           PULUMI_CONFIG_PASSPHRASE: ${{ secrets.PULUMI_CONFIG_PASSPHRASE }}
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0

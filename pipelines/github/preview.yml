@@ -27,19 +27,16 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
+          ref: refs/heads/main
+          fetch-depth: 0 # all branches, including the pull request's
           persist-credentials: false
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
           go-version: "1.26"
           cache: false
-      - run: |
-          gh api "repos/$GITHUB_REPOSITORY/tarball/$REQUEST" > "$RUNNER_TEMP/request.tar.gz"
-          pipelines/run take "$RUNNER_TEMP/request.tar.gz"
+      - run: pipelines/run request "$REQUEST" "$STACK"
         env:
-          GH_TOKEN: ${{ github.token }}
           REQUEST: ${{ github.event.pull_request.head.sha }}
-      - run: pipelines/run preview "$STACK"
-        env:
           STACK: ${{ matrix.stack }}
           GITHUB_TOKEN: ${{ github.token }}
           PULUMI_BACKEND_URL: ${{ vars.PULUMI_BACKEND_URL }}

@@ -51,6 +51,7 @@ jobs:
       - run: make rehearse STACK="$STACK"
         env:
           STACK: ${{ matrix.stack }}
+          TALOS_STACKS_TRUST_PLATFORM: ${{ vars.TALOS_STACKS_TRUST_PLATFORM }}
           TARGET: origin/${{ github.base_ref }}
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: always()

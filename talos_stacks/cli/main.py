@@ -16,7 +16,7 @@ from talos_stacks.cli.terminal import colorize, print_result
 from talos_stacks.findings import FindingsError
 
 COMMAND_GROUPS = {
-    "Project": ("new", "update", "doctor", "check", "manifests", "comment", "schema", "completion"),
+    "Project": ("new", "update", "doctor", "check", "manifests", "take", "comment", "schema", "completion"),
     "Inspect": ("render", "explain", "diff", "preview", "status", "draw", "cost"),
     "Operate": ("access", "login", "etcd", "reset", "replace", "wipe", "rotate-ca", "rotate-token", "destroy"),
     "Migrate": ("import", "export", "kubeadm"),

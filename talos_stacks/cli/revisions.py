@@ -12,7 +12,8 @@ from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
 
-_SUBMODULE_MODE = "160000"
+SUBMODULE_MODE = "160000"
+SYMLINK_MODE = "120000"
 
 
 @contextmanager
@@ -81,12 +82,33 @@ def check_out(project: Path, commit: str, folder: Path) -> Path:
         index = Path(name, "index")
         _git(root, "read-tree", "--no-recurse-submodules", commit, index=index)
         _git(root, "checkout-index", "--all", f"--prefix={folder.resolve()}/", index=index)
-    for entry in _git_entries(root, "ls-tree", "-z", "-r", "-d", commit):
-        details, _, path = entry.partition("\t")
-        mode, _, submodule_commit = details.split()
-        if mode == _SUBMODULE_MODE and (root / path / ".git").exists():
+    for path, mode, submodule_commit in tree_entries(root, commit):
+        if mode == SUBMODULE_MODE and (root / path / ".git").exists():
             check_out(root / path, resolve_commit(root / path, submodule_commit), folder / path)
     return folder / _git_line(project, "rev-parse", "--show-prefix")
+
+
+def tree_entries(project: Path, tree_id: str) -> Iterator[tuple[str, str, str]]:
+    """Yield the path, mode and object id of each file, link and submodule in the project's folder. Raises CliError."""
+    for entry in _git_entries(project, "ls-tree", "-z", "-r", tree_id):
+        details, _, path = entry.partition("\t")
+        mode, _, object_id = details.split()
+        yield path, mode, object_id
+
+
+def read_blob(project: Path, object_id: str) -> bytes:
+    """Return a file's content as Git stores it. Raises CliError."""
+    return _git(project, "cat-file", "blob", object_id)
+
+
+def merged_tree(project: Path, revision: str) -> str:
+    """Return the id of the tree that merging a revision into HEAD gives. Raises CliError."""
+    commit = resolve_commit(project, revision)
+    try:
+        return _git_line(project, "merge-tree", "--write-tree", "HEAD", commit)
+    except CliError as error:
+        reason = str(error).partition(": ")[2] or "they conflict"  # Git prints conflicts on stdout
+        raise CliError(f"{revision} cannot be merged into the target branch: {reason}; rebase it") from None
 
 
 def has_file(project: Path, commit: str, name: str) -> bool:

@@ -26,6 +26,7 @@ pytestmark = pytest.mark.stack
 
 SYSCTL_PATCH = "machine:\n  sysctls:\n    vm.max_map_count: '262144'\n"
 MERGED = ("CI_PIPELINE_SOURCE=push", "CI_COMMIT_BRANCH=main")
+SCHEDULED = ("CI_PIPELINE_SOURCE=schedule", "CI_COMMIT_BRANCH=main")
 PATCH_FILE = "patches/worker/70-own.yaml"
 SECRET_PATCH = 'machine:\n  sysctls:\n    vm.own: {{ secret("own") | flow }}\n'
 
@@ -75,6 +76,7 @@ def test_merge_request_gets_one_comment_and_merge_applies_the_plan(lab: Rehearsa
     checkout = lab.project
     shutil.copy(CHECKOUT / ".gitignore", checkout)
     target = f"CI_MERGE_REQUEST_DIFF_BASE_SHA={gitlab.clone(checkout)}"
+    gitlab.git(checkout, "checkout", "-b", "request")
     (checkout / PATCH_FILE).write_text(SYSCTL_PATCH)
     gitlab.commit(checkout)
     result, texts = run_job(lab, tmp_path, target, "files", host="gitlab")
@@ -85,14 +87,21 @@ def test_merge_request_gets_one_comment_and_merge_applies_the_plan(lab: Rehearsa
     EXPOSED.append(("final.yaml", rendered))
 
     (checkout / "__main__.py").write_text("raise SystemExit('the program of the request')")
-    (checkout / "patches/all/71-link.yaml").symlink_to("/etc/passwd")
+    (checkout / ".gitattributes").write_text(f"{PATCH_FILE} export-ignore\npipelines/run eol=crlf\n")
+    with (checkout / "Pulumi.lab.yaml").open("a") as stack_file:
+        stack_file.write("# Any change makes the job rewrite this file.\n")
     (checkout / "cli/patches").mkdir(parents=True)
     (checkout / "cli/patches/main.py").write_text("raise SystemExit('another program of the request')")
     gitlab.commit(checkout)
+    gitlab.git(checkout, "checkout", "main")
+    (checkout / "merged-later").touch()
+    gitlab.commit(checkout)
+    (checkout / "pipelines/run").unlink()  # so that the request's attributes apply, as in a fresh clone
+    gitlab.git(checkout, "checkout", "--force", "request")
     result, texts = run_job(lab, tmp_path, target, "preview: [lab]", host="gitlab")
     assert result.returncode == 0, result.stdout + result.stderr
     assert "the program of the request" not in (lab.project / "__main__.py").read_text()
-    assert not (lab.project / "patches/all/71-link.yaml").exists() and not (lab.project / "cli").exists()
+    assert (lab.project / "merged-later").exists() and not (lab.project / "cli").exists()
     assert (lab.project / PATCH_FILE).read_text() == SYSCTL_PATCH
     ((comment,),) = texts.values()
     assert comment["body"].startswith("<!-- talos-stacks preview lab -->\n### lab: changes to 2 nodes\n")
@@ -118,7 +127,7 @@ def test_merge_request_gets_one_comment_and_merge_applies_the_plan(lab: Rehearsa
 
 def test_drift_job_opens_an_issue(lab: Rehearsal, secrets: dict[bytes, str], tmp_path: Path) -> None:
     or_skip(gitlab_ci_local)
-    result, texts = run_job(lab, tmp_path, "CI_PIPELINE_SOURCE=schedule", "drift: [lab]", host="gitlab")
+    result, texts = run_job(lab, tmp_path, *SCHEDULED, "drift: [lab]", host="gitlab")
     assert (result.returncode, texts) == (0, {}), result.stdout + result.stderr
     text = lab.configurations()["lab-worker-01"].replace(
         "disableManifestsDirectory: true", "disableManifestsDirectory: false"

@@ -12,6 +12,9 @@ REQUEST = {
     "CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "main",
 }
 """GitLab's variables for a merge request from a branch of the same project."""
+_ORIGIN = "https://gitlab.example.net/we/clusters.git"
+LOCAL_ORIGIN = {"GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": "url../.insteadOf", "GIT_CONFIG_VALUE_0": _ORIGIN}
+"""The variables with which a job fetches from the clone itself."""
 _PIPELINE = """
 include: { local: pipelines/gitlab.yml }
 .stacks:
@@ -23,7 +26,7 @@ def clone(folder: Path) -> str:
     """Turn a folder into a clone with the pipeline on its main branch, and return the commit."""
     (folder / ".gitlab-ci.yml").write_text(_PIPELINE)
     git(folder, "init", "--quiet", "--initial-branch=main")
-    git(folder, "remote", "add", "origin", "https://gitlab.example.net/we/clusters.git")
+    git(folder, "remote", "add", "origin", _ORIGIN)
     head = commit(folder)
     git(folder, "update-ref", "refs/remotes/origin/main", head)
     git(folder, "symbolic-ref", "refs/remotes/origin/HEAD", "refs/remotes/origin/main")

@@ -3,17 +3,14 @@
 import json
 import subprocess
 import sys
-import tarfile
 from pathlib import Path
 from typing import Any
 
-import pytest
 import yaml
 
 from talos_stacks.pulumi_cli.tools import ensure_tool
 from tests.checkout import ROOT
 from tests.pipelines import ACTIONLINT
-from tests.projects import read_files, write_files
 
 WORKFLOWS = sorted([*(ROOT / "pipelines/github").glob("*.yml"), *(ROOT / ".github/workflows").glob("*.yml")])
 
@@ -76,18 +73,13 @@ def test_github_jobs_with_secrets_restore_no_cache() -> None:
         assert "setup-" not in step.get("uses", "") or step["with"]["cache"] is False
 
 
-@pytest.mark.parametrize("patches", [{}, {"patches/all/29-firewall.yaml.j2.disabled": b""}])
-def test_take_replaces_only_stack_files_and_patches(patches: dict[str, bytes], tmp_path: Path) -> None:
-    ours = {
-        "pipelines/run": (ROOT / "pipelines/run").read_bytes(),
-        ".venv/bin/talos-stacks": b"",
-        "__main__.py": b"ours",
-    }
-    project = write_files(tmp_path / "project", {**ours, "Pulumi.old.yaml": b"", "patches/all/70-old.yaml": b""})
-    (project / ".venv/bin/talos-stacks").chmod(0o755)
-    taken = {"Pulumi.new.yaml": b"theirs", **patches}
-    request = write_files(tmp_path / "request", {**taken, "__main__.py": b"theirs", "docs/patches/a.py": b""})
-    with tarfile.open(tmp_path / "request.tar.gz", "w:gz") as archive:
-        archive.add(request, "request")
-    subprocess.run(["bash", project / "pipelines/run", "take", tmp_path / "request.tar.gz"], check=True)
-    assert read_files(project) == {**ours, **taken}
+def test_github_steps_that_run_pulumi_download_plugins_with_a_token() -> None:
+    jobs = [job for path in WORKFLOWS for job in yaml.safe_load(path.read_text())["jobs"].values()]
+    steps = [step for job in jobs for step in job["steps"] if "PULUMI_BACKEND_URL" in step.get("env", {})]
+    assert [step["env"].get("GITHUB_TOKEN") for step in steps] == ["${{ github.token }}"] * 4
+
+
+def test_operator_refreshes_authenticates_and_polls_at_its_default_interval() -> None:
+    *_, stack = yaml.safe_load_all((ROOT / "pipelines/operator.yaml").read_text())
+    assert stack["spec"]["refresh"] is True and "resyncFrequencySeconds" not in stack["spec"]
+    assert stack["spec"]["gitAuth"]["accessToken"]["type"] == "Secret"

@@ -51,6 +51,7 @@ WITHOUT_SECRETS = {"files": "on_success", "rehearse: [lab]": "on_success"}
         ({"CI_COMMIT_BRANCH": "main"}, {"plan: [lab]": "on_success", "apply: [lab]": "manual"}),
         ({"CI_COMMIT_BRANCH": "mine"}, {}),
         ({"CI_PIPELINE_SOURCE": "schedule"}, {"drift: [lab]": "on_success"}),
+        ({"CI_PIPELINE_SOURCE": "schedule", "CI_COMMIT_BRANCH": "mine"}, {}),
     ],
 )
 def test_jobs_with_secrets_run_only_for_trusted_events(

@@ -2,7 +2,8 @@
 
 import os
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -75,12 +76,20 @@ def read(name: str, folder: Path) -> StackFileContents:
     try:
         if not path.is_file():
             raise StackFileError(path.name, None, _describe_non_file(path), "replace it with a regular file")
-        return _read(name, path)
+        with yaml_errors(path.name):
+            return _read(name, path)
     except OSError as error:
         raise StackFileError(path.name, None, f"cannot be read: {error.strerror}", "make it readable") from None
+
+
+@contextmanager
+def yaml_errors(file: str) -> Iterator[None]:
+    """Turn the parser's ConfigError into a StackFileError."""
+    try:
+        yield
     except ConfigError as error:
         (problem,) = error.problems
-        raise StackFileError(path.name, problem.line, f"is not valid YAML: {problem.message}") from None
+        raise StackFileError(file, problem.line, f"is not valid YAML: {problem.message}") from None
 
 
 def _describe_non_file(path: Path) -> str:
@@ -90,7 +99,7 @@ def _describe_non_file(path: Path) -> str:
 
 
 def _read(name: str, path: Path) -> StackFileContents:
-    top = _top_level_entries(path)
+    top = {key: entry for key, (entry, _) in keys_of(*parse_root(path.name, path.read_bytes())).items()}
     keys = _config_entries(path, top)
     parts = Reader()
     config = {
@@ -110,19 +119,19 @@ def _read(name: str, path: Path) -> StackFileContents:
     )
 
 
-def _top_level_entries(path: Path) -> dict[str, Entry]:
-    """Return the file's top-level keys and their values."""
+def parse_root(file: str, content: bytes) -> tuple[Entry, MappingNode]:
+    """Return the top-level map of a stack file. Raises StackFileError, or ConfigError for invalid YAML."""
     try:
-        documents = parse_entries(path.read_text(encoding="utf-8-sig"))
+        documents = parse_entries(re.sub(r"\r\n?", "\n", content.decode("utf-8-sig")))
     except UnicodeDecodeError:
-        raise StackFileError(path.name, None, "is not UTF-8 text") from None
+        raise StackFileError(file, None, "is not UTF-8 text") from None
     root = documents[0] if documents else None
     if root is None or not isinstance(root.node, MappingNode):
-        raise StackFileError(path.name, None, "has no configuration: it must be a map with the key config")
+        raise StackFileError(file, None, "has no configuration: it must be a map with the key config")
     if len(documents) > 1:
         line = documents[1].line
-        raise StackFileError(path.name, line, "starts a second YAML document, which Pulumi ignores", "remove it")
-    return {name: entry for name, (entry, _) in keys_of(root, root.node).items()}
+        raise StackFileError(file, line, "starts a second YAML document, which Pulumi ignores", "remove it")
+    return root, root.node
 
 
 def _config_entries(path: Path, top: Mapping[str, Entry]) -> dict[str, Entry]:

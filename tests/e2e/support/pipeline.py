@@ -53,7 +53,7 @@ def run_gitlab_job(api: Api, folder: Path, *arguments: str) -> "subprocess.Compl
     variables = {**api.gitlab(), **gitlab.REQUEST, **dict(assignment.split("=", 1) for assignment in assignments)}
     del variables["GITLAB_TOKEN"]
     path = os.pathsep.join([str(folder / "bin"), str(gitlab_ci_local()), os.environ["PATH"]])
-    command = gitlab.command("--force-shell-executor", f"--home={folder}", job, **variables)
+    command = gitlab.command("--force-shell-executor", f"--home={folder}", job, **variables, **gitlab.LOCAL_ORIGIN)
     return subprocess.run(command, env=os.environ | {"PATH": path}, check=False)
 
 

@@ -1,0 +1,58 @@
+"""A whole stack file as plain values, and a form of it that leaves a YAML parser nothing to interpret."""
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Self
+
+from talos_stacks.findings import Finding, Path
+from talos_stacks.topology.stackfile.reading import parse_root, yaml_errors
+from talos_stacks.topology.stackfile.values import Reader
+
+_NOT_ASCII = re.compile(r"[^ -~]")
+
+
+@dataclass(frozen=True)
+class StackDocument:
+    """The values of a stack file, with aliases and merge keys resolved. Paths start at the top of the file."""
+
+    file: str
+    values: Mapping[str, Any] = field(repr=False)
+    lines: Mapping[Path, int] = field(repr=False)
+    misread: tuple[Finding, ...]
+
+    @classmethod
+    def parse(cls, file: str, content: bytes) -> Self:
+        """Parse the content of a stack file. Raises StackFileError."""
+        reader = Reader()
+        with yaml_errors(file):
+            values = reader.value(parse_root(file, content)[0])
+        return cls(file, values, reader.lines, tuple(reader.misread))
+
+    def canonical(self) -> bytes:
+        """Return the values as ASCII flow YAML with every string quoted. Values keep their lines, for messages."""
+        parts, current = [], 1
+        for line, token in self._tokens(self.values, ()):
+            parts.append("\n" * (line - current) + token)
+            current = max(current, line)
+        return "".join([*parts, "\n"]).encode("ascii")
+
+    def _tokens(self, value: Any, path: Path) -> Iterator[tuple[int, str]]:
+        """Yield each piece of text with the earliest line for it."""
+        if not isinstance(value, dict | list):
+            yield 0, _scalar(value)
+            return
+        is_map = isinstance(value, dict)
+        keys = sorted(value, key=lambda key: self.lines[*path, key]) if is_map else range(len(value))
+        yield 0, "{" if is_map else "["
+        for key in keys:
+            yield self.lines[*path, key], f" {_scalar(key)}: " if is_map else " "
+            yield from self._tokens(value[key], (*path, key))
+            yield 0, ","
+        yield 0, "}" if is_map else "]"
+
+
+def _scalar(value: object) -> str:
+    """Format a scalar as JSON, but without its surrogate pairs, which YAML does not have."""
+    return _NOT_ASCII.sub(lambda match: f"\\U{ord(match[0]):08x}", json.dumps(value, ensure_ascii=False))
