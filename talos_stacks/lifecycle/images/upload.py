@@ -3,7 +3,6 @@
 import hashlib
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import contextmanager
-from datetime import timedelta
 from typing import Any
 
 import httpx
@@ -11,6 +10,7 @@ import obstore
 from obstore.exceptions import BaseError
 from obstore.store import S3Store
 
+from talos_stacks.clients.object_store import UPLOAD_CONCURRENCY, describe_error, upload_options
 from talos_stacks.clients.talos.polling import report_heartbeats
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.images.qcow2 import HEADER_BYTES, import_problem
@@ -38,7 +38,7 @@ async def upload(file: ImageFile, keys: Mapping[str, str], report: Report) -> st
             async with report_heartbeats(
                 report, lambda waited: f"{source.done * 100 // size} % uploaded after {waited:.0f} s"
             ):
-                await obstore.put_async(store, file.key, source.chunks())
+                await obstore.put_async(store, file.key, source.chunks(), max_concurrency=UPLOAD_CONCURRENCY)
             checksum = source.checksum.hexdigest()
             await obstore.put_async(store, f"{file.key}{_CHECKSUM}", f"{checksum}  {file.key}\n".encode())
     return checksum
@@ -114,8 +114,8 @@ def _store(file: ImageFile, keys: Mapping[str, str]) -> S3Store:
         file.bucket,
         endpoint=file.endpoint,
         region=file.region,
-        retry_config={"max_retries": 5, "retry_timeout": timedelta(minutes=2)},
         credential_provider=lambda: credentials,
+        **upload_options(),
     )
 
 
@@ -131,5 +131,4 @@ def _translate_errors(file: ImageFile) -> Iterator[None]:
             f"{file.url}: {error or type(error).__name__}; run the same command again to retry"
         ) from None
     except BaseError as error:
-        message = " ".join(str(error).partition("Debug source")[0].split())
-        raise OperationError(f"{file.location}: {type(error).__name__}: {message}") from None
+        raise OperationError(f"{file.location}: {describe_error(error)}") from None

@@ -5,19 +5,19 @@ import os
 import tempfile
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO
 from urllib.parse import urlsplit
 
+from talos_stacks.clients.object_store import UPLOAD_CONCURRENCY, describe_error, download_options, upload_options
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 
 if TYPE_CHECKING:
     from obstore.store import S3Store
 
 S3 = "s3://"
-_S3_HINT = "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, backup.endpoint and backup.region"
-_RETRIES: Any = {"max_retries": 3, "retry_timeout": timedelta(seconds=30)}
+_S3_HINT = "check the connection, backup.endpoint, backup.region, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+_TRANSFER_HINT = "the transfer broke off repeatedly; check the connection and run the same command again"
 
 
 @dataclass(frozen=True)
@@ -42,9 +42,9 @@ class SnapshotStorage:
         with tempfile.TemporaryFile() as file:
             yield file
             file.seek(0)
-            store, prefix = self._bucket(self.to)
+            store, prefix = self._bucket(self.to, upload_options())
             with _translate_errors(self.to, "write"):
-                _obstore().put(store, f"{prefix}/{name}".lstrip("/"), file)
+                _obstore().put(store, f"{prefix}/{name}".lstrip("/"), file, max_concurrency=UPLOAD_CONCURRENCY)
 
     def location_of(self, name: str) -> str:
         """Return the path or URL of the snapshot with this name."""
@@ -58,25 +58,22 @@ class SnapshotStorage:
                 yield file
             return
         with tempfile.TemporaryFile() as file:
-            store, key = self._bucket(source)
+            store, key = self._bucket(source, download_options())
             with _translate_errors(source, "read"):
-                for chunk in _obstore().get(store, key).stream():
+                response = _obstore().get(store, key)
+            with _translate_errors(source, "read", _TRANSFER_HINT):
+                for chunk in response.stream():
                     file.write(chunk)
             yield file
 
-    def _bucket(self, url: str) -> "tuple[S3Store, str]":
+    def _bucket(self, url: str, options: dict[str, Any]) -> "tuple[S3Store, str]":
         """Return the bucket of a URL and the key within it."""
         from obstore.store import S3Store
 
         parts = urlsplit(url)
-        options: dict[str, Any] = {"endpoint": self.endpoint, "region": self.region}
+        location: dict[str, Any] = {"endpoint": self.endpoint, "region": self.region}
         with _translate_errors(url, "use"):
-            store = S3Store(
-                parts.netloc,
-                client_options={"allow_http": True},
-                retry_config=_RETRIES,
-                **{name: value for name, value in options.items() if value},
-            )
+            store = S3Store(parts.netloc, **options, **{name: value for name, value in location.items() if value})
         return store, parts.path.strip("/")
 
 
@@ -101,7 +98,7 @@ def _write_atomically(folder: Path, name: str) -> Iterator[BinaryIO]:
 
 
 @contextlib.contextmanager
-def _translate_errors(location: str, action: str) -> Iterator[None]:
+def _translate_errors(location: str, action: str, hint: str = _S3_HINT) -> Iterator[None]:
     """Convert file system and object store errors to a one-line SnapshotError."""
     try:
         yield
@@ -110,5 +107,4 @@ def _translate_errors(location: str, action: str) -> Iterator[None]:
     except Exception as error:
         if not type(error).__module__.startswith("obstore"):
             raise
-        message = " ".join(str(error).partition("Debug source")[0].split())
-        raise SnapshotError(f"cannot {action} {location}: {type(error).__name__}: {message}; {_S3_HINT}") from None
+        raise SnapshotError(f"cannot {action} {location}: {describe_error(error)}; {hint}") from None

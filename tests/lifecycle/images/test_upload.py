@@ -82,7 +82,6 @@ def storage(monkeypatch: pytest.MonkeyPatch) -> Iterator[Bucket]:
     # Credentials in the environment belong to another service, and must be ignored.
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "another")
     monkeypatch.setenv("AWS_SESSION_TOKEN", "another")
-    monkeypatch.setenv("AWS_ALLOW_HTTP", "true")
     with bucket() as fake:
         yield fake
 
@@ -158,3 +157,9 @@ async def test_remove_deletes_image_and_checksum_and_is_idempotent(factory: Serv
     await remove(file(factory, storage), KEYS)
     assert not storage.objects
     await remove(file(factory, storage), KEYS)
+
+
+async def test_interrupted_upload_resumes(factory: Server, storage: Bucket) -> None:
+    storage.interruptions = 8
+    await upload(file(factory, storage), KEYS, print)
+    assert storage.objects[f"/images/{NAME}"] == IMAGE

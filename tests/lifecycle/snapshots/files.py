@@ -5,9 +5,12 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from datetime import timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
+from unittest.mock import patch
 
+from talos_stacks.clients import object_store
 from tests.serving import serve_in_thread
 
 _HEADER = bytes(16) + bytes.fromhex("edda0ced02000000")
@@ -27,6 +30,14 @@ class Bucket:
     objects: dict[str, bytes] = field(default_factory=dict)
     parts: dict[tuple[str, int], bytes] = field(default_factory=dict)
     refuses: bool = False
+    interruptions: int = 0
+    """The number of transfers that still break off."""
+    stalls: bool = False
+    """Whether an interrupted download keeps its connection open."""
+
+    def interrupt(self) -> bool:
+        self.interruptions -= 1
+        return self.interruptions >= 0
 
 
 class _Server(ThreadingHTTPServer):
@@ -41,12 +52,18 @@ class _Handler(BaseHTTPRequestHandler):
         for name, value in {"ETag": '"tag"', "Content-Length": str(len(body)), **headers}.items():
             self.send_header(name, value)
         self.end_headers()
-        if self.command != "HEAD":
+        if self.command == "GET" and self.server.bucket.interrupt():
+            self.wfile.write(body[: len(body) // 2])
+            if self.server.bucket.stalls:
+                self.rfile.read()
+        elif self.command != "HEAD":
             self.wfile.write(body)
 
     def do_PUT(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"]))
         path, _, query = self.path.partition("?")
+        if self.server.bucket.interrupt():
+            return None
         if self.server.bucket.refuses:
             return self.respond(403, b"<Error><Code>AccessDenied</Code></Error>")
         if part := re.search(r"partNumber=(\d+)", query):
@@ -76,7 +93,11 @@ class _Handler(BaseHTTPRequestHandler):
         if self.path not in self.server.bucket.objects:
             return self.respond(404, b"<Error><Code>NoSuchKey</Code></Error>")
         headers = {"Last-Modified": "Tue, 01 Dec 2026 00:00:00 GMT"}
-        return self.respond(200, self.server.bucket.objects[self.path], **headers)
+        content = self.server.bucket.objects[self.path]
+        if start := re.match(r"bytes=(\d+)-", self.headers.get("Range", "")):
+            headers["Content-Range"] = f"bytes {start[1]}-{len(content) - 1}/{len(content)}"
+            return self.respond(206, content[int(start[1]) :], **headers)
+        return self.respond(200, content, **headers)
 
     do_HEAD = do_GET  # noqa: N815 - the name that http.server dispatches to
 
@@ -90,9 +111,12 @@ class _Handler(BaseHTTPRequestHandler):
 
 @contextmanager
 def bucket() -> Iterator[Bucket]:
-    """Serve a bucket that supports multipart uploads."""
+    """Serve a bucket that supports multipart uploads. Clients retry without delay."""
     contents = Bucket()
     server = _Server(("127.0.0.1", 0), _Handler)
     server.bucket = contents
-    with serve_in_thread(server) as contents.url:
+    with (
+        serve_in_thread(server) as contents.url,
+        patch.object(object_store, "_FIRST_BACKOFF", timedelta(milliseconds=1)),
+    ):
         yield contents

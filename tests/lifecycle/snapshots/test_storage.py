@@ -1,9 +1,13 @@
 """Snapshot storage in folders and buckets holds complete files only."""
 
+from datetime import timedelta
 from pathlib import Path
+from unittest.mock import patch
 
+import obstore
 import pytest
 
+from talos_stacks.clients import object_store
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from tests.lifecycle.snapshots.files import bucket
@@ -91,3 +95,46 @@ def test_file_system_errors_are_reported_with_the_path(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(SnapshotError, match=r"cannot write .*file"):
         store(SnapshotStorage("file", tmp_path), b"small")
+
+
+def load(storage: SnapshotStorage) -> bytes:
+    with storage.reading(storage.location_of("one.db.age")) as file:
+        file.seek(0)
+        return file.read()
+
+
+@pytest.mark.usefixtures("credentials")
+@pytest.mark.parametrize("data", [b"small" * 100, LARGE], ids=["small", "large"])
+def test_interrupted_transfers_resume(data: bytes) -> None:
+    with bucket() as s3:
+        storage = SnapshotStorage("s3://backups", Path(), s3.url, "here")
+        s3.interruptions = 6
+        store(storage, data)
+        s3.interruptions = 6
+        assert load(storage) == data
+
+
+@pytest.mark.usefixtures("credentials")
+def test_stalled_download_resumes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(object_store, "_STALL", timedelta(seconds=0.5))
+    with bucket() as s3:
+        s3.objects["/backups/one.db.age"], s3.interruptions, s3.stalls = b"whole", 1, True
+        assert load(SnapshotStorage("s3://backups", Path(), s3.url, "here")) == b"whole"
+
+
+@pytest.mark.usefixtures("credentials")
+def test_download_that_keeps_breaking_does_not_blame_the_credentials() -> None:
+    with bucket() as s3, pytest.raises(SnapshotError, match=r"check the connection and run the same command again$"):
+        s3.objects["/backups/one.db.age"], s3.interruptions = b"whole", 100
+        load(SnapshotStorage("s3://backups", Path(), s3.url, "here"))
+
+
+@pytest.mark.usefixtures("credentials")
+def test_transfers_have_time_for_a_slow_link() -> None:
+    with bucket() as s3, patch("obstore.put", wraps=obstore.put) as put, patch("obstore.get", wraps=obstore.get) as get:
+        storage = SnapshotStorage("s3://backups", Path(), s3.url, "here")
+        store(storage, b"whole")
+        load(storage)
+    upload, download = put.call_args.args[0], get.call_args.args[0]
+    assert upload.client_options["timeout"] == "5m" and "read_timeout" not in upload.client_options
+    assert download.client_options["timeout"] == "1day" and download.retry_config["retry_timeout"] == timedelta(days=1)
