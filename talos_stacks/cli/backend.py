@@ -58,7 +58,8 @@ def secret_config(stack: StackRef) -> dict[str, str]:
 
 def create_stack(stack: StackRef) -> None:
     """Create a stack in the backend, unless it exists."""
-    _run(pulumi_executable(), stack, "stack", "select", "--create")
+    target = PulumiStack(pulumi_executable(), stack.name, stack.folder)
+    _run(target.executable, stack, "stack", "select", "--create", *target.creation_options())
 
 
 def set_secret(stack: StackRef, key: str, value: str) -> None:

@@ -71,7 +71,7 @@ def _require_deletable(stack: StackFile) -> None:
     """
     target = PulumiStack(pulumi.pulumi_executable(), stack.name, stack.folder)
     output = combined_output(
-        target.run("preview", environment=with_language_host(os.environ | {CHECK_DELETION: "yes"}))
+        target.run("preview", environment=with_language_host(os.environ | {CHECK_DELETION: "yes"}, target.executable))
     )
     result = re.search(rf"{DELETION_PREFIX}(\[.*\])", output)
     if result is None:

@@ -10,6 +10,7 @@ from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.cli.terminal import print_progress
 from talos_stacks.pulumi_cli import migrations, port_forwards
 from talos_stacks.pulumi_cli.command import NODE_COMMANDS
+from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 
@@ -19,7 +20,11 @@ _NO_VARIABLES: Mapping[str, str] = {}
 def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_VARIABLES) -> None:
     """Run a Pulumi command on a stack, with additional environment variables. Raises CliError if it fails."""
     executable, command = pulumi_executable(), [*arguments, "--stack", stack.name]
-    variables = with_language_host(os.environ | dict(environment))
+    variables = with_language_host(os.environ | dict(environment), executable)
+    try:
+        require_unlocked(PulumiStack(executable, stack.name, stack.folder))
+    except PulumiError as error:
+        raise CliError(str(error)) from None
     code = None
     if arguments[0] in NODE_COMMANDS:
         code = port_forwards.run_with_open_ports(executable, command, stack.folder, variables)

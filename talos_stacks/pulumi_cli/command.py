@@ -10,12 +10,14 @@ import sys
 from collections.abc import Sequence
 
 from talos_stacks.pulumi_cli import recover, shims
-from talos_stacks.pulumi_cli.stack import PulumiError, variables_for
+from talos_stacks.pulumi_cli.lock_holders import require_unlocked
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, variables_for
 from talos_stacks.pulumi_cli.stack_errors import precheck_error
 from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool
 
 NODE_COMMANDS = ("up", "update", "destroy", "refresh")
 """Pulumi commands that contact the nodes, and so need a gateway's ports to be open."""
+_LOCKING_COMMANDS = (*NODE_COMMANDS, "apply", "import", "state")
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -25,18 +27,20 @@ def main(arguments: Sequence[str]) -> int:
     except ToolError as error:
         sys.stderr.write(f"{error}\n")
         return 1
-    os.environ |= shims.with_language_host(os.environ)
+    os.environ |= shims.with_language_host(os.environ, executable)
     os.environ.setdefault("PULUMI_SKIP_UPDATE_CHECK", "true")
     if arguments[:1] == ["recover"]:
         return recover.main(executable, arguments[1:])
-    if arguments and arguments[0] in ("plan", "apply"):
-        from talos_stacks.pulumi_cli import plans  # slow to import
+    try:
+        if arguments and arguments[0] in _LOCKING_COMMANDS and not {"-h", "--help"} & {*arguments}:
+            require_unlocked(PulumiStack.selected_by(executable, arguments))
+        if arguments and arguments[0] in ("plan", "apply"):
+            from talos_stacks.pulumi_cli import plans  # slow to import
 
-        try:
             arguments = plans.pulumi_arguments(executable, arguments)
-        except PulumiError as error:
-            sys.stderr.write(f"{error}\n")
-            return 1
+    except PulumiError as error:
+        sys.stderr.write(f"{error}\n")
+        return 1
     if reason := precheck_error(executable, arguments):
         sys.stderr.write(f"{reason}\n")
         return 1

@@ -7,6 +7,7 @@ Pulumi rejects a migration that changes the state in any run with --save-plan, -
 import os
 import re
 
+from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output
 from talos_stacks.topology.state_check import ONLY_STATE, RESULT_PREFIX
@@ -25,10 +26,13 @@ def pending_changes(stack: PulumiStack) -> str:
 
 def migrate(stack: PulumiStack) -> None:
     """Run the state migrations that are due, without changing any node. Raises PulumiError."""
+    require_unlocked(stack)
     output = _run_state_check(stack, "up", "--yes", "--skip-preview")
     if not _RESULT.search(output):
         raise PulumiError(output)
 
 
 def _run_state_check(stack: PulumiStack, *command: str) -> str:
-    return combined_output(stack.run(*command, environment=with_language_host(os.environ | {ONLY_STATE: "yes"})))
+    return combined_output(
+        stack.run(*command, environment=with_language_host(os.environ | {ONLY_STATE: "yes"}, stack.executable))
+    )

@@ -88,11 +88,11 @@ def _summarize(stack: PulumiStack, flags: Sequence[str]) -> dict[str, Any]:
         for step in preview.get("steps") or ()
         if step["op"] != "same"
     )
-    return {_STEPS_KEY: steps, "files": _digest(find_project(), stack.name)}
+    return {_STEPS_KEY: steps, "files": _digest(find_project(), stack.short_name)}
 
 
 def _digest(folder: Path, stack: str) -> str:
-    files = [folder / f"Pulumi.{stack.rpartition('/')[2]}.yaml", *sorted((folder / "patches").rglob("*"))]
+    files = [folder / f"Pulumi.{stack}.yaml", *sorted((folder / "patches").rglob("*"))]
     digests = {
         file.relative_to(folder).as_posix(): hashlib.sha256(file.read_bytes()).hexdigest()
         for file in files

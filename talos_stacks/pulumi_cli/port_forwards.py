@@ -5,7 +5,6 @@ opens them before Pulumi starts and keeps adding missing ones, since the first u
 closes them when Pulumi exits for any reason. See ADR 47.
 """
 
-import argparse
 import asyncio
 import contextlib
 import os
@@ -20,7 +19,7 @@ from talos_stacks.clients.scaleway import Client, ScalewayError
 from talos_stacks.clients.scaleway.gateway import Gateway, PortForward
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.processes import forward_signals_to
-from talos_stacks.pulumi_cli.stack import PulumiStack, run_pulumi
+from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import MEMBERSHIP_TYPE, of_type
 from talos_stacks.topology import ScalewaySettings, Topology, TopologyError, load
 from talos_stacks.topology.port_forwards import MANAGED_VARIABLE, gateway_ports
@@ -101,7 +100,7 @@ def run_with_open_ports(
 ) -> int | None:
     """Run Pulumi with the ports open and return its exit code. Return None if the stack does not use ``during-up``."""
     try:
-        stack = PulumiStack(executable, _stack_name(executable, arguments, folder), folder)
+        stack = PulumiStack.selected_by(executable, arguments, folder)
         forwards = _load_forwards(stack, ["during-up"])
         return asyncio.run(forwards.run([str(executable), *arguments], folder, variables)) if forwards else None
     except PortForwardError as error:
@@ -168,15 +167,6 @@ def _deployed_addresses(stack: PulumiStack) -> Iterator[IPv4Address]:
     """Yield the node addresses in the state. A node that has left the stack file must be reached to be removed."""
     for resource in of_type(stack.deployment().get("resources", []), MEMBERSHIP_TYPE):
         yield IPv4Address(resource["inputs"]["address"])
-
-
-def _stack_name(executable: Path, arguments: Sequence[str], folder: Path | None) -> str:
-    """Return the name of the stack that Pulumi will use."""
-    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
-    parser.add_argument("-s", "--stack", default=os.environ.get("PULUMI_STACK"))
-    if name := parser.parse_known_args(arguments)[0].stack:
-        return str(name)
-    return run_pulumi(executable, "stack", "--show-name", folder=folder).stdout.strip()
 
 
 def _print_if_new(line: str, last_message: str) -> str:

@@ -7,6 +7,25 @@ import subprocess
 import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
+from typing import NamedTuple
+
+
+class User(NamedTuple):
+    """An account of the operating system."""
+
+    name: str
+    home: Path
+
+
+def current_user() -> User:
+    """Return this process's user as Pulumi sees it: the user database takes precedence over $USER and $HOME."""
+    import psutil  # slow to import
+
+    name = psutil.Process().username()
+    try:
+        return User(name, Path.home() if os.name == "nt" else Path(f"~{name}").expanduser())
+    except RuntimeError:  # not in the user database, as in some containers
+        return User(os.environ.get("USER", name), Path.home())
 
 
 def command_line(pid: int) -> str:

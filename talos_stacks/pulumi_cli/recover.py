@@ -2,18 +2,16 @@
 
 import argparse
 import os
-import socket
 import sys
 from collections.abc import Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from talos_stacks.pulumi_cli.processes import command_line
+from talos_stacks.pulumi_cli.lock_holders import LockHolder, holders_in_error, holders_in_files, require_dead_holders
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, project_name
-from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, LOCK_ENTRY, LOCKED, NO_STACK, explain_error
+from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, LOCKED, NO_STACK, explain_error
 from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
-from talos_stacks.pulumi_state import of_type, resource_name
+from talos_stacks.pulumi_state import of_type, resource_kind, resource_name
 
 if TYPE_CHECKING:
     from talos_stacks.pulumi_cli.state_backups import StateBackup
@@ -22,45 +20,27 @@ _ABOUT = """Make a stack usable again after an interrupted update.
 
 Removes the stale lock, clears pending operations and closes gateway ports that were left open. No resource is dropped
 from the state. A VM that the update created but did not record is deleted. Aborts if the lock is, or may be,
-held by a running update.
+held by a running update. In CI, removing a lock always needs --force.
 
 If the state is corrupt or missing, lists the backups that Pulumi kept; --restore restores one."""
-_IDEMPOTENT_TYPES = ("pulumi:", "talos-stacks:", "talos:")
+_IDEMPOTENT_TYPES = ("pulumi:", "talos-lifecycle:", "talos-stacks:", "talos:")
 """Type prefixes whose creation can be repeated without duplicating anything outside the state.
 
 Secrets, schematics and machine configs come out the same, a bootstrap is checked for first, and a kubeconfig is only
-read."""
-
-
-@dataclass(frozen=True)
-class LockHolder:
-    """The process that holds a stack's lock, as the backend reports it."""
-
-    host: str
-    pid: int
-    text: str
-
-    def is_alive(self) -> bool | None:
-        """Return whether the process is still running, or None if it is on another host."""
-        if self.host != socket.gethostname():
-            return None
-        return "pulumi" in command_line(self.pid)
-
-
-_UNKNOWN_HOLDER = LockHolder("", 0, "the backend does not name the holder")
+read. The lifecycle resources resume from what they observe, and an image file is reused or overwritten."""
 
 
 def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
     """Recover a stack and return one line per action. Raises PulumiError if an update is or may be running.
 
     Args:
-        force: Assume that a lock holder on another host is dead.
+        force: Assume that a lock holder is dead if this host cannot check.
         restore: ``yes`` restores the newest backup if the state is unreadable. A timestamp always restores that backup.
     """
     url = stack.backend_url()
     actions = _remove_partial_files(stack, url, force)
     if restore not in ("", "yes"):
-        actions.append(_restore_backup(stack, url, _list_backups(stack, url), restore))
+        actions += _restore_backup(stack, url, _list_backups(stack, url), restore, force)
     try:
         deployment, holders = _export_and_clear(stack)
     except PulumiError as error:
@@ -68,17 +48,17 @@ def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
         backups = _list_backups(stack, url) if is_corrupt or NO_STACK.search(str(error)) else []
         if not backups and not is_corrupt:
             raise
-        actions.append(_restore_backup(stack, url, backups, restore))
+        actions += _restore_backup(stack, url, backups, restore, force)
         deployment, holders = _export_and_clear(stack)
-    if not deployment.get("resources") and (backups := _list_backups(stack, url)):
-        actions.append(f"the state is empty, but has backups. {_restore_hint(stack, backups)}")
+    if not deployment.get("resources"):
+        actions += _describe_empty_state(stack, url)
     if holders is not None:
-        _require_dead_holders(stack, holders or [_UNKNOWN_HOLDER], force)
+        require_dead_holders(stack, holders, force)
         stack.unlock()
-        actions += [f"lock removed: {holder.text}" for holder in holders or [_UNKNOWN_HOLDER]]
+        actions += [f"lock removed: {holder.text}" for holder in holders]
         deployment = stack.deployment()  # the interrupted update may have written again since the first export
         if _clear_pending(stack, deployment) is not None:
-            raise PulumiError(f"another update of {stack.name} has just started; nothing more was changed")
+            raise _new_update_error(stack)
     pending = deployment.get("pending_operations") or []
     return actions + [line for operation in pending for line in clean_up_operation(stack, operation)]
 
@@ -100,29 +80,72 @@ def _clear_pending(stack: PulumiStack, deployment: dict[str, Any]) -> list[LockH
     output = combined_output(result)
     if not LOCKED.search(output):
         raise PulumiError(output)
-    return parse_lock_holders(output)
+    return holders_in_error(output)
 
 
 def _list_backups(stack: PulumiStack, url: str) -> "list[StateBackup]":
-    """Return the newest readable backups, or none if the backend does not expose its files."""
+    """Return the newest readable backups, or none if the backend does not expose its files. Raises PulumiError."""
     from talos_stacks.pulumi_cli import state_backups  # takes 0.1 s to import, and is rarely needed
 
+    return state_backups.newest_backups(url, stack.short_name, project=project_name(stack.folder))
+
+
+def _describe_empty_state(stack: PulumiStack, url: str) -> list[str]:
+    """Point out any backups of an empty state. A new stack is empty too, so a failure to list them is no error."""
     try:
-        return state_backups.newest_backups(url, stack.name, project=project_name(stack.folder))
-    except state_backups.BackendUnreadableError:
-        return []
+        backups = _list_backups(stack, url)
+    except PulumiError as error:
+        return [f"the state is empty, and may have backups: {error}"]
+    return [f"the state is empty, but has backups. {_restore_hint(stack, backups)}"] if backups else []
 
 
-def _restore_backup(stack: PulumiStack, url: str, backups: "Sequence[StateBackup]", requested: str) -> str:
-    """Restore the backup that ``--restore`` selects, and return a line that names it. Raises PulumiError."""
+def _restore_backup(
+    stack: PulumiStack, url: str, backups: "Sequence[StateBackup]", requested: str, force: bool
+) -> list[str]:
+    """Restore the backup that ``--restore`` selects, and return one line per action. Raises PulumiError."""
+    from talos_stacks.pulumi_cli import state_store  # takes 0.1 s to import
+
     if not backups:
-        raise PulumiError(f"the state of {stack.name} cannot be read, and {url} has no readable backup of it")
+        problem = (
+            f"{url} has no readable backup of it"
+            if url.startswith(state_store.SCHEMES)
+            else "`recover` cannot list this backend's backups; on Pulumi Cloud, `pulumi stack history` lists the"
+            " versions for `pulumi stack export --version`"
+        )
+        raise PulumiError(
+            f"the state of {stack.name} was not restored: {problem}. Restore an export with `pulumi stack import`"
+        )
     backup = next((backup for backup in backups if requested in ("yes", backup.timestamp)), None)
     if backup is None:
         problem = f"there is no backup from {requested}" if requested else f"the state of {stack.name} cannot be read"
         raise PulumiError(f"{problem}; nothing was changed. {_restore_hint(stack, backups)}")
-    stack.import_state(backup.deployment)
-    return f"restored the state from the backup of {backup}; `make preview STACK={stack.name}` shows what it lacks"
+    holders = _import_backup(stack, backup)
+    if holders:
+        require_dead_holders(stack, holders, force)
+        state_store.remove_locks(url, project_name(stack.folder), stack.short_name)
+        if _import_backup(stack, backup):
+            raise _new_update_error(stack)
+    return [
+        *(f"lock removed: {holder.text}" for holder in holders),
+        f"restored the state from the backup of {backup}; `make preview STACK={stack.name}` shows what it lacks",
+    ]
+
+
+def _import_backup(stack: PulumiStack, backup: "StateBackup") -> list[LockHolder]:
+    """Import a backup, and create the stack if it is missing. If the stack is locked, return the holders instead."""
+    try:
+        if NO_STACK.search(stack.run("stack", "--show-name").stderr):
+            stack.create()
+        stack.import_state(backup.deployment)
+    except PulumiError as error:
+        if not LOCKED.search(str(error)):
+            raise
+        return holders_in_error(str(error))
+    return []
+
+
+def _new_update_error(stack: PulumiStack) -> PulumiError:
+    return PulumiError(f"another update of {stack.name} has just started; nothing more was changed")
 
 
 def _restore_hint(stack: PulumiStack, backups: "Sequence[StateBackup]") -> str:
@@ -136,35 +159,14 @@ def _remove_partial_files(stack: PulumiStack, url: str, force: bool) -> list[str
     """Remove partially written files from a file backend. They can make every Pulumi command fail."""
     if not url.startswith(SCHEME):
         return []
-    files = StateFiles(url, stack.name, project_name(stack.folder))
+    files = StateFiles(url, stack.short_name, project_name(stack.folder))
     partial = files.partial_files()
     if not partial:
         return []
-    _require_dead_holders(stack, parse_lock_holders("\n".join(files.locks())), force)
+    require_dead_holders(stack, holders_in_files(files.locks()), force)
     for path in partial:
         path.unlink(missing_ok=True)
     return [f"removed a partially written file: {path}" for path in partial]
-
-
-def parse_lock_holders(text: str) -> list[LockHolder]:
-    """Return the lock holders listed in Pulumi's error message."""
-    return [LockHolder(entry["host"], int(entry["pid"]), entry[0]) for entry in LOCK_ENTRY.finditer(text)]
-
-
-def _require_dead_holders(stack: PulumiStack, holders: Sequence[LockHolder], force: bool) -> None:
-    """Raise PulumiError unless every holder is dead. ``force`` assumes that for holders on other hosts."""
-    for holder in holders:
-        if holder.is_alive():
-            raise PulumiError(
-                f"an update of {stack.name} is still running: {holder.text}; nothing was changed. Wait for it, or"
-                " interrupt it with Ctrl-C, which lets it finish its current steps and save the state"
-            )
-    remote = [holder.text for holder in holders if holder.is_alive() is None]
-    if remote and not force:
-        raise PulumiError(
-            f"{stack.name} is locked ({'; '.join(remote)}), and this host cannot check whether that update is still"
-            f" running; nothing was changed. If it has stopped, run: make recover STACK={stack.name} FORCE=yes"
-        )
 
 
 def clean_up_operation(stack: PulumiStack, operation: dict[str, Any]) -> list[str]:
@@ -189,7 +191,7 @@ def _handle_orphan(stack: PulumiStack, resource: dict[str, Any]) -> str:
         return outcome
     return (
         "it may exist without being in the state, with no data on it yet; if the next update reports that it already"
-        " exists, delete it on the platform and run the update again"
+        f" exists, delete only this {resource_kind(resource)} on the platform and run the update again"
     )
 
 
@@ -204,7 +206,9 @@ def parser(default_stack: str | None) -> argparse.ArgumentParser:
         required=default_stack is None,
         help="the stack to recover (default: $PULUMI_STACK)",
     )
-    command.add_argument("--force", action="store_true", help="assume that a lock holder on another host is dead")
+    command.add_argument(
+        "--force", action="store_true", help="assume that a lock holder is dead if this host cannot check"
+    )
     command.add_argument(
         "--restore",
         default="",

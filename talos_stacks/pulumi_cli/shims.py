@@ -9,6 +9,8 @@ from shlex import join
 
 from talos_stacks.project import find_project
 
+_LANGUAGE_HOST = "pulumi-language-python"
+
 
 def write_script(path: Path, command: list[str], before: str = ":") -> None:
     """Write a shell script that runs ``before``, then executes ``command`` with the script's arguments appended."""
@@ -19,13 +21,13 @@ def write_script(path: Path, command: list[str], before: str = ":") -> None:
     temporary.replace(path)
 
 
-def with_language_host(environment: Mapping[str, str]) -> dict[str, str]:
+def with_language_host(environment: Mapping[str, str], pulumi: Path) -> dict[str, str]:
     """Return an environment in which Pulumi finds a language host: the real one, or the fallback at the end of PATH.
 
     It also exempts Pulumi's address from any proxy, because gRPC for Python has no exception for loopback.
     """
     folder = find_project() / ".engine"
-    write_language_host(folder)
+    write_language_host(folder, pulumi)
     exceptions = environment.get("no_grpc_proxy", environment.get("no_proxy"))
     return {
         **environment,
@@ -34,9 +36,10 @@ def with_language_host(environment: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def write_language_host(folder: Path) -> None:
-    """Write the fallback language host into ``folder``, unless a real one is on PATH."""
-    if not shutil.which("pulumi-language-python"):
-        write_script(
-            folder / "pulumi-language-python", [sys.executable, "-P", str(Path(__file__).with_name("language_host.py"))]
-        )
+def write_language_host(folder: Path, pulumi: Path) -> None:
+    """Keep the fallback language host in ``folder``, unless there is a real one on PATH or beside ``pulumi``."""
+    fallback = folder / _LANGUAGE_HOST
+    if shutil.which(pulumi.resolve().with_name(_LANGUAGE_HOST)):
+        fallback.unlink(missing_ok=True)  # Pulumi prefers a host on PATH to its own
+    elif not shutil.which(_LANGUAGE_HOST):
+        write_script(fallback, [sys.executable, "-P", str(Path(__file__).with_name("language_host.py"))])

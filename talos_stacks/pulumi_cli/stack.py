@@ -1,5 +1,6 @@
 """Run the Pulumi CLI without prompts and capture its output."""
 
+import argparse
 import json
 import os
 import re
@@ -10,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.project import PROJECT
+from talos_stacks.pulumi_cli.statefiles import SCHEME, backend_folder
 from talos_stacks.pulumi_state import MEMBERSHIP_TYPE as MEMBERSHIP_TYPE  # a released name
 
 WITHOUT_CHECKPOINTS: Mapping[str, str] = {"PULUMI_SKIP_CHECKPOINTS": "true"}
@@ -64,12 +66,19 @@ def parse_json(output: str) -> dict[str, Any]:
 
 def project_name(folder: Path | None) -> str:
     """Return the name in the nearest Pulumi.yaml at or above a folder. A user's own program can have any name."""
+    return _top_level_value(_project_folder(folder) / "Pulumi.yaml", "name") or PROJECT
+
+
+def _project_folder(folder: Path | None) -> Path:
     start = (folder or Path()).absolute()
-    for project_file in (parent / "Pulumi.yaml" for parent in (start, *start.parents)):
-        if project_file.is_file():
-            name = re.search(r"^name: *[\"']?([\w.-]+)", project_file.read_text("utf-8-sig", "replace"), re.MULTILINE)
-            return name[1] if name else PROJECT
-    return PROJECT
+    return next((parent for parent in (start, *start.parents) if (parent / "Pulumi.yaml").is_file()), start)
+
+
+def _top_level_value(file: Path, key: str) -> str:
+    """Return a value without spaces from a YAML file, or "" if the file or the key is missing."""
+    text = file.read_text("utf-8-sig", "replace") if file.is_file() else ""
+    value = re.search(rf"^{key}:(?:\s* )?[\"']?([^\s\"'#]+)", text, re.MULTILINE)
+    return value[1] if value else ""
 
 
 @dataclass(frozen=True)
@@ -79,6 +88,25 @@ class PulumiStack:
     executable: Path
     name: str
     folder: Path | None = None
+
+    @classmethod
+    def selected_by(cls, executable: Path, arguments: Sequence[str], folder: Path | None = None) -> "PulumiStack":
+        """Return the stack that ``pulumi ARGUMENTS`` will use."""
+        parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+        parser.add_argument("-s", "--stack", default=os.environ.get("PULUMI_STACK"))
+        name = parser.parse_known_args(arguments)[0].stack
+        name = name or run_pulumi(executable, "stack", "--show-name", folder=folder).stdout.strip()
+        return cls(executable, name, folder)
+
+    @property
+    def short_name(self) -> str:
+        """The name without an organization and a project."""
+        return self.name.rpartition("/")[2]
+
+    def creation_options(self) -> list[str]:
+        """Return the options for creating the stack. Without them, Pulumi deletes the stack file's encrypted key."""
+        provider = _top_level_value(_project_folder(self.folder) / f"Pulumi.{self.short_name}.yaml", "secretsprovider")
+        return ["--secrets-provider", provider] if provider else []
 
     def run(
         self,
@@ -107,13 +135,17 @@ class PulumiStack:
         return {} if result.returncode else parse_json(result.stdout)
 
     def backend_url(self) -> str:
-        """Return the URL of the state backend, or "" if the user is not logged in."""
+        """Return the URL of the state backend, or "" if the user is not logged in. A directory is absolute."""
         result = run_pulumi(self.executable, "whoami", "--json", folder=self.folder)
-        return "" if result.returncode else str(parse_json(result.stdout)["url"])
+        url = "" if result.returncode else str(parse_json(result.stdout).get("url", ""))
+        return f"{SCHEME}{backend_folder(url, self.folder)}" if url.startswith(SCHEME) else url
+
+    def create(self) -> None:
+        """Create the stack with the secrets provider of its stack file. Raises PulumiError."""
+        self._run_checked("stack", "init", *self.creation_options())
 
     def import_state(self, deployment: dict[str, Any]) -> None:
-        """Replace the state, and create the stack if it is missing. Raises PulumiError."""
-        self.run("stack", "init")  # fails harmlessly if the stack exists
+        """Replace the state. Raises PulumiError."""
         self._run_checked("stack", "import", "--force", stdin=json.dumps({"version": 3, "deployment": deployment}))
 
     def unlock(self) -> None:

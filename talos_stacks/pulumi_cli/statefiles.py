@@ -6,14 +6,28 @@ although the state is intact. The attributes are optional, so an unreadable ``.a
 """
 
 import json
+import os
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from talos_stacks.project import PROJECT
-from talos_stacks.pulumi_cli.stack_errors import LOCK_ENTRY_FORMAT
+from talos_stacks.pulumi_cli.processes import current_user
 
 SCHEME = "file://"
+
+
+def backend_folder(url: str, start: Path | None = None) -> Path:
+    """Resolve a ``file://`` URL like a Pulumi that runs in ``start``. ``pulumi login --local`` is ``file://~``."""
+    path = url.removeprefix(SCHEME).partition("?")[0]
+    folder = current_user().home / path[2:] if path.startswith("~") else (start or Path()) / path
+    return Path(os.path.normpath(folder.absolute()))
+
+
+def lock_folder(project: str, stack: str) -> str:
+    """Return the folder of a stack's lock files within a directory or bucket backend."""
+    return f".pulumi/locks/organization/{project}/{stack}/"
 
 
 class StateFiles:
@@ -21,27 +35,28 @@ class StateFiles:
 
     def __init__(self, url: str, stack: str, project: str = PROJECT) -> None:
         """``url`` is the backend's URL, as ``pulumi whoami`` prints it."""
-        self._root = Path(url.removeprefix(SCHEME).partition("?")[0]).expanduser() / ".pulumi"
+        self._root = backend_folder(url)
         self._stack, self._project = stack, project
 
     def partial_files(self) -> list[Path]:
         """Return unreadable ``.attrs`` files, and temporary state files that were never renamed."""
-        folder = self._root / "stacks" / self._project
+        folder = self._root / ".pulumi/stacks" / self._project
         attributes = [path for path in sorted(folder.glob(f"{self._stack}.json*.attrs")) if not _is_json(path)]
         return attributes + sorted(folder.glob(f"{self._stack}.json*.tmp"))
 
     def pending_operations(self) -> list[dict[str, Any]]:
         """Return the pending operations, or none if the state cannot be read."""
         try:
-            state = json.loads((self._root / "stacks" / self._project / f"{self._stack}.json").read_text())
+            state = json.loads((self._root / ".pulumi/stacks" / self._project / f"{self._stack}.json").read_text())
         except (OSError, ValueError):
             return []
         return (state["checkpoint"].get("latest") or {}).get("pending_operations") or []
 
-    def locks(self) -> Iterator[str]:
-        """Yield a description of each lock, in the format of Pulumi's error message."""
-        for path in sorted((self._root / "locks/organization" / self._project / self._stack).glob("*.json")):
-            yield LOCK_ENTRY_FORMAT.format_map(json.loads(path.read_text()))
+    def locks(self) -> Iterator[bytes]:
+        """Yield the content of each lock file."""
+        for path in sorted((self._root / lock_folder(self._project, self._stack)).glob("*.json")):
+            with suppress(FileNotFoundError):  # its update has just ended
+                yield path.read_bytes()
 
 
 def _is_json(path: Path) -> bool:

@@ -8,9 +8,9 @@ from shlex import quote
 
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.lock_holders import holders_in_files
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.processes import wait_until
-from talos_stacks.pulumi_cli.recover import parse_lock_holders
 from talos_stacks.pulumi_cli.stack import project_name
 from talos_stacks.pulumi_cli.statefiles import StateFiles
 from talos_stacks.simulator import control, html_summary, journal, lifecycle, report
@@ -120,7 +120,8 @@ class _Rehearsal:
         for name in (layer.name for layer in (committed or self.stack).deploy_order):
             if was_killed(run, name):
                 self.log(f"==> recovering {name} from an interrupted update")
-                execute(run, [*PULUMI_WRAPPER, "recover", "--stack", name])  # if this fails, so does the update
+                # No other machine uses a lab's state. If this fails, so does the update.
+                execute(run, [*PULUMI_WRAPPER, "recover", "--force", "--stack", name])
 
     def _deploy_base(self, base: Base, committed: StackFile, outcome: Outcome) -> tuple[int, Outcome]:
         """Deploy the base. Afterwards the lab uses the working tree, because the base's folder is temporary."""
@@ -220,7 +221,7 @@ def was_killed(run: Run, stack: str = "") -> bool:
     ``stack`` selects another stack of the lab, such as its foundation.
     """
     files = StateFiles(run.backend, stack or run.stack, project_name(run.project))
-    holders = parse_lock_holders("\n".join(files.locks()))
+    holders = holders_in_files(files.locks())
     if any(holder.is_alive() for holder in holders):  # the update is still running
         return False
     return bool(holders or files.partial_files() or files.pending_operations())

@@ -37,7 +37,7 @@ def write(run: Run, pulumi: Path, sources: Sequence[Path]) -> None:
     python = [sys.executable, "-P"]
     for command, module in _COMMANDS.items():
         write_script(run.bin / command, [*python, "-m", module])
-    write_language_host(run.bin)
+    write_language_host(run.bin, pulumi)
     if not shutil.which("pulumi-resource-pulumi-python"):
         write_script(run.bin / "pulumi-resource-pulumi-python", [*python, "-u", "-m", "pulumi.dynamic"])
     write_script(run.bin / "pulumi-resource-talos-lifecycle", [*python, "-m", "talos_stacks.lifecycle.provider"])

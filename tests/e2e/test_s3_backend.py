@@ -26,6 +26,7 @@ BACKEND = f"PULUMI_BACKEND_URL=s3://state?endpoint={ENDPOINT}&s3ForcePathStyle=t
 VARIABLES = {
     "AWS_ACCESS_KEY_ID": "somebody",
     "AWS_SECRET_ACCESS_KEY": "made-up-for-this-test",
+    "AWS_EC2_METADATA_DISABLED": "true",
     "AWS_DEFAULT_REGION": REGION,
     "AWS_ENDPOINT_URL": f"http://{ENDPOINT}",
 }
@@ -79,7 +80,7 @@ def bucket(stored: Rehearsal, *arguments: str) -> "subprocess.CompletedProcess[s
 def recover(stored: Rehearsal, *options: str, fails: bool = False) -> str:
     """Run the command behind ``make recover``."""
     command = (sys.executable, "-m", "talos_stacks.pulumi_cli", "recover", "--stack", "lab", *options)
-    return stored.command("env", BACKEND, *command, fails=fails)
+    return stored.command("env", "CI=", BACKEND, *command, fails=fails)
 
 
 def test_concurrent_update_is_rejected_and_the_first_succeeds(stored: Rehearsal) -> None:
@@ -89,9 +90,11 @@ def test_concurrent_update_is_rejected_and_the_first_succeeds(stored: Rehearsal)
         os.kill(pid, signal.SIGSTOP)
         try:
             output = stored.up(fails=True)
+            advice = stored.command("env", BACKEND, "talos-stacks-pulumi", "up", "--yes", "--stack", "lab", fails=True)
         finally:
             os.kill(pid, signal.SIGCONT)
         assert "currently locked by 1 lock" in output and f"(pid {pid})" in output
+        assert "an update of lab is still running" in advice and "pulumi cancel" not in advice
         assert first.wait(LONGEST_RUN) == 0
     assert stored.steps() == {} and not locks(stored)
 

@@ -20,7 +20,7 @@ def test_program_reaches_pulumi_without_the_proxy(tmp_path, monkeypatch):
     address = f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"
     server.start()
     # The server is no HTTP proxy, so a channel that takes it for one never connects.
-    variables = with_language_host({"https_proxy": f"http://{address}", "no_proxy": "example.net"})
+    variables = with_language_host({"https_proxy": f"http://{address}", "no_proxy": "example.net"}, tmp_path / "pulumi")
     assert variables["no_grpc_proxy"] == "127.0.0.1,example.net"
     for name in ("https_proxy", "no_grpc_proxy"):
         monkeypatch.setenv(name, variables[name])

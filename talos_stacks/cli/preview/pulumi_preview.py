@@ -51,7 +51,7 @@ class PulumiPreview:
 def run_preview(stack: StackFile, *options: str) -> PulumiPreview:
     """Run a preview with additional Pulumi options. Raises CliError if Pulumi prints no JSON."""
     pulumi = PulumiStack(pulumi_executable(), stack.name, stack.folder)
-    result = pulumi.run("preview", "--json", *options, environment=with_language_host(os.environ))
+    result = pulumi.run("preview", "--json", *options, environment=with_language_host(os.environ, pulumi.executable))
     try:
         preview = parse_json(result.stdout)
     except ValueError:

@@ -301,12 +301,8 @@ def test_killed_update_prints_the_recovery_command(lab: Lab) -> None:
     program.write_text(healthy)
     again = lab("run", "trial", "--", "pulumi", "up", "--yes", "--skip-preview")
     assert "currently locked" in again.stderr and again.stderr.endswith(recovery)
-    assert (
-        lab(
-            "run", "trial", "--", sys.executable, "-m", "talos_stacks.pulumi_cli", "recover", "--stack", "trial"
-        ).returncode
-        == 0
-    )
+    recover = (sys.executable, "-m", "talos_stacks.pulumi_cli", "recover", "--stack", "trial")
+    assert lab("run", "trial", "--", "env", "CI=", *recover).returncode == 0
     assert lab("up", "trial").returncode == 0
 
 

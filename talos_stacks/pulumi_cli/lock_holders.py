@@ -1,0 +1,99 @@
+"""Find out who holds the lock of a stack, and whether that update still runs."""
+
+import json
+import os
+import socket
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from talos_stacks.pulumi_cli.processes import command_line, current_user
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, project_name
+from talos_stacks.pulumi_cli.stack_errors import LOCK_ENTRY, LOCK_ENTRY_FORMAT
+from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
+
+
+@dataclass(frozen=True)
+class LockHolder:
+    """The process that holds a stack's lock, as the backend reports it."""
+
+    user: str
+    host: str
+    pid: int
+    text: str
+
+    def is_alive(self) -> bool | None:
+        """Return whether the process is still running, or None if it may be on another machine.
+
+        Host names are not unique: CI runners share the name of their image, and workstations keep a default name.
+        """
+        if self.host != socket.gethostname():
+            return None
+        if self.pid != os.getpid() and "pulumi" in command_line(self.pid):
+            return True
+        is_ci = os.environ.get("CI", "").lower() not in ("", "0", "false")
+        return None if is_ci or self.user != current_user().name else False
+
+
+_UNKNOWN_HOLDER = LockHolder("", "", 0, "the backend does not name the holder")
+
+
+def holders_in_error(text: str) -> list[LockHolder]:
+    """Return the holders in Pulumi's error about a locked stack. With Pulumi Cloud, the holder is unknown."""
+    entries = LOCK_ENTRY.finditer(text)
+    return [LockHolder(entry["user"], entry["host"], int(entry["pid"]), entry[0]) for entry in entries] or [
+        _UNKNOWN_HOLDER
+    ]
+
+
+def holders_in_files(locks: Iterable[bytes]) -> list[LockHolder]:
+    """Return the holder of each lock file."""
+    return [_parse_file(content) for content in locks]
+
+
+def require_dead_holders(stack: PulumiStack, holders: Sequence[LockHolder], force: bool) -> None:
+    """Raise PulumiError unless every holder is dead. ``force`` assumes that for holders that cannot be checked."""
+    for holder in holders:
+        if holder.is_alive():
+            raise PulumiError(
+                f"an update of {stack.name} is still running: {holder.text}; nothing was changed. Wait for it, or"
+                " interrupt it with Ctrl-C, which lets it finish its current steps and save the state"
+            )
+    remote = [holder.text for holder in holders if holder.is_alive() is None]
+    if remote and not force:
+        raise PulumiError(
+            f"{stack.name} is locked ({'; '.join(remote)}), and this host cannot check whether that update is still"
+            " running; nothing was changed. Wait for it. Only if it has stopped, run:"
+            f" make recover STACK={stack.name} FORCE=yes"
+        )
+
+
+def require_unlocked(stack: PulumiStack) -> None:
+    """Raise PulumiError if the stack is locked. Pulumi's own error advises removing the lock, whoever holds it."""
+    if holders := holders_in_files(_read_locks(stack)):
+        require_dead_holders(stack, holders, force=False)
+        raise PulumiError(
+            f"the stack is currently locked by an update that was killed: {holders[0].text}; nothing was changed."
+            f" Run `make recover STACK={stack.name}`"
+        )
+
+
+def _parse_file(content: bytes) -> LockHolder:
+    try:
+        lock = json.loads(content)
+        return LockHolder(lock["username"], lock["hostname"], lock["pid"], LOCK_ENTRY_FORMAT.format_map(lock))
+    except (ValueError, LookupError, TypeError):
+        return _UNKNOWN_HOLDER
+
+
+def _read_locks(stack: PulumiStack) -> list[bytes]:
+    """Return the lock files, or none if only Pulumi can read them. Pulumi checks the lock in any case."""
+    url, project = stack.backend_url(), project_name(stack.folder)
+    if url.startswith(SCHEME):
+        return list(StateFiles(url, stack.short_name, project).locks())
+    if url.startswith("s3://") and os.environ.get("AWS_ACCESS_KEY_ID") and "profile=" not in url:
+        from talos_stacks.pulumi_cli import state_store  # takes 0.1 s to import
+
+        with suppress(state_store.BackendUnreadableError):
+            return state_store.read_locks(url, project, stack.short_name)
+    return []

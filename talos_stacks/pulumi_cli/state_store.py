@@ -1,0 +1,70 @@
+"""Access a stack's files in a directory or bucket backend, without Pulumi."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any
+from urllib.parse import parse_qsl, urlsplit
+
+import obstore
+from obstore.store import LocalStore, S3Store, from_url
+
+from talos_stacks.clients.object_store import describe_error, probe_options, upload_options
+from talos_stacks.pulumi_cli.stack import PulumiError
+from talos_stacks.pulumi_cli.statefiles import SCHEME, backend_folder, lock_folder
+
+SCHEMES = (SCHEME, "s3://", "gs://")
+"""The backends whose files can be read."""
+_TRUE = ("1", "t", "true")
+_S3_HINT = "set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION; AWS profiles are not read"
+
+
+class BackendUnreadableError(PulumiError):
+    """The backend's files cannot be accessed."""
+
+
+@contextmanager
+def open_store(url: str, options: Mapping[str, Any]) -> Iterator[Any]:
+    """Yield the store of a backend URL, as ``pulumi whoami`` prints it. Raises BackendUnreadableError."""
+    try:
+        yield _store(url, options)
+    except (obstore.exceptions.BaseError, OSError) as error:
+        hint = _S3_HINT if url.startswith("s3://") else "check your access to it"
+        raise BackendUnreadableError(f"cannot access the files in {url}: {describe_error(error)}; {hint}") from None
+
+
+def list_files(store: Any, prefix: str) -> list[Any]:
+    """Return the metadata of the files below a folder."""
+    return [entry for page in obstore.list(store, prefix) for entry in page]
+
+
+def read_file(store: Any, path: str) -> bytes:
+    """Return the content of a file."""
+    return bytes(obstore.get(store, path).bytes())
+
+
+def read_locks(url: str, project: str, stack: str) -> list[bytes]:
+    """Return the content of a stack's lock files. Raises BackendUnreadableError."""
+    with open_store(url, probe_options()) as store:
+        return [read_file(store, entry["path"]) for entry in list_files(store, lock_folder(project, stack))]
+
+
+def remove_locks(url: str, project: str, stack: str) -> None:
+    """Delete a stack's lock files. Unlike ``pulumi cancel``, this needs no state. Raises BackendUnreadableError."""
+    with open_store(url, upload_options()) as store:
+        obstore.delete(store, [entry["path"] for entry in list_files(store, lock_folder(project, stack))])
+
+
+def _store(url: str, options: Mapping[str, Any]) -> Any:
+    """Return the object store of a backend. An S3 URL takes the same query parameters as in Pulumi."""
+    if url.startswith(SCHEME):
+        return LocalStore(backend_folder(url))
+    parts = urlsplit(url)
+    if parts.scheme != "s3":
+        return from_url(parts._replace(query="").geturl(), **options)
+    query = dict(parse_qsl(parts.query))
+    is_http = any(query.get(key, "").lower() in _TRUE for key in ("disableSSL", "disable_https"))
+    endpoint = query.get("endpoint", "")
+    if endpoint and "://" not in endpoint:
+        endpoint = f"{'http' if is_http else 'https'}://{endpoint}"
+    location: dict[str, Any] = {"endpoint": endpoint, "region": query.get("region"), "prefix": parts.path.strip("/")}
+    return S3Store(parts.netloc, **options, **{name: value for name, value in location.items() if value})
