@@ -10,6 +10,7 @@ from talos_stacks.cli import backend, pulumi, state
 from talos_stacks.cli.cluster_context import load_topology
 from talos_stacks.cli.confirm import add_yes_option, confirm
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.leftovers import describe_leftovers
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.cli.terminal import print_progress
@@ -54,9 +55,11 @@ def run(options: argparse.Namespace) -> int:
     topology = load_topology(stack) if stack.has_cluster else None
     if topology and topology.kubeadm:
         raise CliError(_SHARED_ETCD)
+    effects = list(_describe_effects(stack, topology))
     if topology and machines_by_node(backend.resources(stack)):
         _require_deletable(stack)
-    confirm(options, "\n".join(_describe_effects(stack, topology)), stack.name)
+        effects += describe_leftovers(stack, topology)
+    confirm(options, "\n".join(effects), stack.name)
     if protected := state.protected_urns(stack):
         pulumi.run(stack, "state", "unprotect", "--yes", *protected)
     arguments = ("destroy", "--exclude-protected", "--yes", "--skip-preview", "--non-interactive")

@@ -1,0 +1,50 @@
+"""The confirmation of `destroy` lists what Kubernetes created on the platform."""
+
+from argparse import Namespace
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from talos_stacks.cli import destroy, stackfile
+from talos_stacks.cli.errors import CliError
+from talos_stacks.clients.talos import kubernetes
+from tests.checkout import ROOT
+
+DOWN = kubernetes.KubernetesProbeError("no connection")
+SERVICES = [
+    {"metadata": {"namespace": "shop", "name": "web", "finalizers": ["service.kubernetes.io/load-balancer-cleanup"]}},
+    {"metadata": {"namespace": "shop", "name": "announced-by-a-node"}, "spec": {"type": "LoadBalancer"}},
+]
+CSI = {"driver": "csi.example.net", "volumeHandle": "1234"}
+VOLUMES = [{"spec": {"csi": CSI, "claimRef": {"namespace": "shop", "name": "data"}}}, {"spec": {"local": {}}}]
+
+
+@pytest.fixture
+def confirmation(monkeypatch, capsys):
+    def run(stack, *responses):
+        monkeypatch.setattr(destroy, "selected_stack", lambda _: stackfile.read(stack, ROOT))
+        for name in ("machines_by_node", "_require_deletable", "backend.resources", "state.read"):
+            monkeypatch.setattr(f"talos_stacks.cli.destroy.{name}", Mock())
+        monkeypatch.setattr(kubernetes, "Identity", Mock())
+        monkeypatch.setattr(kubernetes, "get", AsyncMock(side_effect=responses))
+        with pytest.raises(CliError, match="nothing was done"):
+            destroy.run(Namespace(yes=False))
+        return capsys.readouterr().err.splitlines()
+
+    return run
+
+
+@pytest.mark.parametrize("stack", ["staging", "openstack", "homelab"])
+def test_cloud_load_balancers_and_csi_volumes_are_listed(confirmation, stack):
+    assert confirmation(stack, {"items": SERVICES}, {"items": VOLUMES})[2:-1] == [
+        "  the load balancer of Service shop/web",
+        "  volume 1234 of csi.example.net, claimed by shop/data",
+    ]
+
+
+def test_any_control_plane_can_report_that_nothing_stays(confirmation):
+    assert len(confirmation("staging", DOWN, {"items": []}, {"items": []})) == 1
+
+
+def test_unreachable_cluster_gets_a_general_warning(confirmation):
+    assert confirmation("staging", DOWN, DOWN, DOWN)[1].startswith("Kubernetes could not be queried")
