@@ -8,7 +8,7 @@ config:
     network: { subnet: 172.16.20.0/24 }
     gateway: # reserve the public address first: scw vpc-gw ip create
       { address: 203.0.113.10, ip: 9d3e5a72-1c48-4b6f-b0d9-e27a6c8f4513, inside: 172.16.20.2 }
-    database: { type: DB-DEV-S, address: 172.16.20.3, password: { version: 1 } } # change the version to rotate the password
+    database: { type: DB-DEV-S, password: { version: 1 } } # change the version to rotate the password
     buckets: { uploads: { versioning: true } }
     registry: {}
     secrets: { session-key: {} } # created empty; add the value yourself

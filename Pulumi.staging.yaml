@@ -54,6 +54,7 @@ config:
       gateway: { address: 203.0.113.10 }
       # To run `make up` from outside the private network, enable gateway port forwards: talosApi: { open: during-up }
       loadBalancer: LB-S
+    # These Instance types need an account with a verified identity (docs/how-to/scaleway.md#requirements).
     nodes: # system nodes run cluster add-ons; add nodes with `role: worker` for your own workloads
       - { name: staging-controlplane-01, role: controlplane, address: 172.16.20.11, type: PRO2-XXS }
       - { name: staging-controlplane-02, role: controlplane, address: 172.16.20.12, type: PRO2-XXS }

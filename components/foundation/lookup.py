@@ -12,6 +12,7 @@ from talos_stacks.topology.platforms.scaleway.foundation import (
     Foundation,
     Outputs,
     foundation_mismatches,
+    foundation_warnings,
     load_foundation,
     read_outputs,
 )
@@ -28,6 +29,8 @@ def load_settings(config: pulumi.Config) -> tuple[Foundation | None, list[str]]:
         settings = load_foundation(read_config_object(config, "foundation"))
     except TopologyError as error:
         return None, list(error.lines)
+    for warning in foundation_warnings(settings):
+        pulumi.log.warn(str(warning))
     locality = Locality(settings.project, settings.region, settings.zone)
     secret_errors = missing_secrets(config, dict.fromkeys(SECRETS, "platform scaleway"))
     return settings, [*secret_errors, *check_environment(environment_for(locality), os.environ)]

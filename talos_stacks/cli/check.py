@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.all_stacks import cross_stack_warnings, orphaned_patches, shared_findings
-from talos_stacks.cli.foundations import check_cluster_foundation, foundation_errors
+from talos_stacks.cli.foundations import check_cluster_foundation, foundation_findings
 from talos_stacks.cli.keys import key_errors, key_warnings, missing_secrets
 from talos_stacks.cli.options import (
     Parsers,
@@ -130,9 +130,11 @@ def _read_and_check(name: str, folder: Path, without_secrets: bool) -> _StackRes
 
 
 def _check(file: StackFile, without_secrets: bool) -> _StackResult:
-    findings = foundation_errors(file)
+    findings, foundation_warnings = foundation_findings(file)
     if not file.has_cluster:
-        return _finish_result(file, None, key_warnings(file, None), (*key_errors(file, None), *findings))
+        return _finish_result(
+            file, None, (*key_warnings(file, None), *foundation_warnings), (*key_errors(file, None), *findings)
+        )
     try:
         plan: Plan | None = make_plan(file.config["cluster"], patches=file.folder / "patches")
     except PlanError as error:
@@ -144,6 +146,7 @@ def _check(file: StackFile, without_secrets: bool) -> _StackResult:
     warnings = (
         *plan.topology.warnings,
         *plan.warned,
+        *foundation_warnings,
         *key_warnings(file, plan),
         *missing_argument_warnings(plan, file.folder),
         *(missing if without_secrets else ()),

@@ -6,22 +6,27 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import StackFile, read
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.topology import Topology
-from talos_stacks.topology.platforms.scaleway.foundation import Foundation, foundation_mismatches, load_foundation
+from talos_stacks.topology.platforms.scaleway.foundation import (
+    Foundation,
+    foundation_mismatches,
+    foundation_warnings,
+    load_foundation,
+)
 
 
-def foundation_errors(file: StackFile) -> tuple[Finding, ...]:
-    """Return the validation errors of a stack file's foundation, if it has one."""
+def foundation_findings(file: StackFile) -> tuple[tuple[Finding, ...], list[Finding]]:
+    """Return the errors and the warnings of a stack file's foundation, if it has one."""
     try:
         if "foundation" in file.config:
-            load_foundation(file.config["foundation"])
+            return (), foundation_warnings(load_foundation(file.config["foundation"]))
     except FindingsError as error:
-        return error.findings
-    return ()
+        return error.findings, []
+    return (), []
 
 
 def read_foundation(file: StackFile) -> Foundation | None:
     """Return a stack file's foundation, or None. Raises CliError with all validation errors."""
-    if errors := foundation_errors(file):
+    if errors := foundation_findings(file)[0]:
         raise CliError(file.format_findings(errors))
     return load_foundation(file.config["foundation"]) if "foundation" in file.config else None
 

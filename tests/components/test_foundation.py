@@ -41,7 +41,7 @@ def foundation_requests() -> Mapping[tuple[str, str], Request]:
 
 def test_database_is_reachable_only_from_private_network() -> None:
     (instance,) = of_kind(full_foundation(), "Instance").values()
-    assert instance["privateNetwork"] == {"pnId": "network-id", "ipNet": "172.16.20.3/24"}
+    assert instance["privateNetwork"] == {"pnId": "network-id", "enableIpam": True}
     assert "loadBalancer" not in instance
     assert (instance["engine"], instance["nodeType"]) == ("PostgreSQL-16", "DB-DEV-S")
 
@@ -73,7 +73,6 @@ def test_guard_depends_on_network_gateway_and_database() -> None:
 
 def test_database_without_address_waits_for_the_gateway_address() -> None:
     raw = staging()
-    del raw["database"]["address"]
     database = requests(None, foundation=raw, secrets=SECRETS, preview=True)["Instance", "instance"]
     assert [urn for urn in database.dependencies if urn.endswith(":Ip::gateway")]
     assert database.object["privateNetwork"]["enableIpam"]
@@ -153,3 +152,13 @@ def test_other_postgresql_version_is_rejected(monkeypatch: pytest.MonkeyPatch) -
     newer = staging(lambda raw: raw["database"].update(postgresql=17))
     with pytest.raises(pulumi.RunError, match=r"database.postgresql: 17 differs from the database's version 16"):
         requests(None, foundation=newer, secrets=SECRETS, preview=True)
+
+
+def test_fixed_database_address_is_kept_with_a_warning(monkeypatch: pytest.MonkeyPatch) -> None:
+    warnings: list[str] = []
+    monkeypatch.setattr(pulumi.log, "warn", warnings.append)
+    raw = staging(lambda raw: raw["database"].update(address="172.16.20.3"))
+    database = requests(None, foundation=raw, secrets=SECRETS, preview=True)["Instance", "instance"]
+    assert database.object["privateNetwork"]["ipNet"] == "172.16.20.3/24"
+    (warning,) = warnings
+    assert warning.startswith("foundation.database.address: 172.16.20.3 is unknown to Scaleway's IPAM")

@@ -87,7 +87,7 @@ BROKEN: dict[str, tuple[Callable[[Any], object], list[str]]] = {
 }
 
 
-@pytest.mark.parametrize("rule", RULES, ids=lambda rule: rule.check.__name__)
+@pytest.mark.parametrize("rule", [rule for rule in RULES if not rule.warning], ids=lambda rule: rule.check.__name__)
 def test_each_rule_reports_error_with_hint(rule: Any) -> None:
     edit, lines = BROKEN[rule.check.__name__]
     assert errors(staging(edit)) == lines

@@ -121,7 +121,7 @@ _BY_PLATFORM = {
         Question("platform.zone", "the zone", _constant("fr-par-1")),
         Question("platform.gateway.address", "the gateway's public address (`scw vpc-gw ip create`)"),
         Question("platform.gateway.ip", "the ID of that address"),
-        Question("nodes.type", "the Instance type", _constant("PRO2-XS")),
+        Question("nodes.type", "the Instance type", _constant("DEV1-M")),  # within a new account's quota
     ),
 }
 _PLACEHOLDERS = {"controlplanes": "192.0.2.11", "network.nodes": "192.0.2.0/24"}

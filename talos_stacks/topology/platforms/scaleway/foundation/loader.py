@@ -1,5 +1,6 @@
 """Validate the raw ``foundation`` value of a stack file, reporting all errors at once."""
 
+from talos_stacks.findings import Finding
 from talos_stacks.topology.error_recovery import Draft
 from talos_stacks.topology.loader import TopologyError
 from talos_stacks.topology.model import Model
@@ -23,3 +24,8 @@ def load_foundation(raw: object) -> Foundation:
     if errors or root is None:
         raise TopologyError(dict.fromkeys(errors))
     return root.foundation
+
+
+def foundation_warnings(foundation: Foundation) -> list[Finding]:
+    """Return the warnings about a valid foundation."""
+    return [finding for rule in RULES if rule.warning for finding in rule.check(foundation)]

@@ -57,6 +57,14 @@ def check_private_addresses(foundation: Foundation) -> Iterator[Finding]:
         yield Finding.at(path, address, "is also the gateway's address", "use another address")
 
 
+def check_fixed_database_address(foundation: Foundation) -> Iterator[Finding]:
+    """Warn about a fixed database address, which Scaleway's IPAM, DNS and routing do not know."""
+    if foundation.database and foundation.database.address:
+        message = "is unknown to Scaleway's IPAM, so it may be unreachable or be given to a load balancer"
+        hint = "remove the key, and give applications the address in the stack output foundation"
+        yield Finding.at(("foundation", "database", "address"), foundation.database.address, message, hint)
+
+
 def _addresses(foundation: Foundation) -> Iterator[tuple[Path, IPv4Address]]:
     if foundation.gateway and foundation.gateway.inside:
         yield (*_GATEWAY, "inside"), foundation.gateway.inside
@@ -78,4 +86,5 @@ RULES: tuple[Rule[Foundation], ...] = (
     Rule(check_existing_resources),
     Rule(check_new_gateway, reads=((*_GATEWAY, "*"), _SUBNET)),
     Rule(check_private_addresses, reads=(_SUBNET,)),
+    Rule(check_fixed_database_address, warning=True),
 )

@@ -101,7 +101,7 @@ class Database(Part):
     creation_fields = ("address", "type", "postgresql", "high_availability", "volume", "backups")
 
     address: Address | None = None
-    """The database's address in the private network. By default, a free one is assigned."""
+    """A fixed address in the private network, which Scaleway's IPAM does not reserve. Omit it to get a free one."""
     type: Text = "DB-DEV-S"
     """The Scaleway node type of the database."""
     postgresql: Annotated[Integer, Field(ge=13)] = 16
