@@ -18,6 +18,7 @@ from talos_stacks.simulator.machine.configuration import parse_config
 from talos_stacks.simulator.machine.controllers.extra_manifests import ExtraManifests
 from talos_stacks.simulator.machine.controllers.kubelet_service import KubeletService
 from talos_stacks.simulator.machine.controllers.log import ControllerLog
+from talos_stacks.simulator.machine.controllers.node_apply import apply_node, node_spec
 from talos_stacks.simulator.machine.controllers.service_accounts import ServiceAccounts
 from talos_stacks.simulator.machine.controllers.static_pods import StaticPods
 from talos_stacks.simulator.machine.controllers.user_pods import UserPods
@@ -272,6 +273,7 @@ class BootSession:
     def start_kubelet(self) -> None:
         """Start the kubelet."""
         self.kubelet_service.start()
+        self.start(apply_node(self))
 
     def start_service(self, service: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         """Run a service until the machine stops its services."""
@@ -312,8 +314,8 @@ class BootSession:
             *(after.os_ca, after.accepted_cas, after.cert_sans, after.hostname),
         ):
             await self.api_port.reopen()
-        if isinstance(self.kubelet, Kubelet):
-            await self.kubelet.apply_labels(before)
+        if node_spec(before) != node_spec(after):
+            self.start(apply_node(self))
 
     def _check_kubelets_are_accepted(self) -> None:
         """The API server reloads its client CAs at once. Kubelets of control planes use their own API server."""

@@ -29,7 +29,7 @@ async def cordon(session: BootContext) -> bool:
     if not session.kubelet.joined:
         return True
     for _ in range(int(_CORDON_TIMEOUT / _RETRY_INTERVAL)):
-        if (node := await _get_node(session)) and (_is_cordoned(node) or await _set_cordoned(session, cordoned=True)):
+        if (node := await get_node(session)) and (_is_cordoned(node) or await _set_cordoned(session, cordoned=True)):
             session.record("cordoned")
             return True
         await session.clock.sleep(_RETRY_INTERVAL, at_least=_POLL)
@@ -82,7 +82,7 @@ async def _wait_for_deletion(session: BootContext, path: str, uid: str) -> bool:
 async def uncordon(session: BootContext) -> None:
     """Remove Talos's own cordon once the Node exists. Like Talos's NodeApplyController, retry until that succeeds."""
     while True:
-        if session.kubelet.joined and (node := await _get_node(session)):
+        if session.kubelet.joined and (node := await get_node(session)):
             if _CORDONED_ANNOTATION not in node["metadata"].get("annotations", {}):
                 return
             if await _set_cordoned(session, cordoned=False):
@@ -101,7 +101,8 @@ def _is_evictable(metadata: Mapping[str, Any]) -> bool:
     return bool(controllers) and not mirrored and "DaemonSet" not in controllers
 
 
-async def _get_node(session: BootContext) -> dict[str, Any] | None:
+async def get_node(session: BootContext) -> dict[str, Any] | None:
+    """Return the machine's Node, or None if no API server returns it."""
     response = await _request(session, f"/api/v1/nodes/{session.hostname}")
     return dict(response.json()) if response and response.status == 200 else None
 
@@ -109,6 +110,11 @@ async def _get_node(session: BootContext) -> dict[str, Any] | None:
 async def _set_cordoned(session: BootContext, *, cordoned: bool) -> bool:
     value = "true" if cordoned else None
     patch = {"metadata": {"annotations": {_CORDONED_ANNOTATION: value}}, "spec": {"unschedulable": cordoned or None}}
+    return await patch_node(session, patch)
+
+
+async def patch_node(session: BootContext, patch: Mapping[str, Any]) -> bool:
+    """Send a merge patch for the machine's Node, and return whether it was accepted."""
     response = await _request(session, f"/api/v1/nodes/{session.hostname}", "PATCH", patch, _MERGE)
     return response is not None and response.status == 200
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from types import SimpleNamespace
+from typing import Any
 from unittest.mock import AsyncMock
 
 import pulumi
@@ -19,6 +20,7 @@ from tests.components.rollout.support import lab_topology
 from tests.lifecycle.kubernetes_upgrade.test_run import api
 from tests.lifecycle.node.test_staged_config import changed
 from tests.lifecycle.talos_upgrade.test_run import PLANES, SCHEMATIC, TalosUpgrade
+from tests.simulator.machine.lab import Lab, until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -206,8 +208,21 @@ async def test_simulated_kubelet_registration_keeps_a_concurrent_uncordon(cluste
 
 async def test_simulated_talos_retries_its_own_uncordon(cluster, monkeypatch):
     marked = {"metadata": {"annotations": {"talos.dev/cordoned": "true"}}}
-    monkeypatch.setattr(drain, "_get_node", AsyncMock(return_value=marked))
+    monkeypatch.setattr(drain, "get_node", AsyncMock(return_value=marked))
     monkeypatch.setattr(drain, "_set_cordoned", AsyncMock(side_effect=[False, True]))
     worker = TalosUpgrade(cluster, "w1")
     await drain.uncordon(worker.machine.session)
     assert worker.count("uncordoned") == 1
+
+
+async def test_label_changes_reach_the_node_and_keep_foreign_taints(cluster: Lab) -> None:
+    nodes, taints = (await api(cluster)).nodes, [{"key": "manual", "effect": "NoSchedule"}]
+    await nodes.patch("w1", {"spec": {"taints": taints}})
+
+    async def labeled() -> dict[str, Any] | None:
+        node = await nodes.one("w1")
+        return node if node and "rack" in node["metadata"]["labels"] else None
+
+    config = cluster.configuration("w1", "worker", "machine: {nodeLabels: {rack: a}}", vip=True)
+    await cluster.apply(cluster.named("w1"), config)
+    assert (await until(labeled, "the label"))["spec"]["taints"] == taints

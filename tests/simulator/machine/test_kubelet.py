@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from talos_stacks.simulator.machine.controllers.node_apply import node_patch
 from talos_stacks.simulator.machine.services.kubelet import node, node_ips
 from talos_stacks.simulator.machine.settings import Settings
 
@@ -40,3 +41,25 @@ def test_node_has_the_configured_taints() -> None:
     worker.hostname, worker.entry = "system-01", SimpleNamespace(version="v1.13.9")
     worker.hardware = SimpleNamespace(architecture="amd64")
     assert node(worker)["spec"]["taints"] == [taint]
+
+
+@pytest.mark.parametrize(
+    ("role", "change", "is_applied"),
+    [
+        ("worker", {}, True),
+        ("worker", {"nodeTaints": {}}, False),
+        ("worker", {"nodeTaints": {"a": "NoExecute"}}, False),
+        ("worker", {"nodeLabels": {"new": "", "node-role.kubernetes.io/worker": ""}}, False),
+        ("controlplane", {"nodeTaints": {}}, True),
+    ],
+)
+def test_forbidden_change_blocks_all_labels_of_a_worker(role: str, change: dict[str, Any], is_applied: bool) -> None:
+    machine = session([], ["10.96.0.0/12"])
+    machine.settings.machine.update(type=role, nodeTaints={"a": "NoSchedule"}, nodeLabels={"old": ""})
+    machine.hostname, machine.entry = "a", SimpleNamespace(version="v1.14.1")
+    machine.hardware = SimpleNamespace(architecture="amd64")
+    registered = node(machine)
+    assert node_patch(registered, machine.settings) == {}
+    machine.settings.machine.update({"nodeLabels": {"new": ""}} | change)
+    patch = node_patch(registered, machine.settings)
+    assert (patch and patch["metadata"]["labels"]) == ({"old": None, "new": ""} if is_applied else None)

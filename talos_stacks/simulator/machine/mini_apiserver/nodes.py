@@ -30,14 +30,10 @@ class Nodes:
         return self._with_condition(json.loads(stored), self._joined(name), self._has_network()) if stored else None
 
     async def put(self, name: str, node: Mapping[str, Any]) -> None:
-        """Register a Node. An existing Node keeps its cordon and its annotations."""
+        """Register a Node. An existing Node gets only the new status."""
 
         def register(stored: bytes | None) -> bytes:
-            before = json.loads(stored) if stored else {"metadata": {}, "spec": {}}
-            cordon = {"unschedulable": True} if before["spec"].get("unschedulable") else {}
-            annotations = {**before["metadata"].get("annotations", {}), **node["metadata"].get("annotations", {})}
-            metadata = {**node["metadata"], "annotations": annotations}
-            return json.dumps({**node, "spec": {**node["spec"], **cordon}, "metadata": metadata}).encode()
+            return json.dumps({**json.loads(stored), "status": node["status"]} if stored else node).encode()
 
         await local_etcd(self._session).update(_PREFIX + name, register)
 

@@ -6,13 +6,14 @@ from typing import Any
 
 from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine import durations, releases
 from talos_stacks.simulator.machine.context import BootContext
+from talos_stacks.simulator.machine.controllers.node_apply import CONTROL_PLANE, node_patch, node_spec
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.firewall import can_connect
 from talos_stacks.simulator.machine.http import Response, send_request
+from talos_stacks.simulator.machine.mini_apiserver.objects import merge_patch
 from talos_stacks.simulator.machine.pki import client_context, issued_by
-from talos_stacks.simulator.machine.settings import Settings
 
 _RETRIES_PER_SECOND = 50
 """The limit on retries per real second of all kubelets together. Hundreds of kubelets would starve the cluster."""
@@ -40,11 +41,6 @@ class Kubelet:
             self.joined = True
             self.certificate = self.certificate or response.json()["certificate"].encode()
             session.record("kubelet-joined", via=server, version=session.settings.kubernetes_version)
-
-    async def apply_labels(self, before: Settings) -> None:
-        """Update the Node if its labels changed, without a restart. Source: Talos's controllers/k8s/node_apply.go."""
-        if self.joined and _labels(before.machine) != _labels(self._session.settings.machine):
-            await self._put_node()
 
     async def _put_node(self) -> tuple[str, Response]:
         """Write the Node until an API server accepts it. Return that server and its answer."""
@@ -81,19 +77,17 @@ class Kubelet:
 
 
 def node(session: BootContext) -> dict[str, Any]:
-    """Return the Node that the kubelet of a machine registers."""
+    """Return the Node that the kubelet of a machine registers, after Talos's first update of it."""
     labels = {
         "kubernetes.io/hostname": session.hostname,
         "kubernetes.io/os": "linux",
         "kubernetes.io/arch": session.hardware.architecture,
     }
-    if session.settings.is_control_plane:
-        labels["node-role.kubernetes.io/control-plane"] = ""
     addresses = [*(("InternalIP", ip) for ip in node_ips(session)), ("Hostname", session.hostname)]
-    return {
+    registered = {
         "apiVersion": "v1",
         "kind": "Node",
-        "metadata": {"name": session.hostname, "labels": {**labels, **_labels(session.settings.machine)}},
+        "metadata": {"name": session.hostname, "labels": labels},
         "spec": {"taints": _taints(session)},
         "status": {
             "addresses": [{"type": kind, "address": value} for kind, value in addresses],
@@ -103,6 +97,7 @@ def node(session: BootContext) -> dict[str, Any]:
             },
         },
     }
+    return dict(merge_patch(registered, node_patch(registered, session.settings) or {}))
 
 
 def node_ips(session: BootContext) -> list[str]:
@@ -145,16 +140,17 @@ def _has_api_server(session: BootContext) -> bool:
     return any(peer and peer.kubeapi and peer.kubeapi.running for peer in peers)
 
 
-def _labels(machine: Any) -> dict[str, str]:
-    return {str(key): str(value) for key, value in (machine.get("nodeLabels") or {}).items()}
-
-
 def _taints(session: BootContext) -> list[dict[str, str]]:
+    """Source: Talos's controllers/k8s/kubelet_spec.go."""
     settings = session.settings
     configured = section(section(settings.machine.get("kubelet")).get("extraConfig")).get("registerWithTaints") or []
-    if not settings.is_control_plane or settings.cluster.get("allowSchedulingOnControlPlanes", False):
-        return [*configured]
-    return [*configured, {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}]
+    taints = node_spec(settings)["taints"]
+    keys = (
+        taints.keys()
+        if releases.minor(session.entry.version) >= releases.REGISTERS_TAINTS
+        else taints.keys() & {CONTROL_PLANE}
+    )
+    return [*configured, *(taints[key] for key in sorted(keys - {taint["key"] for taint in configured}))]
 
 
 def _is_address(host: str) -> bool:
