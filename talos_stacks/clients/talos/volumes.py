@@ -1,4 +1,4 @@
-"""The system volumes that a reset has to wipe together with EPHEMERAL."""
+"""The system volumes that a reset has to wipe."""
 
 from collections.abc import Sequence
 
@@ -15,3 +15,11 @@ async def labels_to_wipe(client: Client, labels: Sequence[str]) -> tuple[str, ..
         return tuple(labels)
     partitions = await client.partitions()
     return (*labels, *(label for label in missing if label in partitions))
+
+
+async def awaits_installation(client: Client) -> bool:
+    """Return whether a configured node has no STATE partition, and keeps trying to install Talos without rebooting."""
+    return (
+        "STATE" not in await client.partitions()
+        and "kind: UnattendedInstallConfig" in await client.machine_configuration()
+    )

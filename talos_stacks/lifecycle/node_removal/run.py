@@ -5,18 +5,20 @@ import contextlib
 import os
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
+from functools import partial
 
 from talos_stacks.clients.kubernetes import KubernetesError, Node
-from talos_stacks.clients.talos import Credentials, TalosError, etcd
+from talos_stacks.clients.talos import Client, Credentials, RebootMode, TalosError, etcd
 from talos_stacks.clients.talos.conditions import Unmet, in_maintenance
 from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.polling import Report, WaitOptions, label, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.clients.talos.volumes import labels_to_wipe
+from talos_stacks.clients.talos.volumes import awaits_installation, labels_to_wipe
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
+from talos_stacks.lifecycle.node.spec import KubeadmMachine
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.node_removal.steps import RemovalObservation, RemovalState, RemovalStep, next_step
 
@@ -35,6 +37,10 @@ _RESETS = 3
 
 Talos waits for disconnected members. On any other etcd error, such as a timeout, it aborts the reset and reboots.
 """
+_MAY_HAVE_MOVED = (
+    "a reset machine loses its static address, so it may be waiting at a DHCP address, where it accepts a config from"
+    " anyone; check its console, and power it off if you no longer need it"
+)
 _one_at_a_time = asyncio.Lock()
 
 
@@ -46,7 +52,7 @@ def dead_after(timeout: float) -> float:
 async def remove_node(membership: Membership, credentials: Credentials, report: Report) -> None:
     """Remove the node, or resume its removal. Raises OperationError."""
     async with operation_context(membership.timeout, credentials, report) as (client_pool, wait_options):
-        alone = DESTROY in os.environ or await _has_no_etcd(membership, credentials)
+        alone = DESTROY in os.environ or await _has_no_etcd(membership, credentials, wait_options)
         async with contextlib.nullcontext() if alone else _one_at_a_time:
             await _Removal(membership, credentials, client_pool, wait_options, alone=alone).run()
 
@@ -58,12 +64,20 @@ async def remove_old_name(membership: Membership, credentials: Credentials, repo
         await MachineNode(membership, client_pool, wait_options).delete_old_name()
 
 
-async def _has_no_etcd(membership: Membership, credentials: Credentials) -> bool:
+async def _has_no_etcd(membership: Membership, credentials: Credentials, wait_options: WaitOptions) -> bool:
     """Return whether all control planes report that they have no etcd, which means that there is no cluster."""
     candidates = dict.fromkeys((*membership.control_planes, membership.machine))
     control_planes = [node for node in candidates if membership.is_control_plane or node != membership.machine]
     without_etcd = os.environ.get(WITHOUT_ETCD, "").split()
-    existence = await etcd.existence(control_planes, credentials, wait_options=_QUICK_PROBE, without_etcd=without_etcd)
+    detect = partial(etcd.existence, control_planes, credentials, without_etcd=without_etcd)
+    existence = await detect(wait_options=_QUICK_PROBE)
+    if existence.exists is None and not any(isinstance(node, KubeadmMachine) for node in control_planes):
+        existence = await detect(wait_options=wait_options)  # a control plane may still be booting
+        if existence.exists is None:
+            raise OperationError(
+                f"{label(membership.machine)}: was not removed, because it is unknown whether the cluster has been"
+                f" bootstrapped: {existence.unknown[0]}; run `up --refresh` again once the control planes have booted"
+            )
     return existence.exists is False
 
 
@@ -165,9 +179,8 @@ class _Removal:
         if silent < longest:
             what = "the node to come back from its reset" if comes_back else "the Talos API to respond"
             return Unmet("no response", "check the node's console", what)
-        self._wait_options.report(
-            f"{label(self._machine)}: no response for {silent:.0f} s; treating the machine as dead"
-        )
+        outcome = _MAY_HAVE_MOVED if comes_back and not member else "treating the machine as dead"
+        self._wait_options.report(f"{label(self._machine)}: no response for {silent:.0f} s; {outcome}")
         return None
 
     async def _leave(self) -> None:
@@ -219,6 +232,7 @@ class _Removal:
                 await self._was_reset_aborted()
                 client = await self._client_pool.client(self._machine)
                 boot = await client.boot_id()
+                is_config_in_memory = await awaits_installation(client)
                 labels = await labels_to_wipe(client, self._membership.labels)
                 await self._drain(leaves=leaves)
                 if leaves:
@@ -228,10 +242,18 @@ class _Removal:
                     self._reset_wait = self._node.allow_for_talos_drain(self._wait_options)
                 self._reset_boot_id = boot
                 self._resets += 1
-                await client.reset(graceful=leaves, reboot=self._membership.reboot, labels=labels)
+                if is_config_in_memory:
+                    await self._drop_config(client)
+                else:
+                    await client.reset(graceful=leaves, reboot=self._membership.reboot, labels=labels)
             await self._wait_for(
                 "the reset to start", lambda state, now: state is not RemovalState.RUNNING or now != boot
             )
+
+    async def _drop_config(self, client: Client) -> None:
+        """Talos cannot reset a machine without STATE, but that machine loses its config when it goes down."""
+        self._wait_options.report(f"{label(self._machine)}: Talos is not installed, so there is nothing to wipe")
+        await (client.reboot(RebootMode.POWERCYCLE) if self._membership.reboot else client.shutdown(force=True))
 
     async def _wait(self) -> None:
         await self._wait_for("the reset to finish", lambda state, _: state is not RemovalState.SHUTTING_DOWN)

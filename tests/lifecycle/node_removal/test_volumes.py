@@ -1,4 +1,4 @@
-"""Resetting a node whose system volumes under /var are separate partitions."""
+"""Resetting a node outside a cluster: with separate partitions under /var, or before its installation."""
 
 from collections.abc import AsyncIterator
 from pathlib import Path
@@ -6,9 +6,13 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.lifecycle.node_removal.run import DESTROY, remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
+from talos_stacks.machinery import GenerateArgs, generate_configuration
+from tests.simulator.machine.devices import document
 from tests.simulator.machine.lab import Lab, running, until
 
 PARTITION = "apiVersion: v1alpha1\nkind: VolumeConfig\nname: {}\nprovisioning: {{minSize: 1GB, maxSize: 2GB}}\n"
@@ -47,3 +51,46 @@ async def test_volumes_under_var_are_wiped_with_ephemeral(
     await remove_node(membership, lab.credentials(), lambda _: None)
     assert [reset["labels"] for reset in lab.events("reset")] == [wiped]
     assert data.exists() is ("EPHEMERAL" not in labels)
+
+
+async def test_node_that_is_not_installed_is_rebooted(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(DESTROY, "1")
+    machine = await lab.in_maintenance("cp1", 11, disks=[{"serial": "S1"}], talos_version="v1.14.1")
+    patch = document("UnattendedInstallConfig", provisioning={"diskSelector": {"match": "disk.serial == 'S9'"}})
+    args = GenerateArgs(
+        "demo",
+        f"https://{lab.vip}:6443",
+        "controlplane",
+        lab.secrets,
+        "v1.14",
+        kubernetes_version=lab.kubernetes,
+        patches=[patch],
+    )
+    await lab.apply(machine, generate_configuration(args))
+    await until(lambda: lab.is_reachable(machine), "the Talos API")
+    node = Machine("cp1", machine.hardware.address)
+    membership = Membership(node, True, (node,), 60.0, 0.0, False, labels=("STATE", "EPHEMERAL"), reboot=True)
+    await remove_node(membership, lab.credentials(), lambda _: None)
+    assert len(lab.events("maintenance")) == 2 and not lab.events("reset")
+
+
+async def test_removal_names_the_control_plane_whose_etcd_is_unknown(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("talos_stacks.lifecycle.node_removal.run._QUICK_PROBE", WaitOptions(timeout=0.1))
+    worker, control_plane = Machine("w1", f"{lab.network}.21"), Machine("cp1", f"{lab.network}.11")
+    membership = Membership(worker, False, (control_plane,), 0.1, 0.0, False, labels=(), reboot=True)
+    with pytest.raises(OperationError, match=r"has been bootstrapped: cp1 .* run `up --refresh` again"):
+        await remove_node(membership, lab.credentials(), lambda _: None)
+
+
+async def test_silent_machine_may_have_another_address_after_its_reset(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv(DESTROY, "1")
+    machine, messages = await lab.in_maintenance("cp1", 11, platform="nocloud"), list[str]()
+    await lab.apply(machine, lab.configuration("cp1"))
+    await until(lambda: lab.is_reachable(machine), "the Talos API")
+    lab.faults.set("cp1", "never-back")
+    node = Machine("cp1", machine.hardware.address)
+    membership = Membership(node, True, (node,), 6.0, 0.0, False, labels=("STATE",), reboot=True)
+    await remove_node(membership, lab.credentials(), messages.append)
+    assert "may be waiting at a DHCP address" in messages[-1]
