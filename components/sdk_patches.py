@@ -49,13 +49,17 @@ def hide_interrupt_traceback() -> None:
     After a failed update, that signal can also arrive while Python waits for its threads at exit.
     """
     previous, previous_unraisable = sys.excepthook, sys.unraisablehook
+    interrupt = KeyboardInterrupt  # a hook can run after Python has cleared its built-in names
 
     def report(kind: type[BaseException], error: BaseException, traceback: TracebackType | None) -> None:
-        if not issubclass(kind, KeyboardInterrupt):
-            previous(kind, error, traceback)
+        try:
+            if kind is not interrupt:
+                previous(kind, error, traceback)
+        except interrupt:
+            return
 
     def report_unraisable(arguments: "sys.UnraisableHookArgs") -> None:
-        if not issubclass(arguments.exc_type, KeyboardInterrupt):
+        if arguments.exc_type is not interrupt:
             previous_unraisable(arguments)
 
     sys.excepthook, sys.unraisablehook = report, report_unraisable

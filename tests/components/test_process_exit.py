@@ -39,3 +39,18 @@ threading._register_atexit(signal.raise_signal, signal.SIGINT)
 def test_interrupt_during_the_exit_prints_no_traceback():
     result = subprocess.run([sys.executable, "-c", INTERRUPTED], capture_output=True, text=True, check=True)
     assert result.stderr == ""
+
+
+INTERRUPTED_REPORT = """
+import signal, sys
+import talos_stacks
+
+sys.excepthook = lambda *_: signal.raise_signal(signal.SIGINT)
+talos_stacks.tune_process()
+raise ValueError
+"""
+
+
+def test_interrupt_during_an_error_report_prints_no_second_error():
+    result = subprocess.run([sys.executable, "-c", INTERRUPTED_REPORT], capture_output=True, text=True, check=False)
+    assert (result.returncode, result.stderr) == (1, "")
