@@ -322,7 +322,9 @@ class Cluster(pulumi.ComponentResource):
         plan, topology = self._plan, self._plan.topology
         schematics = {**plan.schematics, **{node.name: Schematic.of(topology.image_of(node)) for node in retiring}}
         with_talos = pulumi.ResourceOptions(parent=self, provider=self._talos_provider)
-        self._images = BootImages("boot-images", BootImagesArgs(schematics.values()), with_talos)
+        self._images = BootImages(
+            "boot-images", BootImagesArgs(schematics.values(), topology.image_factory), with_talos
+        )
         self._adoption = ResourceImporter(self._previous.resources)
         failed_creates = replace_failed_creates(self._previous.resources, [node.name for node in retiring])
         state = self._previous.resources

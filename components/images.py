@@ -24,7 +24,8 @@ class BootImagesArgs:
     schematics: Iterable[Schematic]
     """The schematics to register. Duplicates are registered once, and those with an ``existing_id`` not at all."""
     image_factory: str = IMAGE_FACTORY
-    """The URL of the Image Factory. A Talos provider in the resource options takes precedence."""
+    """The URL of the Image Factory. A Talos provider in the resource options takes precedence, but only a change of
+    this value registers the schematics again."""
 
     @classmethod
     def from_topology(cls, topology: TopologyInput) -> Self:
@@ -52,7 +53,11 @@ class BootImages(pulumi.ComponentResource):
     @legacy_signature(_init_from_schematics)
     def __init__(self, name: str, args: BootImagesArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("talos-stacks:index:BootImages", name, None, opts)
-        options = pulumi.ResourceOptions(parent=self, provider=talos_provider(name, args.image_factory, self))
+        options = pulumi.ResourceOptions(
+            parent=self,
+            provider=talos_provider(name, args.image_factory, self),
+            replacement_trigger=args.image_factory,  # a new URL only updates the provider, which registers nothing
+        )
         # A URN does not include the parent's name. Only the cluster's component has no prefix, to keep its URNs.
         prefix = "" if name == "boot-images" else f"{name}-"
         unique: dict[str, Schematic] = {}

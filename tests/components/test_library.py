@@ -290,6 +290,12 @@ def test_boot_images_have_unique_names_and_use_topology_factory():
     assert resources["talos", "a"]["imageFactoryUrl"] == "https://factory.example.net"
 
 
+def test_schematics_are_replaced_with_their_image_factory():
+    resources = requests(small_cluster("bare-metal") | {"imageFactory": "https://factory.example.net"}, preview=True)
+    (schematic,) = (request for (kind, _), request in resources.items() if kind == "Schematic")
+    assert schematic.replacement_trigger.string_value == "https://factory.example.net"
+
+
 def test_legacy_cluster_constructor_registers_same_resources():
     topology = small_cluster("bare-metal")
 
