@@ -18,8 +18,8 @@ config:
       default: { extensions: [siderolabs/iscsi-tools, siderolabs/util-linux-tools] }
     platform: { kind: bare-metal }
     nodes:
-      - { name: lab-controlplane-01, role: controlplane, address: 127.0.10.11, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2/ } }
-      - { name: lab-controlplane-02, role: controlplane, address: 127.0.10.12, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2/ } }
-      - { name: lab-controlplane-03, role: controlplane, address: 127.0.10.13, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2/ } }
-      - { name: lab-worker-01, role: worker, address: 127.0.10.21, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2/ } }
-      - { name: lab-worker-02, role: worker, address: 127.0.10.22, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2/ } }
+      - { name: lab-controlplane-01, role: controlplane, address: 127.0.10.11, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2 } }
+      - { name: lab-controlplane-02, role: controlplane, address: 127.0.10.12, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2 } }
+      - { name: lab-controlplane-03, role: controlplane, address: 127.0.10.13, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2 } }
+      - { name: lab-worker-01, role: worker, address: 127.0.10.21, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2 } }
+      - { name: lab-worker-02, role: worker, address: 127.0.10.22, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2 } }

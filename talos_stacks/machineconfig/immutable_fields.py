@@ -16,10 +16,17 @@ _DOMAIN = (
     " after the update"
 )
 _OLD_CA = "certificates from the old CA are rejected immediately; rotate it with"
-_DISK = "Talos is already installed and stays on its disk; this needs a reset"
+_DISK = (
+    "an installed Talos stays on its disk, even after the default reset; run `up` with"
+    " `rollout.reset.systemLabelsToWipe: []`, then retire the node, boot it from installation media, and add it again"
+)
 _NETWORK = "existing pods and Services keep their addresses, splitting the cluster's network; this needs a new cluster"
 _VOLUME = "the volume already exists and is not changed; this needs a wipe of the volume"
 _REGISTERED = "a node registers only once, so its taints do not change; set them through the Kubernetes API"
+_WORKER_TAINTS = (
+    "a worker may not change its own taints, and Talos updates none of its labels and annotations until they match;"
+    " make the same change with `kubectl taint` before the update"
+)
 
 ENCRYPTION_KEYS = ("secretboxEncryptionSecret", "aescbcEncryptionSecret")
 """Keys under ``cluster``. Adding one enables encryption at rest, which is safe if there was none before."""
@@ -106,7 +113,7 @@ def _fields(old: Documents, new: Documents) -> Iterator[ImmutableChange]:
             yield ImmutableChange(format_config_path(*locate_field(path, new)), consequence)
     taints = ("machine", "nodeTaints")
     if get(right, "machine", "type") == "worker" and get(left, *taints) != get(right, *taints):
-        yield ImmutableChange(format_config_path(*locate_field(taints, new)), _REGISTERED)
+        yield ImmutableChange(format_config_path(*locate_field(taints, new)), _WORKER_TAINTS)
 
 
 def _volumes(old: Documents, new: Documents) -> Iterator[ImmutableChange]:

@@ -208,6 +208,8 @@ def _restart_for(change: Change, field_path: Path | None, minor: int) -> Impact 
     if _is_registry_credential(change):
         # containerd reads them at its start. Talos restarts it for them from 1.14 on (controllers/cri/service.go).
         return Impact.SERVICE if minor >= _NO_AUTO_REBOOT_SINCE else Impact.REBOOT
+    if change.document.startswith("VolumeConfig/") and change.path[0] == "mount":
+        return Impact.REBOOT  # only the boot sequence mounts system volumes (v1alpha1_sequencer_tasks.go)
     return Impact.REBOOT if field_path == NO_KEXEC and str(change.old) == "1" else None
 
 

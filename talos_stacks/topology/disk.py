@@ -21,7 +21,7 @@ class Disk(Model):
     """Accept an install disk that may match another disk later: a device name such as /dev/sda, a wildcard, or keys
     that only narrow. It is meant for imported nodes, and causes a warning."""
     bus_path: Text | None = None
-    """The disk's bus path, such as /pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0/."""
+    """The disk's bus path, such as /pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0."""
     serial: Text | None = None
     """The disk's serial number, as shown by `talosctl get disks`."""
     wwid: Text | None = None

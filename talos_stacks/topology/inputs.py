@@ -295,7 +295,7 @@ class DiskArgs:
     """Accept an install disk that may match another disk later: a device name such as /dev/sda, a wildcard, or keys
     that only narrow. It is meant for imported nodes, and causes a warning."""
     bus_path: str | None = field(default=None, metadata={"key": "busPath"})
-    """The disk's bus path, such as /pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0/."""
+    """The disk's bus path, such as /pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0."""
     serial: str | None = None
     """The disk's serial number, as shown by `talosctl get disks`."""
     wwid: str | None = None

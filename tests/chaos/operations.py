@@ -78,7 +78,7 @@ def add_node(cluster: Cluster, random: Random) -> str:
     if len(names_with_role(cluster, role)) >= MAX_NODES[role]:
         return ""
     octet = {"controlplane": 10, "worker": 20}[role] + free[0]
-    disk = {"busPath": "/pci0000:00/0000:00:05.0/virtio2/"}
+    disk = {"busPath": "/pci0000:00/0000:00:05.0/virtio2"}
     name = f"lab-{role}-0{free[0]}"
     control.delete_machine(name, at=cluster.run.socket)  # A retired machine has an older Talos on its disk.
     cluster.topology["nodes"].append({"name": name, "role": role, "address": f"127.0.10.{octet}", "installDisk": disk})

@@ -31,7 +31,7 @@ def no_violation(cluster: Rehearsal) -> Iterator[None]:
 def new_node(name: str) -> Json:
     role, number = name.removeprefix("lab-").split("-")
     octet = {"controlplane": 10, "worker": 20}[role] + int(number)
-    disk = {"busPath": "/pci0000:00/0000:00:05.0/virtio2/"}
+    disk = {"busPath": "/pci0000:00/0000:00:05.0/virtio2"}
     return {"name": name, "role": role, "address": f"127.0.10.{octet}", "installDisk": disk}
 
 

@@ -103,3 +103,11 @@ def test_disk_encryption_settings_become_volume_keys(versions: dict[str, Any]) -
     }
     other = finals["cp1"]
     assert isinstance(other, FinalConfig) and "luks2" not in other.text
+
+
+@pytest.mark.parametrize("has_other_key", [False, True])
+def test_kms_as_the_only_key_of_state_warns(has_other_key: bool, tmp_path: Path) -> None:
+    keys = {"kms": "https://kms.example.net", "nodeID": has_other_key}
+    errors, warnings = errors_and_warnings(tmp_path, {}, nodes=[raw()["nodes"][0] | {"diskEncryption": keys}])
+    assert not errors
+    assert sum("[kms-only]" in line for line in warnings) == (not has_other_key)

@@ -256,3 +256,9 @@ def test_kernel_module_document_needs_a_reboot_only_to_unload_or_change_a_module
 def test_volume_grows_only_at_boot(kind: str, name: str, before: str, after: str, impact: Impact) -> None:
     old, new = (document(kind, f"name: {name}\nprovisioning: {{minSize: 1MB, {limits}}}") for limits in (before, after))
     assert impacts(old, new, 13) == {impact}
+
+
+@pytest.mark.parametrize("minor", [13, 14])
+def test_mount_options_of_a_system_volume_need_a_reboot(minor: int) -> None:
+    for before, after in pairwise(("", volume("mount: {secure: true}"), volume("mount: {secure: false}"), "")):
+        assert [impact for _, impact in effects_between(before, after, minor)] == [Impact.REBOOT]

@@ -16,7 +16,7 @@ LARGEST = 750
 PODS = "10.32.0.0/12"
 """Large enough for a /24 on each of 4,096 nodes."""
 _WORKERS_PER_SUBNET = 250
-_DISK = {"busPath": "/pci0000:00/0000:00:05.0/virtio2/"}
+_DISK = {"busPath": "/pci0000:00/0000:00:05.0/virtio2"}
 
 
 def cluster(nodes: int) -> dict[str, Any]:

@@ -7,5 +7,5 @@ config:
     imageFactory: https://127.0.10.2:8443 # the lab's Image Factory
     platform: { kind: bare-metal }
     nodes:
-      - { name: controlplane-01, role: controlplane, address: 127.0.10.11, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2/ } }
-      - { name: worker-01, role: worker, address: 127.0.10.21, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2/ } }
+      - { name: controlplane-01, role: controlplane, address: 127.0.10.11, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2 } }
+      - { name: worker-01, role: worker, address: 127.0.10.21, installDisk: { busPath: /pci0000:00/0000:00:05.0/virtio2 } }

@@ -14,6 +14,7 @@ from talos_stacks.findings import Finding, merge_by_node
 from talos_stacks.machineconfig.checks import (
     addresses,
     arguments,
+    bus_paths,
     collisions,
     components,
     contract_format,
@@ -160,6 +161,8 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("size", final.check_user_data_size),
     Check("message-size", final.check_message_size),
     Check("tpm-key", encryption.check_tpm_keys),
+    Check("kms-only", encryption.check_kms_only, warning=True),
+    Check("bus-path", bus_paths.check_bus_paths, warning=True, ignores_placeholders=True),
     Check("kubeadm-encryption", encryption.check_kubeadm_encryption, warning=True),
     Check("kubeadm-etcd", takeover.check_etcd_version),
     Check("kubeadm-snapshot", takeover.check_etcd_backup),

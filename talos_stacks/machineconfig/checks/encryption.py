@@ -23,6 +23,25 @@ def check_tpm_keys(final: FinalConfig) -> Iterator[Finding]:
             yield final.finding(*problem, title=title, path=path)
 
 
+def check_kms_only(final: FinalConfig) -> Iterator[Finding]:
+    """Warn when only a KMS unlocks STATE, because the network settings of the machine config are on that partition."""
+    in_documents = final.all_at("encryption", "keys", kinds=("VolumeConfig",))
+    for title, path, keys in (
+        *final.all_at("machine", "systemDiskEncryption", "state", "keys"),
+        *(match for match in in_documents if match[0] == "VolumeConfig/STATE"),
+    ):
+        if keys and all(key.get("kms") for key in keys):
+            message = (
+                "only a KMS unlocks STATE, so each boot must reach the KMS without the machine config's bonds, VLANs,"
+                " addresses, name servers, proxy and CAs"
+            )
+            hint = (
+                "add a tpm or nodeID key, or waive this check if DHCP, the platform or kernel arguments provide that"
+                " network and the KMS has a certificate from a public CA (docs/how-to/secrets.md#encrypt-disks)"
+            )
+            yield final.finding(message, hint, title=title, path=path)
+
+
 def check_kubeadm_encryption(final: FinalConfig) -> Iterator[Finding]:
     """Warn when Secrets are encrypted with a key that the remaining kubeadm API servers may not have."""
     is_stack_key = final.find(*_SECRETBOX_KEY) == sizing_bundle().secretbox_encryption_secret

@@ -63,7 +63,7 @@ def migration_topology() -> Json:
                 "role": old["role"],
                 "address": old["address"].replace("10.5.0.", "10.5.0.1"),
                 "replaces": old["name"],
-                "installDisk": {"busPath": "/pci0000:00/0000:00:05.0/virtio2/"},
+                "installDisk": {"busPath": "/pci0000:00/0000:00:05.0/virtio2"},
             }
             for old in old_nodes
         ],

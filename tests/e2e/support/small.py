@@ -15,7 +15,7 @@ _CLUSTER: dict[str, Any] = {
     ],
 }
 _PLATFORMS: dict[str, dict[str, Any]] = {
-    "bare-metal": {"platform": {}, "node": {"installDisk": {"busPath": "/pci0000:00/0000:00:05.0/virtio2/"}}},
+    "bare-metal": {"platform": {}, "node": {"installDisk": {"busPath": "/pci0000:00/0000:00:05.0/virtio2"}}},
     "openstack": {
         "platform": {
             "authUrl": "https://cloud.example.net:5000/v3",

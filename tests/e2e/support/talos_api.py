@@ -23,7 +23,7 @@ _COMMON_PATCH = """
 machine:
   install:
     image: factory.talos.dev/installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.13.9
-    diskSelector: {busPath: "/pci0000:00/0000:00:05.0/virtio2/"}
+    diskSelector: {busPath: "/pci0000:00/0000:00:05.0/virtio2"}
   sysctls: {vm.nr_hugepages: "64"}
   kubelet: {extraArgs: {rotate-server-certificates: "true"}}
   registries: {config: {ghcr.io: {auth: {username: cluster, password: a-secret-of-ghcr}}}}

@@ -26,7 +26,7 @@ machine:
     install:
         disk: /dev/sda
         diskSelector:
-            busPath: /pci0000:00/0000:00:05.0/virtio2/
+            busPath: /pci0000:00/0000:00:05.0/virtio2
         image: 127.0.10.2:8443/metal-installer/613e1592b2da41ae5e265e8789429f22e121aab91cb4deb6bc3c0b6262961245:v1.13.9
         wipe: false
         grubUseUKICmdline: true

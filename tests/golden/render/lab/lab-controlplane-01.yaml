@@ -69,4 +69,4 @@ cluster:
 # patches/platform/bare-metal/15-install.yaml.j2
 machine:
   install:
-    diskSelector: {"busPath": "/pci0000:00/0000:00:05.0/virtio2/"}
+    diskSelector: {"busPath": "/pci0000:00/0000:00:05.0/virtio2"}
