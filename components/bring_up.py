@@ -290,6 +290,7 @@ class BringUp(pulumi.ComponentResource):
                     self._registry.applies[node.name],
                     *(self._registry.memberships[peer.name] for peer in self._args.topology.controlplanes),
                 ],
+                hooks=self._args.rollout.bootstrap_gate(),
                 # Never bootstrap again, even if a later topology has a different first control plane.
                 ignore_changes=["node", "endpoint", "clientConfiguration", "timeouts"],
             ),

@@ -254,13 +254,15 @@ class Cluster(pulumi.ComponentResource):
                 secrets={**platform_secrets(self._platform), **filled_secrets(self._plan)},
             )
         )
-        if self._machines and self._record.is_bootstrapped and not pulumi.runtime.is_dry_run():
-            _: pulumi.Output[None] = pulumi.Output.from_input(self._uncordon_after_rollout())  # Pulumi awaits outputs
+        if not pulumi.runtime.is_dry_run():
+            _: pulumi.Output[None] = pulumi.Output.from_input(self._finish_rollout())  # Pulumi awaits outputs
         self._set_outputs()
 
-    async def _uncordon_after_rollout(self) -> None:
+    async def _finish_rollout(self) -> None:
         await self._bring_up.kubeconfig.future()
-        await self._rollout.remove_leftover_cordons()
+        if self._machines and self._record.is_bootstrapped:
+            await self._rollout.remove_leftover_cordons()
+        await self._rollout.report_faults()
 
     def _set_outputs(self) -> None:
         self.endpoint = pulumi.Output.from_input(self._plan.topology.endpoint.url)

@@ -21,7 +21,7 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
     from talos_stacks.lifecycle.node.etcd_member import EtcdMembership  # not needed in a preview
     from talos_stacks.lifecycle.node_removal.run import dead_after
 
-    wait_options = WaitOptions(timeout=dead_after(topology.rollout.timeout))
+    wait_options = WaitOptions(timeout=dead_after(topology.rollout.timeout), report=pulumi.log.info)
     async with wait_options.client_pool(credentials) as client_pool:
         member = EtcdMembership(Task(**task_fields(topology, node, topology.controlplanes)), client_pool, wait_options)
         if not await member.is_member() or not await not_ready(

@@ -8,7 +8,14 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials, etcd
 from talos_stacks.clients.talos.cluster import wait_for_healthy_cluster, wait_for_member, wait_for_other_control_planes
-from talos_stacks.clients.talos.conditions import API_RESPONDS, READY, WORKER, control_plane, unless_in_maintenance
+from talos_stacks.clients.talos.conditions import (
+    API_RESPONDS,
+    INSTALLED,
+    READY,
+    WORKER,
+    control_plane,
+    unless_in_maintenance,
+)
 from talos_stacks.clients.talos.polling import Backoff, WaitOptions, not_ready, wait, wait_for_api
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.clients.talos.quorum import Decision, MemberOperation
@@ -117,6 +124,10 @@ class HealthProbe:
         checks = [(worker, [unless_in_maintenance(*WORKER)]) for worker in workers]
         await wait(checks, await self._credentials(), wait_options=self._wait_options)
 
+    async def wait_until_installed(self, *nodes: Node) -> None:
+        """Wait until configured nodes run from their disks. A failed installation ends the wait for its node."""
+        await wait([(node, [INSTALLED]) for node in nodes], await self._credentials(), wait_options=self._wait_options)
+
     async def wait_until_healthy(self, node: Node) -> None:
         """Wait until the node is healthy. A control plane must also be a voting etcd member."""
         credentials, wait_options = await self._credentials(), self._wait_options
@@ -138,6 +149,7 @@ class HealthProbe:
         """
         topology, credentials = self._topology, await self._credentials()
         kubeadm = topology.move.control_planes if topology.move else ()
+        await self.wait_until_installed(*topology.nodes)
         async with etcd.retrying_failed_joins(topology.controlplanes, credentials, wait_options=self._wait_options):
             await wait_for_healthy_cluster(
                 topology.controlplanes, topology.workers, credentials, wait_options=self._wait_options, leaving=kubeadm

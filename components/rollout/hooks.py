@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from functools import cached_property, partial
+from typing import TYPE_CHECKING
 
 import pulumi
 
@@ -19,10 +20,12 @@ from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.kernel_arguments import grub_arguments
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
+from ..changes.config_impact import config_in
 from ..state.deployed import DeployedState
 from .config_apply import ConfigApplySteps
 from .dead_member import remove_dead_member
 from .firewall_access import FirewallAccess
+from .hardware_gate import HardwareGate
 from .health import HealthProbe
 from .machine_change import MachineChangeSteps, PowerBehavior, describe_stopped_machine
 from .migration_gates import MigrationGates
@@ -32,6 +35,9 @@ from .scheduler import RolloutScheduler
 from .unhealthy_first import HealthSurvey
 from .upgrade_config import prepare_upgrade
 from .upgrade_preflight import UpgradePreflight
+
+if TYPE_CHECKING:
+    from .effect_gate import EffectGate
 
 
 class Rollout:
@@ -80,7 +86,7 @@ class Rollout:
         present = (node for node in topology.nodes if not topology.move or node.name in self._state.joined)
         self._survey = HealthSurvey(self.probe, present)
         self._scheduler = RolloutScheduler(topology, self.probe, self._survey)
-        members = (*topology.controlplanes, *leaving)
+        self._members = members = (*topology.controlplanes, *leaving)
         self._apply = ConfigApplySteps(
             topology, members, self._state.nodes, self.probe, self._credentials, wait_options
         )
@@ -90,6 +96,7 @@ class Rollout:
         self._migration = MigrationGates(
             topology, members, self._credentials, wait_options, self._state.removed_kubeadm_nodes
         )
+        self._hardware = HardwareGate(topology, schematics, self._state, self.registry, self._credentials, wait_options)
         self._retiring = next((node for node in leaving if isinstance(node, Node)), None)
         self._etcd_exists = Once(self.probe.etcd_exists)
         self._firewalls = FirewallAccess(topology, self._state, self.registry.configs, self._credentials, wait_options)
@@ -97,6 +104,14 @@ class Rollout:
         self._has_started_upgrades = False
         self._quorum_locks: dict[str, AsyncExitStack] = {}
         self._heartbeats: dict[str, asyncio.Task[None]] = {}
+
+    @cached_property
+    def _effects(self) -> "EffectGate":
+        from .effect_gate import EffectGate  # not needed in a preview
+
+        return EffectGate(
+            self._topology, self._members, self._state, self.registry, self._credentials, self._wait_options
+        )
 
     @cached_property
     def machine_gates(self) -> pulumi.ResourceHookBinding:
@@ -135,12 +150,25 @@ class Rollout:
         hook = pulumi.ResourceHook("a machine may go", lambda _: self._migration.start())
         return pulumi.ResourceHookBinding(before_create=[hook])
 
-    def cluster_gate(self, then: Callable[[Credentials, WaitOptions], Awaitable[None]]) -> pulumi.ResourceHookBinding:
+    def bootstrap_gate(self) -> pulumi.ResourceHookBinding:
+        """Return the gate that holds back the bootstrap until its node is installed."""
+
+        async def wait(_: pulumi.ResourceHookArgs) -> None:
+            if not await self.etcd_exists():
+                await self.probe.wait_until_installed(self._topology.bootstrap)
+
+        return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("a node is installed", wait)])
+
+    def cluster_gate(
+        self, then: Callable[[Credentials, WaitOptions], Awaitable[None]] | None = None
+    ) -> pulumi.ResourceHookBinding:
         """Return the gate that holds back a new cluster's kubeconfig until it is healthy and ``then`` passes."""
 
         async def wait(_: pulumi.ResourceHookArgs) -> None:
             await self.probe.wait_for_cluster()
-            await then(await self._credentials(), self._wait_options)
+            await self._effects.wait_for_new_cluster()
+            if then:
+                await then(await self._credentials(), self._wait_options)
 
         return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("the cluster is healthy", wait)])
 
@@ -164,6 +192,10 @@ class Rollout:
         """Uncordon the nodes that an earlier update left drained. Call this once every node has finished."""
         await self._machine.remove_leftover_cordons()
 
+    async def report_faults(self) -> None:
+        """Warn about each part of a config that is not in effect. Call this once every node has finished."""
+        await self._effects.report()
+
     async def _before_machine_change(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
         is_blank = node.name in self._blank_machines and not await self.probe.is_configured(node)
@@ -181,7 +213,7 @@ class Rollout:
             await self._machine.prepare(args, node)
             return
         await self._cluster_prepared()
-        await self._scheduler.acquire(node, partial(self._machine.prepare, args), check_quorum=self._lock_quorum)
+        await self._scheduler.acquire(node, partial(self._prepare_machine, args), check_quorum=self._lock_quorum)
 
     async def _before_upgrade(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
@@ -197,22 +229,24 @@ class Rollout:
 
     async def _before_join(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
+        await self._hardware.check_all(node, is_new=True)
         if await self.etcd_exists():
             await self._cluster_prepared()
             await self._scheduler.acquire(node, partial(self._prepare_join, args), is_joining=True)
         else:
-            await self.probe.wait_for_response(node)
+            await self._inspect(node)
         self._start_heartbeat(node)
 
     async def _before_config_change(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
+        await self._hardware.check_all(node, is_new=False)
         if await self.etcd_exists() is not False and not await self._apply.is_installer_only(node, args.new_inputs):
             await self._wait_for_removals()
             await self._scheduler.acquire(node, partial(self._prepare_apply, args))
         self._start_heartbeat(node)
 
     async def _after_join(self, args: pulumi.ResourceHookArgs) -> None:
-        await self._after_change(args)
+        await self._after_change(args, is_joining=True)
         node, migration = self._topology.node(args.name), self._topology.move
         if migration and any(old.address == node.address for old in migration.control_planes):
             await self._migration.wait_until_serving(node)
@@ -227,12 +261,17 @@ class Rollout:
     async def _after_config_change(self, args: pulumi.ResourceHookArgs) -> None:
         await self._after_change(args, reconfigured=True)
 
-    async def _after_change(self, args: pulumi.ResourceHookArgs, *, reconfigured: bool = False) -> None:
+    async def _after_change(
+        self, args: pulumi.ResourceHookArgs, *, reconfigured: bool = False, is_joining: bool = False
+    ) -> None:
         node, is_healthy = self._topology.node(args.name), False
         await self._end_provider_step(node)
         try:
             ready = self._apply.must_become_ready(node) or self._machine.must_become_ready(node)
-            await self._scheduler.release_when_healthy(node, ready=ready, reconfigured=reconfigured)
+            installed = self.probe.wait_until_installed if is_joining else None
+            await self._scheduler.release_when_healthy(
+                node, ready=ready, reconfigured=reconfigured, before=installed, after=self._effects.wait
+            )
             is_healthy = True
         finally:
             await self._uncordon(node, wait=is_healthy)
@@ -270,9 +309,23 @@ class Rollout:
     async def _prepare_apply(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
         if self._topology.move and NodeFacts(self._topology, node).vip:
             await self._migration.wait_for_vip_release(node)
+        if not await self._inspect(node):
+            await self._effects.reject_known_failure(node, await config_in(args.new_inputs))
         await self._apply.prepare(node, args.new_inputs)
 
+    async def _inspect(self, node: Node) -> bool:
+        """Check a node's hardware and note its faults, before its config is applied. Return whether it is new."""
+        is_new = await self.probe.wait_for_response(node)
+        await self._hardware.check(node, is_new=is_new)
+        await self._effects.record(node, is_new=is_new)
+        return is_new
+
+    async def _prepare_machine(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
+        await self._effects.record(node)
+        await self._machine.prepare(args, node)
+
     async def _prepare_upgrade(self, node: Node) -> None:
+        await self._effects.record(node)
         desired, applied = self.registry.configs.get(node.name), self._state.nodes.get(node.name)
         if desired and applied:
             config, arguments = await desired.future() or "", grub_arguments(self._topology, node)

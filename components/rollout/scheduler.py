@@ -84,22 +84,36 @@ class RolloutScheduler:
             self.release(node, failed=True)
             raise
 
-    async def release_when_healthy(self, node: Node, *, ready: bool = False, reconfigured: bool = False) -> None:
+    async def release_when_healthy(
+        self,
+        node: Node,
+        *,
+        ready: bool = False,
+        reconfigured: bool = False,
+        before: NodeStep | None = None,
+        after: NodeStep | None = None,
+    ) -> None:
         """If the node holds a slot, wait until the node is healthy and release the slot. Raises NotReady.
 
         Args:
             node: The node that has changed.
             ready: Also wait until Talos reports the machine as ready.
             reconfigured: A config was just applied, and Talos may not have acted on it yet.
+            before: A wait that precedes the health check.
+            after: A wait that follows it.
         """
         if node.name not in self._holders:
             return
         try:
             if reconfigured:
                 await asyncio.sleep(SETTLE)
+            if before:
+                await before(node)
             await self._probe.wait_until_healthy(node)
             if ready:
                 await self._probe.wait_until_ready(node)
+            if after:
+                await after(node)
         except BaseException:
             self.release(node, failed=True)
             raise

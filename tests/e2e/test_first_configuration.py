@@ -1,7 +1,5 @@
 """The first configuration of a new cluster."""
 
-import re
-
 import pytest
 
 from tests.e2e.support.rehearsal import Rehearsal
@@ -32,25 +30,44 @@ def test_second_update_corrects_a_bad_first_configuration(rehearsal: Rehearsal) 
     assert rehearsal.journal("violation") == []
 
 
-def test_unreachable_control_plane_blocks_only_the_bootstrap(rehearsal: Rehearsal) -> None:
-    """It might already have etcd data, and then a bootstrap would create a second cluster."""
+def test_first_update_stops_at_each_broken_machine_and_resumes(rehearsal: Rehearsal) -> None:
+    first, worker = "lab-controlplane-01", rehearsal.node("lab-worker-01")
+    rehearsal.topology["nodes"].remove(rehearsal.node("lab-worker-02"))
     rehearsal.topology["rollout"] = {"timeout": 15}
+    rehearsal.topology["platform"]["volumes"] = {"local": {"disk": "data", "minSize": "1GiB"}}
+    worker["disks"] = {"data": {"serial": "DATA"}}
     rehearsal.save()
     rehearsal.start()
+
+    install_disk, worker["installDisk"] = worker["installDisk"], "/dev/disk/by-id/nope"
+    rehearsal.save()
     rehearsal.fault(UNREACHABLE, "refuse")
-    output = rehearsal.up(fails=True)
-    others = {node["name"] for node in rehearsal.topology["nodes"]} - {UNREACHABLE}
-    assert {entry["machine"] for entry in rehearsal.journal("configuration")} == others
-    assert rehearsal.journal("etcd-bootstrap") == []
-    message = (
-        rf"{UNREACHABLE} \(127[0-9.]+\): waited \d+ s for the node to report its etcd state, since a second bootstrap"
-    )
-    assert re.search(message, output), output
+    for output in (rehearsal.cli("doctor", fails=True), rehearsal.up(fails=True)):
+        assert "installDisk: /dev/disk/by-id/nope matches no writable disk" in output
+        assert "serial: DATA" in output and UNREACHABLE in output
+    assert rehearsal.journal("configuration") == []
     rehearsal.clear(UNREACHABLE, "refuse")
+    status = rehearsal.cli_result("status")
+    assert status.returncode == 2 and "Talos v1.13.9" in status.stdout and "quorum" not in status.stdout
+
+    # A silent control plane might have etcd data, and then a bootstrap would create a second cluster.
+    worker["installDisk"] = install_disk
+    rehearsal.topology["rollout"] = {"timeout": 30}
+    rehearsal.save()
+    rehearsal.fault(UNREACHABLE, "never-back")
+    rehearsal.fault(worker["name"], "volume-fails")
+    assert "for the node to report its etcd state, since a second bootstrap" in rehearsal.up(fails=True)
+    assert rehearsal.journal("etcd-bootstrap") == []
+
+    rehearsal.clear(UNREACHABLE, "never-back")
     rehearsal.topology["rollout"] = {"timeout": 120}
     rehearsal.save()
-    rehearsal.up()
-    assert [entry["machine"] for entry in rehearsal.journal("etcd-bootstrap")] == ["lab-controlplane-01"]
+    for output in (rehearsal.up(fails=True), rehearsal.cli("status", fails=True)):
+        assert "volume u-local: is in phase failed: " in output
+
+    rehearsal.clear(worker["name"], "volume-fails")
+    assert "u-local" not in rehearsal.up()
+    assert rehearsal.machines_with("etcd-bootstrap") == [first]
     assert rehearsal.journal("violation") == []
 
 

@@ -1,4 +1,4 @@
-"""The suite for real machines (tests/real), run against simulated ones. CI runs two of its steps."""
+"""The suite for real machines (tests/real), run against simulated ones. CI runs three of its steps."""
 
 import json
 import os
@@ -88,7 +88,7 @@ def test_nothing_changes_without_confirmation(lab):
 
 def test_confirmed_run_stops_after_the_named_step(lab):
     result = run_on_terminal(lab, "erase", REAL_UNTIL="first-up")
-    assert passed_steps(result) == ["first-up"]
+    assert passed_steps(result) == ["wrong-install-disk", "first-up"]
     assert "Talos provider plugin: the lab's fake" in result.stdout and "REAL_FROM=second-up" in result.stdout
 
 

@@ -7,7 +7,7 @@ import time
 
 from talos_stacks.cli.errors import CliError
 from tests.real.cluster import Cluster
-from tests.real.expectations import FAILURES
+from tests.real.expectations import FAILURES, StepSkippedError
 from tests.real.project import Project
 from tests.real.run import Run
 from tests.real.settings import NODES, Settings, SettingsError, read_settings
@@ -72,11 +72,13 @@ async def _run_step(run: Run, name: str) -> bool:
     run.project.append_to_log(f"\n==> {name}\n")
     started = time.monotonic()
     try:
-        passed, details = True, await STEPS[name](run)
+        result, details = "passed", await STEPS[name](run)
+    except StepSkippedError as reason:
+        result, details = "skipped", str(reason)
     except (*FAILURES, CliError) as error:
-        passed, details = False, str(error)
-    _print(f"{'passed' if passed else 'FAILED':<7} {name:<21} {time.monotonic() - started:5.0f} s  {details}")
-    return passed
+        result, details = "FAILED", str(error)
+    _print(f"{result:<7} {name:<21} {time.monotonic() - started:5.0f} s  {details}")
+    return result != "FAILED"
 
 
 def _print(text: str) -> None:

@@ -12,6 +12,10 @@ class StepError(Exception):
     """The program or the cluster did not do what a step expects."""
 
 
+class StepSkippedError(Exception):
+    """The machines cannot run a step."""
+
+
 FAILURES = (StepError, TalosError, kubeapi.KubernetesError, kubernetes.KubernetesProbeError)
 _POLL_INTERVAL = 0.5
 

@@ -14,6 +14,7 @@ from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection
 from tests.programs import find_program
 from tests.real.availability import describe_outages, probing
+from tests.real.disks import failed_volume, wrong_install_disk
 from tests.real.expectations import StepError, eventually, expect, expect_equal
 from tests.real.recording import record_healthy, record_new_machine, record_quorum_lost
 from tests.real.run import Run
@@ -336,7 +337,8 @@ def skip_reason(step: str, settings: Settings) -> str:
 STEPS: dict[str, Callable[[Run], Awaitable[str]]] = {
     step.__name__.replace("_", "-"): step
     for step in (
-        *(first_up, second_up, record_healthy, patch, good_flag, bad_flag, upgrade_kubernetes, status),
+        *(wrong_install_disk, first_up, second_up, record_healthy, patch, failed_volume),
+        *(good_flag, bad_flag, upgrade_kubernetes, status),
         *(snapshot, lose_quorum, record_quorum_lost, restore),
         *(single_sign_on, rotate_talos_ca, rotate_kubernetes_ca, rotate_token, end_single_sign_on),
         *(retire, enable_firewall, rejoin, upgrade_talos, destroy, record_new_machine),

@@ -59,7 +59,7 @@ def test_every_missing_variable_is_reported_once():
         ("REAL_CLUSTER", "no-such-file.yaml", "cannot read"),
         ("REAL_PLUGIN", "stub", "valid values: real, fake"),
         ("REAL_ERASE", "no", "valid values: yes"),
-        ("REAL_FROM", "up", "valid values: first-up, "),
+        ("REAL_FROM", "up", "valid values: wrong-install-disk, first-up, "),
         ("REAL_UNTL", "patch", "did you mean REAL_UNTIL?"),
     ],
 )

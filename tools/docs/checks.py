@@ -4,9 +4,10 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from components.changes import analysis
+from talos_stacks.lifecycle.inspection import effects
 from talos_stacks.machineconfig.checks import CHECKS, PATCH_CHECKS, WARNING_CHECKS, docstring_summary
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
-from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS
+from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, NODE_FAULT
 from talos_stacks.migration.kubeadm import preflight
 from talos_stacks.topology import rules
 from talos_stacks.topology.platforms import PLATFORMS
@@ -23,6 +24,7 @@ All findings are reported at once, before anything changes. Errors stop an updat
 `talos-stacks check` and every preview | [Waive](../how-to/patches.md#waive-a-finding) its ID under `waivers` |
 | [The stack file](#stack-file) | `talos-stacks check` and every preview | Cannot be waived |
 | [Changes to a deployed cluster](#changes) | Every preview | Waive its ID under `waivers`, if it has one |
+| [The nodes](#nodes) | `up`, `doctor` and `status` | Waive `node-fault` under `waivers` |
 | [A kubeadm cluster](#kubeadm-preflight) | `talos-stacks kubeadm preflight`, and before the first node is migrated | \
 Waive its ID under `kubeadm.waivers`, or with `--waive` |"""
 
@@ -37,6 +39,7 @@ def blocks() -> Iterator[str]:
     yield _summaries(rule.check for rule in analysis.RULES if rule.severity is not analysis.Severity.NOTE)
     yield "The findings of some rules have an ID. Waive it for one update, and then remove the waiver."
     yield _check_table(CHANGE_CHECKS)
+    yield from _node_checks()
     yield "## kubeadm preflight"
     yield "These conditions must hold before you [migrate from kubeadm](../how-to/migrate-from-kubeadm.md)."
     rows = ((f"`{name}`", sentence(check.description)) for name, check in preflight.CHECKS.items())
@@ -50,10 +53,34 @@ def _machine_config_checks() -> Iterator[str]:
     yield _check_table(patch_ids)
     yield "## Machine configs"
     yield "These checks read the final machine configs, after the patches are merged."
-    yield _check_table(name for name in CHECKS if name not in (*patch_ids, *SETTINGS, *CHANGE_CHECKS))
+    yield _check_table(name for name in CHECKS if name not in (*patch_ids, *SETTINGS, *CHANGE_CHECKS, NODE_FAULT))
     yield "## Applied keys"
     yield "These checks fail if a patch, or a disabled built-in patch, keeps a stack file key from taking effect."
     yield _check_table(SETTINGS)
+
+
+def _node_checks() -> Iterator[str]:
+    yield "## Nodes"
+    yield _check_table([NODE_FAULT])
+    yield (
+        "To accept one fault, set the waiver's `node`, and its `value` to the subject of the message, such as `volume"
+        " u-local` or `link eth1`. See also [the hardware check](../how-to/bare-metal.md#the-hardware-check)."
+    )
+    for introduction, column, rows in (
+        (
+            "The health gate and `status` check these effects, also if a patch asks for them:",
+            "Evidence",
+            effects.PROBED,
+        ),
+        ("Other steps observe these:", "Evidence", effects.CHECKED_ELSEWHERE),
+        ("These keys have no check on the node:", "Reason", effects.UNCHECKED),
+    ):
+        yield introduction
+        yield table(("Effect", column, "Keys"), ((row.name, row.evidence, _code(row.keys)) for row in rows))
+
+
+def _code(keys: str) -> str:
+    return ", ".join(f"`{key.replace(',', ', ')}`" for key in keys.split())
 
 
 def _stack_file_rules() -> Iterator[str]:

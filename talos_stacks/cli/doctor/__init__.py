@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import chain
 
 from talos_stacks.cli.doctor.backend import check_backend
+from talos_stacks.cli.doctor.hardware import check_hardware
 from talos_stacks.cli.doctor.machine import (
     check_language_host,
     check_plugins,
@@ -32,12 +33,16 @@ _CHECKS = (
     check_proxy,
     check_factory_and_clock,
     check_nodes,
+    check_hardware,
     check_platform,
 )
 """Functions that yield diagnoses. They run concurrently, and are reported in this order."""
 _ABOUT = """Check what an update needs besides the stack file: Pulumi, its language host and provider plugins, the
 virtual environment, the state backend, secrets, proxy variables, the Image Factory, the clock, and
 connectivity to bare-metal nodes. Nothing is changed. Use `check` to validate the stack file itself.
+
+On bare metal, it compares the config of each machine in maintenance mode with its disks and links, as `up` does
+before it erases a disk. The dry run of that config has none of the stack's secrets.
 
 On Proxmox VE, OpenStack and Scaleway, it logs in with the stack's secrets and checks privileges, storage,
 networks, machine sizes and quota for the resources that the stack does not have yet.
@@ -67,8 +72,8 @@ def run(options: argparse.Namespace) -> int:
     """Run all checks concurrently and print their results."""
     folder = resolve_project(options)
     stack = read(options.stack, folder) if options.stack else None
-    topology = prepare(stack).plan.topology if stack and stack.has_cluster else None
-    subject = CheckTarget(folder, stack, topology)
+    prepared = prepare(stack) if stack and stack.has_cluster else None
+    subject = CheckTarget(folder, stack, prepared.plan.topology if prepared else None, prepared)
     with ThreadPoolExecutor(len(_CHECKS)) as executor:
         results = list(chain.from_iterable(executor.map(lambda check: tuple(check(subject)), _CHECKS)))
     if options.output == "json":
@@ -89,5 +94,4 @@ def _format_results(results: Sequence[Diagnosis]) -> Iterator[str]:
     for result in results:
         mark, color = _MARKS[result.state]
         yield f"{colorize(mark, color)} {result.name.ljust(width)}  {result.message}"
-        if result.hint:
-            yield f"  {' ' * width}  {result.hint}"
+        yield from (f"  {' ' * width}  {line}" for line in result.hint.splitlines())

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
+from talos_stacks.cli.rendered_configs import PreparedStack
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.topology import Topology
 
@@ -15,6 +16,8 @@ class CheckTarget:
     folder: Path
     stack: StackFile | None
     topology: Topology | None
+    prepared: PreparedStack | None = None
+    """The rendered stack, with throwaway secrets."""
 
 
 @dataclass(frozen=True)

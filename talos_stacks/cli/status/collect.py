@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from talos_stacks.cli.status import gateway
 from talos_stacks.cli.status.gateway import OpenPorts
@@ -21,6 +21,10 @@ from talos_stacks.clients.talos.etcd_maintenance import EtcdReport
 from talos_stacks.clients.talos.node_status import NodeReport
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
+from talos_stacks.lifecycle.inspection.probes import RunningNode
+from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
+from talos_stacks.machinery.contract import NEWEST
 from talos_stacks.topology import Node, Topology
 
 _QUICK_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)
@@ -42,6 +46,8 @@ class ClusterObservation:
     open_ports: OpenPorts = field(default_factory=OpenPorts)
     unchecked: "NoKubeconfig | None" = None
     """Set if the endpoint was not queried, because no control plane returned a kubeconfig."""
+    inspections: Mapping[str, Inspection] = field(default_factory=dict)
+    """What is not in effect on each node that responds."""
 
 
 @dataclass(frozen=True)
@@ -69,16 +75,38 @@ async def observe_cluster(
             asyncio.gather(*map(query_node, topology.nodes)),
             gateway.query_open_ports(topology, secrets),
         )
-    names = (node.name for node in topology.nodes)
-    reports = dict(zip(names, machines, strict=True))
+        reports = dict(zip((node.name for node in topology.nodes), machines, strict=True))
+        matched = _match_nodes(topology.nodes, kubernetes) if isinstance(kubernetes, list) else None
+
+        async def inspect(node: Node) -> tuple[str, Inspection]:
+            async with slots:
+                found = (matched or {}).get(node.name)
+                return node.name, await _inspect(client_pool, topology, node, reports[node.name], found)
+
+        responding = (node for node in topology.nodes if not reports[node.name].unknown)
+        inspections = dict(await asyncio.gather(*map(inspect, responding)))
+    observed = ClusterObservation(reports, etcd, matched, open_ports=open_ports, inspections=inspections)
     if isinstance(kubernetes, NoKubeconfig):
-        return ClusterObservation(reports, etcd, None, kubernetes.reason, open_ports=open_ports, unchecked=kubernetes)
+        return replace(observed, kubernetes_error=kubernetes.reason, unchecked=kubernetes)
     if isinstance(kubernetes, str):
-        return ClusterObservation(reports, etcd, None, kubernetes, open_ports=open_ports)
-    foreign = frozenset(node.name for node in kubernetes if "Talos" not in node.system)
-    return ClusterObservation(
-        reports, etcd, _match_nodes(topology.nodes, kubernetes), foreign=foreign, open_ports=open_ports
-    )
+        return replace(observed, kubernetes_error=kubernetes)
+    return replace(observed, foreign=frozenset(node.name for node in kubernetes if "Talos" not in node.system))
+
+
+async def _inspect(
+    client_pool: ClientPool, topology: Topology, node: Node, report: NodeReport, found: KubernetesNode | None
+) -> Inspection:
+    """Check the effects of the active config. A role that cannot read it still sees failed volumes and services."""
+
+    async def read_node() -> KubernetesNode | None:
+        return found
+
+    try:
+        config = parse_configuration(report.active, lenient=True) if report.active else Configuration((), NEWEST)
+    except ConfigError:
+        return Inspection({}, {"machine config": "it cannot be parsed"})
+    client = await client_pool.client(node)
+    return await inspect_node(RunningNode(topology, node, client, config, read_node if found else None))
 
 
 async def _list_kubernetes_nodes(

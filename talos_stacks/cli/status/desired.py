@@ -89,7 +89,7 @@ class DesiredState:
         topology = self.topology
         desired = (str(topology.talos_of(node)), installed_schematic(topology.image_of(node)))
         running = (report.version, report.schematic)
-        if report.version and not is_installed(desired, running) and topology.installs(node):
+        if report.version and not report.maintenance and not is_installed(desired, running) and topology.installs(node):
             yield f"install {desired[0]}" if running[0] != desired[0] else f"install schematic {desired[1][:8]}"
         if self.state is None or self.error_summary:
             return

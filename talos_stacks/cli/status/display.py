@@ -62,7 +62,7 @@ async def _poll_and_print(
         if not options.watch:
             break
         await asyncio.sleep(options.interval)
-    if all(report.unknown for report in observed.machines.values()):
+    if all(report.unknown and not report.maintenance for report in observed.machines.values()):
         raise CliError(f"no node of {stack} is reachable")
     return 2 if status.findings or status.todo else 0
 

@@ -142,6 +142,11 @@ def _node_findings(topology: Topology, observed: ClusterObservation) -> Iterator
             yield f"{node.name} is {'not configured' if report.maintenance else 'unknown'}: {report.unknown}"
         elif problem := _readiness_problem(report):
             yield f"{node.name} is {problem}"
+        if report.installation:
+            yield f"{node.name}: {report.installation}"
+        if inspection := observed.inspections.get(node.name):
+            yield from (f"{node.name}: {fault}" for fault in inspection.all_faults)
+            yield from (f"{node.name}: cannot check its {name}: {error}" for name, error in inspection.unknown.items())
         if report.time is False:
             yield f"{node.name}: its clock is not synchronized"
 
@@ -173,6 +178,8 @@ _CONFIG_PROBLEMS = {
 
 
 def _cluster_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
+    if not topology.move and all(observed.machines[node.name].maintenance for node in topology.controlplanes):
+        return  # there is no etcd and no Kubernetes to report on
     etcd = observed.etcd.etcd
     already_reported = {name for name, report in observed.machines.items() if report.unknown}
     # kubeadm's members can only be queried with the keys in the state. Without those, they appear as unknown members.

@@ -12,6 +12,8 @@ from talos_stacks.findings import join_names, plural
 _MIRROR = "kubernetes.io/config.mirror"
 _CORDON_TAINT = "node.kubernetes.io/unschedulable"
 _FINISHED_PHASES = frozenset({"Succeeded", "Failed"})
+_REPEAT_INTERVAL = 30.0
+"""Seconds after which an unchanged progress line is repeated."""
 _POLL_INTERVAL = 1.0  # seconds
 
 
@@ -80,15 +82,16 @@ async def drain(
     """
     clock = asyncio.get_running_loop().time
     start, last_line, targets = clock(), "", _Targets()
+    reported = start
     while True:
         remaining = await _evict_all(client, node, targets)
         if not remaining:
             return
         names = join_names(sorted(remaining), limit=3)
         line = f"{node}: waiting for {plural(len(remaining), 'pod')} to be evicted: {names}"
-        if line != last_line:
-            report(line)
-            last_line = line
+        if line != last_line or clock() - reported >= _REPEAT_INTERVAL:
+            report(line if line != last_line else f"{line}, after {clock() - start:.0f} s")
+            last_line, reported = line, clock()
         if clock() - start + pause > timeout:
             raise DrainError(node, clock() - start, remaining)
         await asyncio.sleep(pause)

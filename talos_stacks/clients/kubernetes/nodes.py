@@ -1,7 +1,7 @@
 """Find, annotate, cordon, uncordon and delete Nodes."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
@@ -32,22 +32,27 @@ class Node:
     """The OS image that the kubelet reports."""
     cordon_annotations: frozenset[str] | None = None
     """The annotations of the field manager that cordoned the Node, or None if managedFields names no such manager."""
+    labels: Mapping[str, str] = field(default_factory=dict)
+    taints: frozenset[tuple[str, str, str]] = frozenset()
+    """The key, value and effect of each taint."""
 
     @classmethod
     def of(cls, found: Mapping[str, Any]) -> "Node":
         """Parse a Node object."""
         metadata, status = found["metadata"], found.get("status") or {}
-        info = status.get("nodeInfo") or {}
+        info, spec = status.get("nodeInfo") or {}, found.get("spec") or {}
         return cls(
             metadata["name"],
             frozenset(address["address"] for address in status.get("addresses") or ()),
             dict(metadata.get("annotations") or {}),
-            bool((found.get("spec") or {}).get("unschedulable")),
+            bool(spec.get("unschedulable")),
             _has_ready_status(status, "True"),
             _has_ready_status(status, "True", "False"),
             str(info.get("kubeletVersion", "")),
             str(info.get("osImage", "")),
             _cordon_annotations(metadata),
+            dict(metadata.get("labels") or {}),
+            frozenset((taint["key"], taint.get("value", ""), taint["effect"]) for taint in spec.get("taints") or ()),
         )
 
     @property

@@ -6,11 +6,14 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 
-from talos_stacks.clients.talos import clocks, kubelet, kubernetes, static_pods, user_pods
-from talos_stacks.clients.talos.errors import Code, CredentialsError, TalosError
+from talos_stacks.clients.talos import clocks, installation, kubelet, kubernetes, static_pods, user_pods
+from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, CredentialsError, TalosError
 from talos_stacks.clients.talos.models import EtcdMember, MachineStatus, Service, Stage
 from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.reconfigure import reconfigure_hint
 from talos_stacks.clients.talos.unmet import Unmet
+
+IN_MAINTENANCE = "the node is in maintenance mode"
 
 
 @dataclass(frozen=True)
@@ -19,6 +22,8 @@ class Condition:
 
     name: str
     check: Callable[[ClientPool, Machine], Awaitable[Unmet | None]]
+    is_configured: bool = False
+    """No later step configures the node, so maintenance mode ends the wait."""
 
     async def unmet(self, client_pool: ClientPool, machine: Machine) -> Unmet | None:
         """Check once. Raises CredentialsError."""
@@ -26,7 +31,11 @@ class Condition:
             unmet = await self.check(client_pool, machine)
         except TalosError as error:
             unmet = Unmet(error.message, error.hint or f"see `talosctl -n {machine.address} services`")
-            if error.code is Code.UNAUTHENTICATED and (
+            if error.code is Code.UNAUTHENTICATED and await in_maintenance(client_pool, machine):
+                unmet = Unmet(IN_MAINTENANCE, reconfigure_hint(machine.name))
+                if self.is_configured:
+                    unmet = installation.back_in_maintenance(machine.name)
+            elif error.code is Code.UNAUTHENTICATED and (
                 times := await clocks.certificate_validity_problem(client_pool, machine)
             ):
                 unmet = Unmet(f"{error.message}: {times}", clocks.TIME_HINT)
@@ -77,12 +86,21 @@ def rebooted(boot_id: str) -> Condition:
             return Unmet(error.message, hint)
         return None if has_rebooted else Unmet("the boot ID has not changed", hint)
 
-    return Condition("the node to come back from its reboot", check)
+    return Condition("the node to come back from its reboot", check, is_configured=True)
 
 
 async def _responds(client_pool: ClientPool, machine: Machine) -> Unmet | None:
     await (await client_pool.client(machine)).version()
     return None
+
+
+async def _installed(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+    try:
+        return await installation.unfinished_installation(await client_pool.client(machine))
+    except TalosError as error:
+        if error.code not in NO_RESPONSE:
+            raise
+        return Unmet(error.message, f"{error.hint}; {installation.SILENT_HINT}; {KEXEC_HINT}")
 
 
 async def _booted(client_pool: ClientPool, machine: Machine) -> Unmet | None:
@@ -96,6 +114,9 @@ async def _booted(client_pool: ClientPool, machine: Machine) -> Unmet | None:
     if status.stage is Stage.RUNNING:
         return None
     stage = _describe_stage(status)
+    with contextlib.suppress(TalosError):
+        if obstacle := await installation.boot_obstacle(await client_pool.client(machine)):
+            return replace(obstacle, seen=f"{stage}; {obstacle.seen}", final=False)  # this update may still repair it
     with contextlib.suppress(TalosError):
         if "etcd" in stage and (await (await client_pool.client(machine)).etcd_status()).is_learner:
             return Unmet(f"{stage}, and the etcd member is still a learner", _etcd_hint(machine))
@@ -208,6 +229,7 @@ def _etcd_hint(machine: Machine) -> str:
 
 
 API_RESPONDS = Condition("the Talos API to respond with the cluster's certificate", _responds)
+INSTALLED = Condition("the node to boot its installed system", _installed, is_configured=True)
 BOOTED = Condition("the node to finish booting", _booted)
 READY = Condition("the node to be running and ready", _ready)
 TIME = Condition("the clock to be synchronized", _time_synchronized)

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
-from talos_stacks.clients.talos import quorum
+from talos_stacks.clients.talos import installation, quorum
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.conditions import Condition, Unmet, in_maintenance
 from talos_stacks.clients.talos.credentials import Credentials
@@ -46,9 +46,9 @@ async def existence(
 ) -> Existence:
     """Poll until one control plane has etcd, all are known to have none, or the timeout expires.
 
-    A node has no etcd if it is in maintenance mode, or if it has no etcd data and is waiting, or has given up waiting,
-    to be bootstrapped or to join. The state of a node that is unreachable, returns an error or is booting is unknown,
-    unless ``without_etcd`` names it.
+    A node has no etcd if it is in maintenance mode or not installed, or if it has no etcd data and is waiting, or has
+    given up waiting, to be bootstrapped or to join. The state of a node that is unreachable, returns an error or is
+    booting is unknown, unless ``without_etcd`` names it.
     """
     async with wait_options.client_pool(credentials) as client_pool:
         pending = {asyncio.create_task(_detect_etcd(client_pool, node, wait_options)): node for node in control_planes}
@@ -80,6 +80,8 @@ async def _detect_etcd(client_pool: ClientPool, node: Machine, wait_options: Wai
         etcd = (await client.services()).get("etcd")
         has_etcd = (etcd is not None and etcd.state == "Running") or await client.has(DATA)
         if has_etcd or (etcd and (etcd.state == "Preparing" or failed_before_start(etcd))):
+            return None
+        if etcd is None and await installation.unattended_installation(client):
             return None
         state = f"etcd is {etcd.state}: {etcd.message}" if etcd else "the node has no etcd service yet"
         return Unmet(state, f"see `talosctl -n {node.address} service etcd`")

@@ -9,6 +9,7 @@ from cryptography import x509
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.conditions import in_maintenance
 from talos_stacks.clients.talos.errors import Code, TalosError
+from talos_stacks.clients.talos.installation import unattended_installation
 from talos_stacks.clients.talos.models import MachineStatus, Stage
 from talos_stacks.clients.talos.pool import ClientPool, Machine
 
@@ -25,6 +26,7 @@ class NodeReport:
         active: The machine config in effect.
         persistent: The machine config on disk, which differs from ``active`` if a change is staged.
         certificate_until: The expiry of the Talos API certificate, which the node renews by itself.
+        installation: Why a configured node is not installed.
     """
 
     unknown: str = ""
@@ -36,6 +38,7 @@ class NodeReport:
     active: str | None = field(default=None, repr=False)
     persistent: str | None = field(default=None, repr=False)
     certificate_until: datetime | None = None
+    installation: str = ""
 
 
 async def query_node(client_pool: ClientPool, machine: Machine) -> NodeReport:
@@ -45,7 +48,7 @@ async def query_node(client_pool: ClientPool, machine: Machine) -> NodeReport:
         version = (await client.version()).tag
     except TalosError as error:
         if error.code is Code.UNAUTHENTICATED and await in_maintenance(client_pool, machine):
-            return NodeReport("the node is in maintenance mode and has no machine config", maintenance=True)
+            return await _query_maintenance_mode(await client_pool.anonymous(machine))
         return NodeReport(error.message)
     report = NodeReport(version=version, certificate_until=_expiry(client.certificate))
     with contextlib.suppress(TalosError):
@@ -54,7 +57,16 @@ async def query_node(client_pool: ClientPool, machine: Machine) -> NodeReport:
         # A node that is running and ready has a synchronized clock, which saves a call.
         time = (status.stage is Stage.RUNNING and status.ready) or await client.time_synchronised()
         report = replace(report, schematic=await client.schematic(), time=time)
+        if status.stage is not Stage.RUNNING and (unmet := await unattended_installation(client)):
+            report = replace(report, installation=unmet.seen)
     return await _with_configs(report, client)
+
+
+async def _query_maintenance_mode(client: Client) -> NodeReport:
+    report = NodeReport("the node is in maintenance mode and has no machine config", maintenance=True)
+    with contextlib.suppress(TalosError):
+        report = replace(report, version=(await client.version()).tag, schematic=await client.schematic())
+    return report
 
 
 async def _with_configs(report: NodeReport, client: Client) -> NodeReport:

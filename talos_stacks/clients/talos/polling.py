@@ -6,7 +6,14 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequen
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from talos_stacks.clients.talos.conditions import API_RESPONDS, Condition, Unmet, first_unmet, in_maintenance
+from talos_stacks.clients.talos.conditions import (
+    API_RESPONDS,
+    IN_MAINTENANCE,
+    Condition,
+    Unmet,
+    first_unmet,
+    in_maintenance,
+)
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import NotReady
 from talos_stacks.clients.talos.pool import ClientPool, Machine, Ports
@@ -102,7 +109,7 @@ async def wait_for_api(machine: Machine, credentials: Credentials, *, wait_optio
         unmet = await first_unmet(client_pool, machine, [API_RESPONDS])
         if unmet is None:
             return False
-        return await in_maintenance(client_pool, machine) or unmet
+        return unmet.seen == IN_MAINTENANCE or await in_maintenance(client_pool, machine) or unmet
 
     async with wait_options.client_pool(credentials) as client_pool:
         return await poll_until(machine, probe, wait_options)
@@ -135,7 +142,7 @@ async def poll_until(machine: Machine, probe: Callable[[], Awaitable[T | Unmet]]
     """Poll until the result is not an Unmet, and return it. Raises NotReady on timeout, or if the Unmet is final."""
     clock = asyncio.get_running_loop().time
     start, delay, reported = clock(), wait_options.backoff.first, ""
-    unmet = _NO_RESULT
+    unmet, since = _NO_RESULT, start
 
     def line(waited: float) -> str:
         return f"{label(machine)}: still waiting for {unmet.waiting_for} after {waited:.0f} s; last seen: {unmet.seen}"
@@ -147,12 +154,12 @@ async def poll_until(machine: Machine, probe: Callable[[], Awaitable[T | Unmet]]
                     result = await probe()
                     if not isinstance(result, Unmet):
                         return result
-                    unmet = result
+                    unmet, since = result, since if result.final_after == unmet.final_after else clock()
             if unmet.waiting_for != reported:
                 reported = unmet.waiting_for
                 wait_options.report(f"{label(machine)}: waiting for {reported}")
             waited = clock() - start
-            if unmet.final or waited + delay > wait_options.timeout:
+            if unmet.final or clock() - since >= unmet.final_after or waited + delay > wait_options.timeout:
                 raise NotReady(label(machine), unmet.waiting_for, unmet.seen, unmet.hint, waited=waited)
             await asyncio.sleep(delay)
             delay = min(delay * wait_options.backoff.factor, wait_options.backoff.longest)

@@ -1,5 +1,6 @@
 """The result of a health condition that does not hold."""
 
+import math
 from dataclasses import dataclass
 
 
@@ -12,3 +13,5 @@ class Unmet:
     waiting_for: str = ""
     final: bool = False
     """Waiting cannot help, because the configuration itself is at fault."""
+    final_after: float = math.inf
+    """Seconds after which it is final, if every poll until then has had the same value here."""

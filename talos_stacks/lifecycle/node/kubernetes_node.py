@@ -11,7 +11,7 @@ from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError,
 from talos_stacks.clients.kubernetes.nodes import Node
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import FAST_BACKOFF, Report, WaitOptions, poll_until
+from talos_stacks.clients.talos.polling import FAST_BACKOFF, HEARTBEAT_INTERVAL, Report, WaitOptions, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, marker_in
@@ -149,6 +149,7 @@ class MachineNode:
         """
         wait_options, clock = wait_options or self._wait_options, asyncio.get_running_loop().time
         deadline, pause, reported = clock() + wait_options.timeout, wait_options.backoff.first, ""
+        repeat_at = 0.0
         while True:
             client = await self._api(wait_options)
             try:
@@ -156,8 +157,8 @@ class MachineNode:
             except KubernetesError as error:
                 if not _is_transient(error) or clock() + pause > deadline:
                     raise
-                if str(error) != reported:
-                    reported = str(error)
+                if str(error) != reported or clock() >= repeat_at:
+                    reported, repeat_at = str(error), clock() + HEARTBEAT_INTERVAL
                     wait_options.report(f"{self._task.machine.name}: {error}; retrying")
             await asyncio.sleep(pause)
             pause = min(pause * wait_options.backoff.factor, wait_options.backoff.longest)

@@ -10,7 +10,7 @@ from talos_stacks.clients.talos.cluster import wait_for_healthy_cluster
 from talos_stacks.clients.talos.conditions import ETCD, Condition, Unmet, etcd_voter
 from talos_stacks.clients.talos.errors import ignore_lost_connection, redact
 from talos_stacks.clients.talos.etcd import failed_before_start, retrying_failed_joins
-from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until, wait
+from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until, report_heartbeats, wait
 from talos_stacks.clients.talos.pool import ClientPool, Machine
 from talos_stacks.clients.talos.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
@@ -64,7 +64,8 @@ async def prove_quorum_loss(
     """
     clock = asyncio.get_running_loop().time
     start_time = leaderless_since = clock()
-    async with wait_options.client_pool(credentials) as client_pool:
+    heartbeats = report_heartbeats(wait_options.report, "still checking for an etcd leader after {:.0f} s".format)
+    async with wait_options.client_pool(credentials) as client_pool, heartbeats:
         while True:
             observations = await quorum_loss.observe_cluster(client_pool, control_planes, lost)
             _reject_if_alive(observations, lost)

@@ -59,7 +59,13 @@ from talos_stacks.machineconfig.checks.deduplicate import (
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.checks.unapplied_keys import check_stack_keys
-from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, check_narrow_waivers, check_waivers, is_waived
+from talos_stacks.machineconfig.checks.waivers import (
+    CHANGE_CHECKS,
+    NODE_FAULT,
+    check_narrow_waivers,
+    check_waivers,
+    is_waived,
+)
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import finding_with_markers
 from talos_stacks.machineconfig.sources import Sources
@@ -243,6 +249,7 @@ CHECKS: Mapping[str, str] = {
     **{check: docstring_summary(settings) for check, settings in SETTINGS.items()},
     talosctl.ID: docstring_summary(talosctl.check_with_talosctl),
     **CHANGE_CHECKS,
+    NODE_FAULT: "Reject a config that does not fit the hardware, or that does not take effect on the node.",
 }
 """The summary of every check, by id. These are the ids that a waiver can name."""
 
@@ -348,6 +355,6 @@ def check_all(
     )
     errors = (finding for finding in unwaived if finding.check not in _WARNING_IDS)
     warnings = tuple(finding for finding in unwaived if finding.check in _WARNING_IDS)
-    completed = CHECKS.keys() - CHANGE_CHECKS.keys() if complete else ()
+    completed = CHECKS.keys() - {*CHANGE_CHECKS, NODE_FAULT} if complete else ()
     warnings += tuple(check_narrow_waivers(topology, findings, completed=completed))
     return CheckResult((*check_waivers(topology, findings, CHECKS, completed=completed), *errors), warnings)

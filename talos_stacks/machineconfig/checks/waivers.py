@@ -12,6 +12,8 @@ CHANGE_CHECKS = {
     ETCD_UPGRADE: "Reject a change of the etcd version that a running cluster cannot take.",
 }
 """The summaries of the change rules that can be waived. They need the state, so only a preview or update runs them."""
+NODE_FAULT = "node-fault"
+"""The id of the checks that query a node: whether its config fits its hardware, and whether it took effect."""
 
 
 def is_waived(topology: Topology, finding: Finding) -> bool:

@@ -7,6 +7,7 @@ from functools import cached_property
 from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
+from talos_stacks.machineconfig.disk_settings import DISK_TYPE_CEL, cel_comparison
 from talos_stacks.machineconfig.ingress import Ingress
 from talos_stacks.machineconfig.links import as_documents, as_interfaces, bond_members, bond_settings
 from talos_stacks.machineconfig.schematic import installer_of
@@ -19,14 +20,6 @@ HOSTNAME_DOCUMENT_CONTRACT = Contract(1, 12)
 """The first contract with a multi-document config, in which the hostname has its own document."""
 DOCUMENTS_CONTRACT = Contract(1, 14)
 """The first contract in which most settings are documents rather than fields of ``machine`` or ``cluster``."""
-
-_DISK_TYPE_CEL = {
-    "hdd": "disk.rotational",
-    "ssd": "!disk.rotational",
-    "nvme": 'disk.transport == "nvme"',
-    "sd": 'disk.transport == "mmc"',
-}
-"""The CEL expression for each disk type."""
 
 _DEFAULT_DESTINATION = {4: "0.0.0.0/0", 6: "::/0"}
 """The destination of a default route, by IP version."""
@@ -311,14 +304,9 @@ def _cel_terms(disk: Disk) -> list[str]:
     if disk.ambiguous and disk.path:
         return [f"disk.dev_path == {json.dumps(disk.path)}"]
     attributes = disk.model_dump(exclude_none=True, exclude={"path", "type", "ambiguous"})
-    terms = [_cel_comparison(key, value) for key, value in attributes.items()]
+    terms = [cel_comparison(key, value) for key, value in attributes.items()]
     terms += [f"{json.dumps(disk.path)} in disk.symlinks"] if disk.path else []
-    return terms + ([_DISK_TYPE_CEL[disk.type]] if disk.type else [])
-
-
-def _cel_comparison(key: str, value: str) -> str:
-    """Compare a disk attribute as Talos does for machine.install.diskSelector, where only ``*`` is a wildcard."""
-    return f"glob({json.dumps(value)}, disk.{key})" if "*" in value else f"disk.{key} == {json.dumps(value)}"
+    return terms + ([DISK_TYPE_CEL[disk.type]] if disk.type else [])
 
 
 def _unique(names: Iterable[object]) -> tuple[str, ...]:

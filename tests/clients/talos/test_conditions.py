@@ -181,7 +181,7 @@ async def test_maintenance_mode_is_not_ready() -> None:
         context = machines.server_context(None, Authority().server(machine.address))
         async with machines.serve_talos(machine, context, cluster.ports.talos):
             problem = await unmet(cluster)
-    assert problem.seen.startswith("certificate verification failed: ")
+    assert problem.seen == "the node is in maintenance mode"
     assert "maintenance mode" in problem.hint
 
 

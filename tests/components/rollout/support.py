@@ -67,6 +67,9 @@ class FakeProbe(HealthProbe):
     async def wait_for_workers(self, workers):
         self.awaited_workers += [worker.name for worker in workers]
 
+    async def wait_until_installed(self, *nodes):
+        pass
+
     async def wait_until_healthy(self, node):
         await self.recovered.wait()
         if node.name in self.never_recover:

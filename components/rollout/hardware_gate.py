@@ -1,0 +1,148 @@
+"""The gate that compares configs with the machines' disks and links, before a disk is erased or a node is changed."""
+
+import asyncio
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING
+
+import pulumi
+
+from talos_stacks.clients.talos import NotReady, TalosError
+from talos_stacks.clients.talos.conditions import API_RESPONDS, Unmet, in_maintenance
+from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.topology import Node, Topology
+
+from ..relay.trust import NodeTrust
+from ..state.deployed import DeployedState, InstalledTalos
+from .health import GetCredentials
+from .once import Once
+from .registry import NodeRegistry
+
+if TYPE_CHECKING:
+    from talos_stacks.lifecycle.inspection.fit import Fit  # not needed in a preview
+
+_CONCURRENCY = 20
+_HOTPLUG_SECONDS = 15.0
+"""How long a VM may take to see a disk or a network device that the platform has just attached."""
+
+
+class HardwareGate:
+    """Checks all new bare-metal nodes before the first of them is configured, and all running ones before a change.
+
+    A machine that cannot be checked that early is checked right before its own config: one that still runs kubeadm or
+    has yet to be reset, a VM whose devices change in this update, and a node that first gets another image.
+    """
+
+    def __init__(
+        self,
+        topology: Topology,
+        schematics: Mapping[str, str],
+        state: DeployedState,
+        registry: NodeRegistry,
+        credentials: GetCredentials,
+        wait_options: WaitOptions,
+    ) -> None:
+        self._topology, self._schematics, self._state, self._registry = topology, schematics, state, registry
+        self._credentials, self._wait_options = credentials, wait_options
+        self._trust = NodeTrust(topology, state)
+        self._slots = asyncio.Semaphore(_CONCURRENCY)
+        self._checked: set[tuple[str, bool]] = set()
+        self._reported: set[str] = set()
+        self._all = {True: Once(self._check_new_nodes), False: Once(self._check_running_nodes)}
+
+    async def check_all(self, node: Node, *, is_new: bool) -> None:
+        """Check all new nodes or all running ones, once per update. Raises RunError with every fault."""
+        self._reject(node, await self._all[is_new]())
+
+    async def check(self, node: Node, *, is_new: bool) -> None:
+        """Check a node that `check_all` could not check. Raises RunError."""
+        if (node.name, is_new) not in self._checked and (node.selected_disk or not is_new):
+            self._reject(node, await self._check(node, is_new=is_new, wait=True))
+
+    def _reject(self, node: Node, errors: str) -> None:
+        if errors in self._reported:
+            raise pulumi.RunError(f"{node.name} was not changed because the hardware check failed")
+        if errors:
+            self._reported.add(errors)
+            raise pulumi.RunError(
+                f"the hardware check failed, so no config was applied to these nodes:\n{errors}\n"
+                "see docs/how-to/bare-metal.md#the-hardware-check"
+            )
+
+    async def _check_new_nodes(self) -> str:
+        configured = self._state.configured
+        nodes = (node for node in self._bare_metal() if node.name not in configured & self._state.joined)
+        checks = (
+            self._check(node, is_new=True, wait=not self._topology.move and node.name not in configured)
+            for node in nodes
+        )
+        return "\n".join(filter(None, await asyncio.gather(*checks)))
+
+    async def _check_running_nodes(self) -> str:
+        nodes = (node for node in self._bare_metal() if self._keeps_its_image(node))
+        checks = (self._check(node, is_new=False, wait=False) for node in nodes)
+        return "\n".join(filter(None, await asyncio.gather(*checks)))
+
+    def _bare_metal(self) -> Iterable[Node]:
+        return (node for node in self._topology.nodes if node.selected_disk)
+
+    def _keeps_its_image(self, node: Node) -> bool:
+        """Another image may have the driver that a device needs, and accept other documents."""
+        installed = self._state.releases.get(node.name)
+        version = str(self._topology.talos_of(node))
+        return installed is None or installed.satisfies(InstalledTalos(version, self._schematics[node.name]))
+
+    async def _check(self, node: Node, *, is_new: bool, wait: bool) -> str:
+        """Return a node's errors with its hardware, or an empty string. Without ``wait``, skip a silent machine."""
+        from talos_stacks.lifecycle.inspection.fit import changes_hardware_use
+
+        config = await self._registry.configs[node.name].future() or ""
+        applied = "" if is_new or node.name not in self._state.nodes else self._state.nodes[node.name].text
+        if not is_new and not (applied and changes_hardware_use(applied, config)):
+            return ""
+        fit: Fit | None = None
+
+        async def probe() -> Unmet | None:
+            nonlocal fit
+            async with self._slots:
+                result = await self._read(client_pool, node, config, applied)
+            if isinstance(result, Unmet):
+                return result if wait else None
+            fit = result
+            if fit and fit.errors and not node.selected_disk:
+                return Unmet(str(fit.errors[0]), "", "its new devices", final_after=_HOTPLUG_SECONDS)
+            return None
+
+        try:
+            async with self._wait_options.client_pool(await self._credentials()) as client_pool:
+                await poll_until(node, probe, self._wait_options)
+        except NotReady as error:
+            if fit is None:
+                return str(error)
+        self._checked |= {(node.name, is_new)} if fit else set()
+        return _report(node, fit) if fit else ""
+
+    async def _read(self, client_pool: ClientPool, node: Node, config: str, applied: str) -> "Fit | Unmet | None":
+        """Return None for a new node that is already configured, and for a running one that was reset."""
+        from talos_stacks.lifecycle.inspection.fit import check_fit
+
+        is_in_maintenance = await in_maintenance(client_pool, node)
+        if not is_in_maintenance and (unmet := await API_RESPONDS.unmet(client_pool, node)):
+            return unmet
+        if is_in_maintenance == bool(applied):
+            return None
+        client = await (client_pool.client(node) if applied else client_pool.anonymous(node))
+        # Maintenance mode cannot be verified, so a dry run needs the same trust as an apply.
+        dry_run = bool(applied) or await self._trust.allows_unverified(node, await self._credentials())
+        try:
+            return await check_fit(client, self._topology, node, config, applied=applied, dry_run=dry_run)
+        except TalosError as error:
+            return Unmet(error.message, error.hint, "the machine to list its disks and links")
+
+
+def _report(node: Node, fit: "Fit") -> str:
+    for fault in fit.faults:
+        if not fault.blocks:
+            pulumi.log.warn(f"{node.name}: {fault}")
+    lines = [*(f"{label(node)}: {fault}" for fault in fit.errors), *(f"  {line}" for line in fit.describe_hardware())]
+    return "\n".join(lines) if fit.errors else ""

@@ -1,0 +1,107 @@
+"""Read a machine's disks, volumes and links. Any role may read them, and maintenance mode serves them too."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv6Address, ip_address
+from typing import Any, TypeVar
+
+from google.protobuf.message import DecodeError, Message
+
+from talos_stacks.clients.talos.client import Client
+from talos_stacks.clients.talos.errors import Code, TalosError
+from talos_stacks.clients.talos.gen import resources_pb2 as specs
+
+M = TypeVar("M", bound=Message)
+Disk = specs.DiskSpec
+Link = specs.LinkStatusSpec
+VolumeStatus = specs.VolumeStatusSpec
+Links = Mapping[str, Link]
+"""Links by kernel name."""
+_ETHERNET = 1
+
+
+@dataclass(frozen=True)
+class Hardware:
+    """The disks and links of one machine. A container has no disks."""
+
+    disks: tuple[Disk, ...]
+    system_disk: str
+    """The device that Talos is installed on, or an empty string."""
+    contents: tuple[specs.DiscoveredVolumeSpec, ...]
+    """The format of each disk and partition."""
+    links: Links
+
+
+async def read_hardware(client: Client) -> Hardware:
+    """Read the disks, their contents and the links. Raises TalosError."""
+    contents = await read_specs(client, "runtime", "DiscoveredVolumes.block", specs.DiscoveredVolumeSpec)
+    disks, system_disk = await read_disks(client), await read_system_disk(client)
+    return Hardware(disks, system_disk, tuple(contents.values()), await read_links(client))
+
+
+async def read_disks(client: Client) -> tuple[Disk, ...]:
+    """Return all block devices, including loop devices and CD-ROM drives."""
+    return tuple((await read_specs(client, "runtime", "Disks.block", Disk)).values())
+
+
+async def read_system_disk(client: Client) -> str:
+    """Return the device that Talos is installed on, or an empty string."""
+    listed = await read_specs(client, "runtime", "SystemDisks.block", specs.SystemDiskSpec)
+    return next((disk.dev_path for disk in listed.values()), "")
+
+
+async def read_volumes(client: Client) -> dict[str, VolumeStatus]:
+    """Return the status of each volume by ID, such as EPHEMERAL or u-local."""
+    return await read_specs(client, "runtime", "VolumeStatuses.block", VolumeStatus)
+
+
+async def read_links(client: Client) -> Links:
+    """Return the links that the kernel has."""
+    return await read_specs(client, "network", "LinkStatuses.net", Link)
+
+
+async def read_addresses(client: Client) -> set[tuple[str, str]]:
+    """Return the kernel's addresses, each as the link's name and the address with its prefix length."""
+    listed = await read_specs(client, "network", "AddressStatuses.net", specs.AddressStatusSpec)
+    return {(spec.link_name, _prefix(spec.address)) for spec in listed.values()}
+
+
+async def read_routes(client: Client) -> set[tuple[str, str]]:
+    """Return the kernel's routes as destination and gateway. A default route has an empty destination."""
+    listed = await read_specs(client, "network", "RouteStatuses.net", specs.RouteStatusSpec)
+    return {(_prefix(spec.destination), str(_address(spec.gateway.ip) or "")) for spec in listed.values()}
+
+
+async def read_specs(client: Client, namespace: str, kind: str, spec: type[M]) -> dict[str, M]:
+    """Return the decoded resources of a type by ID. ``kind`` is the type without ``.talos.dev``. Raises TalosError."""
+    listed = await client.resources(namespace, f"{kind}.talos.dev")
+    try:
+        return {name: spec.FromString(resource.spec) for name, resource in listed.items()}
+    except DecodeError:
+        raise TalosError(client.address, Code.INTERNAL, f"cannot decode {kind}") from None
+
+
+def is_physical(link: Link) -> bool:
+    """Return whether a link is a network port, rather than a bond, a VLAN or another logical link."""
+    return link.type == _ETHERNET and not link.kind
+
+
+def selector_fields(spec: Disk | Link) -> dict[str, Any]:
+    """Return the fields of a disk or link as a selector sees them."""
+    values = {field.name: getattr(spec, field.name) for field in spec.DESCRIPTOR.fields if not field.message_type}
+    return {name: value if isinstance(value, str | bytes | int) else list(value) for name, value in values.items()}
+
+
+def describe_volume(status: VolumeStatus) -> str:
+    """Return a volume's phase, with Talos's error if there is one."""
+    phase = VolumeStatus.Phase.Name(status.phase) if status.phase in VolumeStatus.Phase.values() else "unknown"
+    return f"is in phase {phase.lower()}" + (f": {status.error_message}" if status.error_message else "")
+
+
+def _address(packed: bytes) -> IPv4Address | IPv6Address | None:
+    address = ip_address(packed[:16]) if packed else None  # an IPv6 zone may follow
+    return getattr(address, "ipv4_mapped", None) or address
+
+
+def _prefix(prefix: specs.NetIPPrefix) -> str:
+    return f"{_address(prefix.ip)}/{prefix.prefix_length}" if prefix.prefix_length > 0 else ""

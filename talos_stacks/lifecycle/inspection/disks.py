@@ -1,0 +1,111 @@
+"""Predict on which disks Talos would install itself and provision its volumes.
+
+Source: Talos v1.13.9, locate.go and disk.go in controllers/block/internal/volumes, and imager/quirks/partitions.go.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from talos_stacks.clients.talos.hardware import Disk, Hardware, selector_fields
+from talos_stacks.lifecycle.inspection.fault import Fault
+from talos_stacks.machineconfig.disk_settings import InstallDisk, VolumeSettings, install_disk, volume_settings
+from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.cel.evaluate import evaluate
+
+INSTALL_DISK = "installDisk"
+MOVE_HINT = (
+    "select that disk, or erase the installation: reset or retire the node with `rollout.reset.systemLabelsToWipe: []`"
+)
+_BOOT_PARTITIONS = 2202 << 20  # bytes: the boot loader, META and STATE
+_PARTITION_TABLE = 67  # sectors
+_SELECT_HINT = "select one disk by its serial, wwid or busPath"
+
+
+def select_disks(expression: str, disks: Iterable[Disk], system_disk: str = "") -> list[Disk] | None:
+    """Return the writable disks that a selector matches, or None if it cannot be evaluated."""
+    results = [
+        (disk, evaluate(expression, disk=selector_fields(disk), system_disk=disk.dev_path == system_disk))
+        for disk in disks
+        if disk.size and not (disk.readonly or disk.cdrom)
+    ]
+    return None if any(result is None for _, result in results) else [disk for disk, result in results if result]
+
+
+def disk_faults(config: Configuration, hardware: Hardware, *, is_new: bool) -> Iterator[Fault]:
+    """Yield the faults of the install disk and of the volumes that do not exist yet."""
+    if not hardware.disks:
+        return
+    target, selector = hardware.system_disk, install_disk(config)
+    if selector and (is_new or not target):
+        matches = select_disks(selector.expression, hardware.disks)
+        yield from _install_faults(selector, matches, target)
+        target = target or (matches[0].dev_path if matches and len(matches) == 1 else "")
+    layout = _Layout(hardware, target)
+    for volume in sorted(volume_settings(config), key=lambda volume: (not volume.is_system, volume.fills_disk)):
+        if volume.selector and volume.id not in layout.labels and (target or volume.selector != "system_disk"):
+            yield from layout.provision(volume)
+
+
+def format_size(size: int) -> str:
+    """Return a number of bytes in GiB."""
+    return f"{max(size, 0) / (1 << 30):.1f} GiB"
+
+
+def _install_faults(selector: InstallDisk, matches: Sequence[Disk] | None, installed_on: str) -> Iterator[Fault]:
+    if matches and installed_on:
+        if all(disk.dev_path != installed_on for disk in matches):
+            problem = (
+                f"{selector.text} matches {_names(matches)}, but Talos is installed on {installed_on} and stays there"
+            )
+            yield Fault(INSTALL_DISK, problem, f"select {installed_on}, or wipe it and boot the machine again")
+    elif not matches or len(matches) > 1:
+        yield _selector_fault(INSTALL_DISK, selector.text, matches, selector.text)
+
+
+def _selector_fault(subject: str, selector: str, matches: Sequence[Disk] | None, request: str) -> Fault:
+    if matches is None:
+        return Fault(subject, f"{selector} cannot be evaluated here", "check the selector yourself", request, False)
+    matched = f"{len(matches)} disks: {_names(matches)}" if matches else "no writable disk"
+    return Fault(subject, f"{selector} matches {matched}", _SELECT_HINT, request)
+
+
+def _names(disks: Iterable[Disk]) -> str:
+    return ", ".join(disk.dev_path for disk in disks)
+
+
+class _Layout:
+    """The formats and the free space of the disks after the installation. Free space is never underestimated."""
+
+    def __init__(self, hardware: Hardware, system_disk: str) -> None:
+        self._disks, self._system_disk = hardware.disks, system_disk
+        erased = {system_disk} - {hardware.system_disk}
+        contents = [item for item in hardware.contents if not erased & {item.dev_path, item.parent_dev_path}]
+        self.labels = {item.partition_label for item in contents}
+        self._formats = {item.dev_path: item.name for item in contents}
+        self._free = {
+            disk.dev_path: disk.size
+            - (_BOOT_PARTITIONS if disk.dev_path in erased else _PARTITION_TABLE * disk.sector_size)
+            - sum(item.size for item in contents if item.parent_dev_path == disk.dev_path)
+            for disk in hardware.disks
+        }
+
+    def provision(self, volume: VolumeSettings) -> Iterator[Fault]:
+        """Reserve the volume's space on the one suitable disk, or yield why there is not exactly one."""
+        subject, request = f"volume {volume.id}", repr(volume)
+        matches = select_disks(volume.selector, self._disks, self._system_disk)
+        suitable = [disk for disk in matches or () if not self._obstacle(volume, disk.dev_path)]
+        if len(suitable) == 1:
+            path = suitable[0].dev_path
+            self._free[path] = 0 if volume.fills_disk else self._free[path] - volume.min_size
+        elif matches and not suitable:
+            obstacles = "; ".join(self._obstacle(volume, disk.dev_path) for disk in matches)
+            hint = "lower minSize, select another disk, or wipe this one if its data is not needed"
+            yield Fault(subject, f"needs {format_size(volume.min_size)}, but {obstacles}", hint, request)
+        else:
+            yield _selector_fault(subject, volume.selector, suitable or matches, request)
+
+    def _obstacle(self, volume: VolumeSettings, path: str) -> str:
+        if not volume.is_partition:  # Talos takes the whole disk, and reuses a filesystem on it
+            return ""
+        if (content := self._formats.get(path, "")) not in ("", "gpt"):
+            return f"{path} is formatted as {content}"
+        return f"{path} has {format_size(self._free[path])} free" if self._free[path] < volume.min_size else ""

@@ -1,0 +1,33 @@
+"""A difference between what a machine config asks for and what the machine has."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from talos_stacks.machineconfig.checks.waivers import NODE_FAULT
+from talos_stacks.topology import Node, Topology
+
+
+@dataclass(frozen=True)
+class Fault:
+    """One difference. Two faults are equal if the same request fails, even if Talos's error differs."""
+
+    subject: str
+    """What the fault is about, such as ``volume u-local``. A waiver can name it as its value."""
+    problem: str = field(compare=False)
+    hint: str = field(compare=False)
+    request: str = field(default="", repr=False)
+    """What the config asks for. It is only compared, and may contain secrets."""
+    blocks: bool = True
+    """False if the fault is only a warning: the check is inconclusive, or the preview has announced it."""
+    is_pending: bool = field(default=False, compare=False)
+    """Talos may still be working on it, for example by formatting a large disk."""
+
+    def __str__(self) -> str:
+        return f"{self.subject}: {self.problem}; {self.hint}"
+
+
+def without_waived(topology: Topology, node: Node, faults: Iterable[Fault]) -> list[Fault]:
+    """Return the distinct faults that the stack file does not waive."""
+    waivers = (waiver for waiver in topology.waivers if waiver.check == NODE_FAULT and not waiver.path)
+    subjects = {waiver.value for waiver in waivers if waiver.node in (None, node.name)}
+    return [fault for fault in dict.fromkeys(faults) if not subjects & {None, fault.subject}]

@@ -1,0 +1,99 @@
+"""Check that a machine config fits a machine's hardware, before the config is applied."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from talos_stacks.clients.talos import Client, Code, TalosError
+from talos_stacks.clients.talos.hardware import Hardware, is_physical, read_hardware
+from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, disk_faults, format_size
+from talos_stacks.lifecycle.inspection.fault import Fault, without_waived
+from talos_stacks.lifecycle.inspection.links import port_faults
+from talos_stacks.machineconfig.disk_settings import install_disk, volume_settings
+from talos_stacks.machineconfig.link_settings import link_settings
+from talos_stacks.machinery import Configuration, parse_configuration
+from talos_stacks.topology import Node, Topology
+
+REJECTED = "machine config"
+"""The subject of a fault from the dry run."""
+_UNPARSABLE = "failed to parse config"
+"""Before Talos 1.13, maintenance mode sends this rejection with the code UNKNOWN."""
+
+
+@dataclass(frozen=True)
+class Fit:
+    """The faults that a config would have on a machine, and that machine's hardware."""
+
+    faults: list[Fault]
+    hardware: Hardware
+
+    @property
+    def errors(self) -> list[Fault]:
+        """The faults that block an update."""
+        return [fault for fault in self.faults if fault.blocks]
+
+    def describe_hardware(self) -> Iterator[str]:
+        """Yield a line for each disk and port, with the values that the stack file can select it by."""
+        for disk in self.hardware.disks:
+            if not disk.readonly or disk.transport:
+                note = "CD-ROM" if disk.cdrom else "read-only" if disk.readonly else format_size(disk.size)
+                note += ", system disk" if disk.dev_path == self.hardware.system_disk else ""
+                path = next((link for link in disk.symlinks if link.startswith("/dev/disk/by-path/")), "")
+                keys = _keys(model=disk.model, serial=disk.serial, wwid=disk.wwid, busPath=disk.bus_path, path=path)
+                yield f"disk {disk.dev_path} ({note}): {keys}"
+        for name, link in self.hardware.links.items():
+            if is_physical(link):
+                keys = _keys(mac=link.hardware_addr.hex(":"), busPath=link.bus_path, driver=link.driver)
+                yield f"link {name} ({'up' if link.link_state else 'no carrier'}): {keys}"
+
+
+async def check_fit(
+    client: Client, topology: Topology, node: Node, config: str, *, applied: str = "", dry_run: bool = True
+) -> Fit:
+    """Dry-run a config, and compare it with the machine's disks and links. Raises TalosError.
+
+    Args:
+        client: A client of the machine, without credentials in maintenance mode.
+        topology: The stack, for its waivers.
+        node: The node that the config is for.
+        config: The config to check.
+        applied: The config of a running node. The faults that it has too are left out.
+        dry_run: Whether the machine may receive the config.
+    """
+    rejection = await _dry_run(client, config) if dry_run else ""
+    hardware = await read_hardware(client)
+
+    def faults_of(text: str) -> list[Fault]:
+        parsed = parse_configuration(text, lenient=True)
+        return [*disk_faults(parsed, hardware, is_new=not applied), *port_faults(parsed, hardware.links)]
+
+    known = faults_of(applied) if applied else []
+    faults = [fault for fault in faults_of(config) if fault not in known]
+    is_explained = "no disks matched" in rejection and any(fault.subject == INSTALL_DISK for fault in faults)
+    if rejection and not is_explained:
+        hint = "correct the patch, or boot the machine with the Talos version of the stack"
+        faults.append(Fault(REJECTED, f"Talos rejects it: {rejection}", hint))
+    return Fit(without_waived(topology, node, faults), hardware)
+
+
+def changes_hardware_use(applied: str, config: str) -> bool:
+    """Return whether two configs differ in their install disk, volumes or links."""
+
+    def use(parsed: Configuration) -> object:
+        aliases = [document.values for document in parsed.of_kind("LinkAliasConfig")]
+        return install_disk(parsed), [*volume_settings(parsed)], [*link_settings(parsed)], aliases
+
+    return applied != config and use(parse_configuration(applied, lenient=True)) != use(parse_configuration(config))
+
+
+async def _dry_run(client: Client, config: str) -> str:
+    try:
+        await client.apply(config, dry_run=True)
+    except TalosError as error:
+        if error.code is not Code.INVALID_ARGUMENT and not error.message.startswith(_UNPARSABLE):
+            raise
+        return error.message
+    return ""
+
+
+def _keys(**values: str) -> str:
+    return ", ".join(f"{key}: {value}" for key, value in values.items() if value)

@@ -1,0 +1,156 @@
+"""The probes of the table of effects. Each reads the resources that show whether a part of the config took effect."""
+
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from dataclasses import dataclass
+
+from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
+from talos_stacks.clients.talos import Client, controllers, hardware
+from talos_stacks.clients.talos.errors import redact
+from talos_stacks.clients.talos.manifest_status import manifest_faults
+from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, MOVE_HINT, select_disks
+from talos_stacks.lifecycle.inspection.fault import Fault
+from talos_stacks.lifecycle.inspection.links import link_faults
+from talos_stacks.machineconfig.disk_settings import VolumeSettings, install_disk, volume_settings
+from talos_stacks.machineconfig.link_settings import link_settings
+from talos_stacks.machineconfig.schematic import installed_schematic
+from talos_stacks.machinery import Configuration
+from talos_stacks.topology import Node, Topology
+
+_VOLUME_HINT = "see docs/how-to/troubleshooting.md#a-failed-volume"
+_STARTUP_TAINTS = ("not-ready", "uninitialized")
+"""How the keys of taints end that a CNI or a cloud controller removes once it runs."""
+
+
+@dataclass(frozen=True)
+class RunningNode:
+    """A node under inspection."""
+
+    topology: Topology
+    node: Node
+    client: Client
+    config: Configuration
+    """The config that should be in effect. It is empty if the client's role cannot read it."""
+    read_kubernetes_node: Callable[[], Awaitable[KubernetesNode | None]] | None
+    """None if the Node is not to be checked."""
+
+
+async def probe_volumes(running: RunningNode) -> AsyncIterator[Fault]:
+    """Require the phase ready for each volume, with the filesystem and encryption of the config."""
+    statuses = await hardware.read_volumes(running.client)
+    for volume in volume_settings(running.config):
+        status = statuses.pop(volume.id, None)
+        for fault in _volume_faults(volume, status) if status is not None else ():
+            yield fault
+        if status is None and not volume.is_system:
+            yield Fault(f"volume {volume.id}", "has no VolumeStatus", _VOLUME_HINT, repr(volume))
+    for name, status in statuses.items():
+        if status.phase == status.FAILED:
+            yield Fault(f"volume {name}", hardware.describe_volume(status), _VOLUME_HINT)
+
+
+def _volume_faults(volume: VolumeSettings, status: hardware.VolumeStatus) -> Iterator[Fault]:
+    def fault(problem: str, *, blocks: bool = True, is_pending: bool = False) -> Fault:
+        return Fault(f"volume {volume.id}", problem, _VOLUME_HINT, repr(volume), blocks, is_pending)
+
+    keys = tuple(status.configured_encryption_keys)
+    filesystem = {status.XFS: "xfs", status.EXT4: "ext4", status.BTRFS: "btrfs"}.get(status.filesystem)
+    if status.phase != status.READY:
+        if not (volume.is_system and status.phase == status.MISSING):  # IMAGECACHE exists only if an image has one
+            yield fault(
+                hardware.describe_volume(status), is_pending=status.phase not in (status.FAILED, status.MISSING)
+            )
+    elif volume.key_types and status.location and not status.encryption_provider:
+        yield fault("is not encrypted")
+    elif status.encryption_failed_syncs:
+        yield fault(f"lacks an encryption key: {redact('; '.join(status.encryption_failed_syncs))}")
+    elif keys and volume.key_types and keys != volume.key_types:
+        yield fault(f"keeps the encryption keys {', '.join(keys)} until the next reboot", blocks=False)
+    elif filesystem and volume.filesystem not in ("", "none", filesystem):
+        yield fault(f"is formatted as {filesystem}, so it fails at the next boot", blocks=False)
+
+
+async def probe_system_disk(running: RunningNode) -> AsyncIterator[Fault]:
+    """Compare the disk that Talos runs from with the install disk. Only a new installation can change it."""
+    selector = install_disk(running.config) if running.node.selected_disk else None
+    if selector and (system_disk := await hardware.read_system_disk(running.client)):
+        matches = select_disks(selector.expression, await hardware.read_disks(running.client))
+        if matches is not None and all(disk.dev_path != system_disk for disk in matches):
+            problem = f"does not select {system_disk}, which Talos runs from"
+            yield Fault(INSTALL_DISK, problem, MOVE_HINT, selector.text, blocks=False)
+
+
+async def probe_links(running: RunningNode) -> AsyncIterator[Fault]:
+    """Require each link, with its members, MTU, static addresses and routes."""
+    client, settings = running.client, [link for link in link_settings(running.config) if not link.is_ignored]
+    if settings:
+        addresses = await hardware.read_addresses(client) if any(link.addresses for link in settings) else ()
+        routes = await hardware.read_routes(client) if any(link.routes for link in settings) else ()
+        for fault in link_faults(settings, await hardware.read_links(client), addresses, routes):
+            yield fault
+
+
+async def probe_kernel_arguments(running: RunningNode) -> AsyncIterator[Fault]:
+    """Require the image's arguments on the kernel's command line, once the node runs that image."""
+    image, client = running.topology.image_of(running.node), running.client
+    wanted = [word for argument in image.extra_kernel_args for word in argument.split()]
+    if not (wanted and running.config.complete) or await client.schematic() != installed_schematic(image):
+        return
+    if (await client.version()).mode == "container":  # it has the kernel of its host
+        return
+    actual = (await client.read("/proc/cmdline")).decode(errors="replace").split()
+    for index, word in enumerate(wanted):
+        key = word.partition("=")[0]
+        is_deleted = word.startswith("-") or {f"-{key}", f"-{word}"} & set(wanted[index:])
+        if not is_deleted and not {word, word.removesuffix("=")} & set(actual):
+            hint = "the boot loader did not take it from the image; the next Talos upgrade writes it again"
+            yield Fault(f"kernel argument {key}", "is not in /proc/cmdline", hint, word)
+
+
+async def probe_extension_services(running: RunningNode) -> AsyncIterator[Fault]:
+    """Require each extension service to run, or to have finished."""
+    for name, service in (await running.client.services()).items():
+        is_up = service.state in ("Finished", "Skipped") or (
+            service.state == "Running" and service.healthy is not False
+        )
+        if name.startswith("ext-") and not is_up:
+            yield Fault(
+                f"service {name}",
+                f"is {service.state}: {redact(service.message)}",
+                f"see `talosctl -n {running.node.address} logs {name}`",
+                is_pending=service.state != "Failed" and not service.has_crashed,
+            )
+
+
+async def probe_node(running: RunningNode) -> AsyncIterator[Fault]:
+    """Require the config's labels and taints on the Node. Talos cannot change the taints of a registered worker."""
+    labels = running.config.find("machine", "nodeLabels") or {}
+    managed = {key: text.rpartition(":") for key, text in (running.config.find("machine", "nodeTaints") or {}).items()}
+    registered = running.config.find("machine", "kubelet", "extraConfig", "registerWithTaints") or ()
+    taints = [(key, value, effect) for key, (value, _, effect) in managed.items()]
+    taints += [(item.get("key", ""), item.get("value", ""), item.get("effect", "")) for item in registered]
+    if not (labels or taints) or running.read_kubernetes_node is None:
+        return
+    node = await running.read_kubernetes_node()
+    if node is None:
+        yield Fault(
+            "Node", "is not registered", f"see `talosctl -n {running.node.address} logs kubelet`", is_pending=True
+        )
+        return
+    missing = [("label", key, value, True) for key, value in labels.items() if node.labels.get(key) != value]
+    missing += [
+        ("taint", key, f"{value}:{effect}", key in managed and running.node.is_controlplane)
+        for key, value, effect in taints
+        if (key, value, effect) not in node.taints and not key.endswith(_STARTUP_TAINTS)
+    ]
+    log = await controllers.read_log(running.client, "k8s.NodeApplyController") if missing else []
+    error = redact(failure.error) if (failure := controllers.current_failure(log)) else ""
+    for kind, key, value, blocks in missing:
+        problem = "is missing on the Node, or has another value" + (f": {error}" if error else "")
+        hint = f"set it with `kubectl {kind} node {node.name} --overwrite`, or remove it from the config"
+        yield Fault(f"{kind} {key}", problem, hint, value, blocks, is_pending="forbidden" not in error)
+
+
+async def probe_manifests(running: RunningNode) -> AsyncIterator[Fault]:
+    """Require a control plane to have loaded and applied its manifests."""
+    for unmet in await manifest_faults(running.client) if running.node.is_controlplane else ():
+        yield Fault("manifests", unmet.seen, unmet.hint, unmet.seen)

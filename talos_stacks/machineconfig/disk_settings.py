@@ -1,0 +1,107 @@
+"""Read the install disk and the volumes of a machine config, in either format."""
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.checks.volumes import absolute_size
+from talos_stacks.machinery.go_formats import parse_byte_size
+from talos_stacks.machinery.values import get
+
+DISK_TYPE_CEL = {
+    "hdd": "disk.rotational",
+    "ssd": "!disk.rotational",
+    "nvme": 'disk.transport == "nvme"',
+    "sd": 'disk.transport == "mmc"',
+}
+"""The CEL expression for each disk type."""
+_PREFIXES = {
+    "VolumeConfig": "",
+    "UserVolumeConfig": "u-",
+    "RawVolumeConfig": "r-",
+    "SwapVolumeConfig": "s-",
+    "ExistingVolumeConfig": "e-",
+}
+_KEY_TYPES = ("kms", "nodeID", "static", "tpm")
+_MIN_EPHEMERAL, _MIN_OTHER = 2 << 30, 100 << 20  # Talos's defaults, in bytes
+
+
+@dataclass(frozen=True)
+class InstallDisk:
+    """The selector of the install disk, as the config writes it and as a CEL expression."""
+
+    text: str
+    expression: str
+
+
+@dataclass(frozen=True)
+class VolumeSettings:
+    """What a config asks of one volume."""
+
+    id: str
+    """The ID of its VolumeStatus, which is also the label of its partition."""
+    is_system: bool
+    selector: str
+    """The CEL expression for its disk. It is empty if Talos provisions nothing."""
+    min_size: int
+    fills_disk: bool
+    is_partition: bool
+    filesystem: str
+    key_types: tuple[str, ...]
+    """The types of its encryption keys, in alphabetical order. There are none if it is not encrypted."""
+
+
+def cel_comparison(key: str, value: str) -> str:
+    """Compare a disk attribute as Talos does for machine.install.diskSelector, where only ``*`` is a wildcard."""
+    return f"glob({json.dumps(value)}, disk.{key})" if "*" in value else f"disk.{key} == {json.dumps(value)}"
+
+
+def install_disk(config: Configuration) -> InstallDisk | None:
+    """Return the disk that the config installs to. A diskSelector takes precedence over a path."""
+    for document in config.of_kind("UnattendedInstallConfig"):
+        expression = get(document.values, "provisioning", "diskSelector", "match")
+        return InstallDisk(expression, expression) if expression else None
+    if selector := config.find("machine", "install", "diskSelector"):
+        terms = [_install_term(key, value) for key, value in selector.items() if value]
+        return InstallDisk(json.dumps(selector), " && ".join([*terms, 'disk.transport != ""']))
+    if path := config.find("machine", "install", "disk"):
+        return InstallDisk(path, f"disk.dev_path == {json.dumps(path)} || {json.dumps(path)} in disk.symlinks")
+    return None
+
+
+def volume_settings(config: Configuration) -> Iterator[VolumeSettings]:
+    """Yield STATE, EPHEMERAL and every other volume that a document declares."""
+    declared = {
+        _PREFIXES[document.kind] + document.name: document.values
+        for document in config.documents
+        if document.kind in _PREFIXES
+    }
+    for name, values in {"STATE": {}, "EPHEMERAL": {}, **declared}.items():
+        encryption = values.get("encryption") or config.find("machine", "systemDiskEncryption", name.lower())
+        yield _volume(name, values, get(encryption, "keys") or [])
+
+
+def _volume(name: str, values: Mapping[str, Any], keys: list[Mapping[str, Any]]) -> VolumeSettings:
+    provisioning, is_ephemeral = values.get("provisioning") or {}, name == "EPHEMERAL"
+    return VolumeSettings(
+        name,
+        is_system="-" not in name,
+        selector=get(provisioning, "diskSelector", "match") or ("system_disk" if is_ephemeral else ""),
+        min_size=absolute_size(provisioning.get("minSize", "")) or (_MIN_EPHEMERAL if is_ephemeral else _MIN_OTHER),
+        fills_disk=not provisioning.get("maxSize"),
+        is_partition=values.get("volumeType") != "disk",
+        filesystem=get(values, "filesystem", "type") or "",
+        key_types=tuple(kind for kind in _KEY_TYPES if any(key and key.get(kind) is not None for key in keys)),
+    )
+
+
+def _install_term(key: str, value: str) -> str:
+    if key == "size":
+        operator, size = re.findall(r"^([<>=]*)(.*)", value)[0]
+        return f"disk.size {operator or '=='} {parse_byte_size(size.strip())}u"
+    if key == "type":
+        return DISK_TYPE_CEL.get(value, "false")
+    return cel_comparison("bus_path" if key == "busPath" else key, value)

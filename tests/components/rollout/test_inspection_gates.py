@@ -1,0 +1,147 @@
+"""The hardware check, the wait for an installation and the check of effects, against simulated machines."""
+
+import json
+from unittest.mock import AsyncMock, Mock
+
+import pulumi
+import pytest
+
+from components.rollout import effect_gate
+from components.rollout.effect_gate import EffectGate
+from components.rollout.hardware_gate import HardwareGate
+from components.rollout.health import HealthProbe
+from components.rollout.registry import NodeRegistry
+from components.state.deployed import AppliedConfig, DeployedState
+from talos_stacks.clients.talos import NotReady, installation
+from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.machinery import GenerateArgs, generate_configuration
+from tests.components.rollout.support import lab_topology
+from tests.simulator.machine.conftest import lab
+from tests.simulator.machine.devices import configure, document, install, volume, volume_status
+from tests.simulator.machine.lab import until
+
+__all__ = ["lab"]
+
+OCTETS = {"a": 11, "b": 12, "c": 13}
+HARDWARE = {"disks": [{"serial": "SYS"}, {"name": "/dev/sdb", "serial": "DATA", "size": 4 << 30}], "assumes": ()}
+NO_LABELS = "machine:\n  nodeLabels:\n    $patch: delete\n"  # there is no Kubernetes
+VOLUME, TOO_LARGE = (volume("local", 'disk.serial == "DATA"', size) for size in ("1GiB", "100GiB"))
+MISSING_LINK = json.dumps({"machine": {"network": {"interfaces": [{"interface": "eth7", "dhcp": True}]}}})
+
+
+class Update:
+    """The gates of one update. ``desired`` and ``applied`` have the patches of each node."""
+
+    def __init__(self, lab, desired, applied=None, timeout=60):
+        nodes = [
+            {"name": name, "role": "controlplane", "address": f"{lab.network}.{octet}", "installDisk": {"serial": "S"}}
+            for name, octet in OCTETS.items()
+        ]
+        topology = lab_topology(nodes=nodes, network={"nodes": f"{lab.network}.0/24", "vip": lab.vip, "interface": "e"})
+        self.a, self.b, self.c = topology.nodes
+
+        def text(name, patches):
+            return lab.configuration(name, "controlplane", NO_LABELS, *patches.get(name, ()))
+
+        self.configs = {name: text(name, desired) for name in OCTETS}
+        state = DeployedState({name: AppliedConfig(name, "", text(name, applied)) for name in applied or ()})
+        registry = NodeRegistry(configs={name: pulumi.Output.from_input(it) for name, it in self.configs.items()})
+        access = AsyncMock(return_value=lab.credentials()), WaitOptions(timeout=timeout)
+        self.hardware = HardwareGate(topology, {}, state, registry, *access)
+        self.effects = EffectGate(topology, topology.nodes, state, registry, *access)
+        self.probe = HealthProbe(topology, (), *access)
+
+
+@pytest.fixture(autouse=True)
+def short_grace_periods(monkeypatch):
+    monkeypatch.setattr(effect_gate, "RETRY_SECONDS", 0)
+    monkeypatch.setattr(installation, "LEAVES_MAINTENANCE", 0)
+
+
+async def boot(lab, names="abc", **hardware):
+    return [await lab.in_maintenance(name, OCTETS[name], **HARDWARE, **hardware) for name in names]
+
+
+async def run(lab, names):
+    for machine in await boot(lab, names):
+        await configure(lab, machine, NO_LABELS)
+
+
+@pytest.mark.parametrize("version", ["v1.12.11", "v1.13.9"])
+async def test_faults_of_all_new_machines_are_reported_once_with_their_hardware(lab, version):
+    await boot(lab, talos_version=version)
+    update = Update(lab, {"a": [VOLUME], "b": [install(diskSelector={"serial": "X"})], "c": [TOO_LARGE, MISSING_LINK]})
+    with pytest.raises(pulumi.RunError) as raised:
+        await update.hardware.check_all(update.a, is_new=True)
+    message = str(raised.value)
+    faults = [(line[0], line.split(": ")[1]) for line in message.splitlines() if lab.network in line]
+    assert faults == [("b", "installDisk"), ("c", "volume u-local"), ("c", "link eth7")]
+    assert "disk /dev/sdb (4.0 GiB): model: LAB-DISK, serial: DATA" in message and "link eth0 (up)" in message
+    with pytest.raises(pulumi.RunError, match="b was not changed because"):
+        await update.hardware.check_all(update.b, is_new=True)
+    assert lab.events("configuration") == []
+
+
+async def test_dry_run_finds_a_boot_medium_that_is_too_old(lab):
+    await boot(lab, "a", talos_version="v1.10.9")
+    update = Update(lab, {})
+    with pytest.raises(pulumi.RunError, match="machine config: Talos rejects it: failed to parse config"):
+        await update.hardware.check(update.a, is_new=True)
+
+
+async def test_running_node_is_checked_only_for_what_is_new(lab):
+    await run(lab, "a")
+    applied = {"a": [MISSING_LINK], "b": []}  # b is down
+    update = Update(lab, {"a": [MISSING_LINK, VOLUME], "b": [VOLUME]}, applied)
+    await update.hardware.check_all(update.a, is_new=False)
+    update = Update(lab, {"a": [MISSING_LINK, TOO_LARGE]}, applied)
+    with pytest.raises(pulumi.RunError, match=r"needs 100\.0 GiB, but /dev/sdb") as raised:
+        await update.hardware.check_all(update.a, is_new=False)
+    assert "eth7" not in str(raised.value)
+
+
+async def test_failed_volume_stops_its_change_on_every_node_but_no_other_change(lab, monkeypatch):
+    await run(lab, "ab")
+    lab.faults.set("a", "volume-fails")
+    desired = {"a": [VOLUME], "b": [VOLUME]}
+    first = Update(lab, desired, {"a": [], "b": []})
+    await first.effects.record(first.a)
+    await lab.apply(lab.named("a"), first.configs["a"])
+    status = await volume_status(lab.named("a"), "u-local")
+    with pytest.raises(NotReady, match="volume u-local: is in phase failed") as raised:
+        await first.effects.wait(first.a)
+    assert status.error_message in str(raised.value)
+
+    second = Update(lab, desired, {"a": [VOLUME], "b": []})
+    await second.effects.record(second.b)
+    await second.effects.reject_known_failure(second.b, Update(lab, {}).configs["b"])
+    with pytest.raises(pulumi.RunError, match="b was not changed, because the change fails on a: volume u-local"):
+        await second.effects.reject_known_failure(second.b, second.configs["b"])
+
+    await second.effects.record(second.a)
+    await second.effects.wait(second.a)
+    monkeypatch.setattr("pulumi.log.warn", warn := Mock())
+    await second.effects.report()
+    assert warn.call_count == 1 and warn.call_args[0][0].startswith("a: volume u-local: is in phase failed")
+
+
+async def test_return_to_maintenance_mode_ends_the_wait(lab):
+    (machine,) = await boot(lab, "a")
+    update = Update(lab, {"a": [install(disk="/dev/nope")]}, timeout=3600)
+    await lab.apply(machine, update.configs["a"])
+    await until(lambda: lab.events("install-failed"), "the failure")
+    with pytest.raises(NotReady, match=r"its installation failed.*console.*up --refresh"):
+        await update.probe.wait_until_installed(update.a)
+
+
+async def test_unattended_installation_without_a_disk_ends_the_wait_and_has_no_etcd(lab):
+    machine, *_ = await boot(lab, talos_version="v1.14.1")
+    patch = document("UnattendedInstallConfig", provisioning={"diskSelector": {"match": 'disk.serial == "X"'}})
+    versions = {"talos_version": "v1.14", "kubernetes_version": lab.kubernetes}
+    args = GenerateArgs("demo", f"https://{lab.vip}:6443", "controlplane", lab.secrets, patches=[patch], **versions)
+    await lab.apply(machine, generate_configuration(args))
+    await until(lambda: lab.is_reachable(machine), "the API")
+    update = Update(lab, {}, timeout=3600)
+    with pytest.raises(NotReady, match="the installation failed: no disk matched the selector"):
+        await update.probe.wait_until_installed(update.a)
+    assert await update.probe.etcd_exists() is False

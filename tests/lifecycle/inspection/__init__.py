@@ -1,0 +1,1 @@
+"""Tests of the hardware check and the table of effects."""

@@ -1,0 +1,102 @@
+"""The probes of the table of effects, with the node's answers given."""
+
+from unittest.mock import AsyncMock
+
+import pytest
+
+from talos_stacks.clients.kubernetes.nodes import Node
+from talos_stacks.clients.talos import Code, TalosError
+from talos_stacks.clients.talos.gen.resources_pb2 import SystemDiskSpec
+from talos_stacks.clients.talos.hardware import VolumeStatus
+from talos_stacks.clients.talos.models import Resource, Service
+from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
+from talos_stacks.lifecycle.inspection.probes import RunningNode
+from talos_stacks.machineconfig.schematic import installed_schematic
+from tests.components.rollout.support import lab_topology
+from tests.lifecycle.inspection.support import DISKS, config, problems
+from tests.simulator.machine.devices import ENCRYPTION, volume
+
+NEW_NODE = Inspection({}, {})
+ENCRYPTED = config(volume("a", "true", encryption=ENCRYPTION, filesystem={"type": "xfs"}))
+READY = {"phase": "READY", "location": "/dev/sda1", "encryption_provider": "LUKS2"}
+
+
+async def inspect(wanted, *, status=None, services=(), cmdline=b"", node=None, error=None, **stack):
+    topology = lab_topology(**stack)
+    specs = {
+        "VolumeStatuses": {"u-a": VolumeStatus(**status)} if status else {},
+        "Disks": {disk.dev_path: disk for disk in DISKS},
+        "SystemDisks": {"system-disk": SystemDiskSpec(dev_path="/dev/vda")},
+    }
+
+    def resources(_, kind):
+        return {key: Resource(key, "1", 0, spec.SerializeToString()) for key, spec in specs[kind.split(".")[0]].items()}
+
+    client = AsyncMock()
+    client.resources.side_effect, client.read.return_value, client.logs.return_value = error or resources, cmdline, ""
+    client.services.return_value = {service.id: service for service in services}
+    client.schematic.return_value = installed_schematic(topology.images["default"])
+    return await inspect_node(RunningNode(topology, topology.workers[0], client, wanted, AsyncMock(return_value=node)))
+
+
+@pytest.mark.parametrize(
+    ("status", "problem", "blocks"),
+    [
+        (None, "has no VolumeStatus", True),
+        ({"phase": "WAITING"}, "is in phase waiting", True),
+        ({"phase": "FAILED", "error_message": "xfs != luks"}, "is in phase failed: xfs != luks", True),
+        (READY | {"encryption_provider": "NONE"}, "is not encrypted", True),
+        (READY | {"encryption_failed_syncs": ["slot 1: no KMS"]}, "lacks an encryption key: slot 1: no KMS", True),
+        (READY | {"configured_encryption_keys": ["tpm"]}, "keeps the encryption keys tpm", False),
+        (READY | {"filesystem": "EXT4"}, "is formatted as ext4", False),
+    ],
+)
+async def test_volume_must_be_ready_as_configured(status, problem, blocks):
+    (fault,) = (await inspect(ENCRYPTED, status=status)).all_faults
+    assert fault.subject == "volume u-a" and fault.problem.startswith(problem) and fault.blocks is blocks
+
+
+async def test_fault_is_new_only_if_the_same_request_is_known_to_have_worked():
+    failed = {"phase": "FAILED", "error_message": "a"}
+    now = await inspect(ENCRYPTED, status=failed)
+    assert now.new_since(await inspect(ENCRYPTED, status=READY | {"configured_encryption_keys": ["nodeID"]}))
+    assert now.new_since(await inspect(ENCRYPTED, status=READY | {"filesystem": "EXT4"}))
+    assert now.new_since(await inspect(config(volume("a", "false")), status=failed))
+    assert not now.new_since(await inspect(ENCRYPTED, status=failed | {"error_message": "b"}))
+    assert not now.new_since(await inspect(ENCRYPTED, error=TalosError("a", Code.UNAVAILABLE, "no connection")))
+
+
+@pytest.mark.parametrize(
+    ("scope", "count"),
+    [({}, 0), ({"value": "volume u-a"}, 0), ({"value": "link a"}, 1), ({"node": "lab-worker-02"}, 1)],
+)
+async def test_waiver_covers_its_node_and_subject(scope, count):
+    inspection = await inspect(ENCRYPTED, waivers=[{"check": "node-fault", "reason": "a test", **scope}])
+    assert len(inspection.all_faults) == count
+
+
+async def test_other_system_disk_is_reported_and_does_not_block():
+    inspection = await inspect(config(install={"diskSelector": {"serial": "NVME1"}}))
+    assert problems(inspection.all_faults) == ["installDisk: does not select /dev/vda, which Talos runs from"]
+    assert "systemLabelsToWipe: []" in inspection.all_faults[0].hint and not inspection.new_since(NEW_NODE)
+
+
+async def test_kernel_arguments_must_be_on_the_command_line():
+    images = {"default": {"extraKernelArgs": ["-console", "console=ttyS1", "iommu=pt", "quiet", "a=1", "-a"]}}
+    inspection = await inspect(config(), images=images, cmdline=b"console=ttyS1 iommu=off quiet\n")
+    assert problems(inspection.new_since(NEW_NODE)) == ["kernel argument iommu: is not in /proc/cmdline"]
+
+
+async def test_extension_services_must_run_or_have_finished():
+    states = {"ext-a": "Running", "ext-b": "Finished", "ext-c": "Failed", "dashboard": "Failed"}
+    inspection = await inspect(config(), services=[Service(name, state, None, "why") for name, state in states.items()])
+    assert problems(inspection.new_since(NEW_NODE)) == ["service ext-c: is Failed: why"]
+
+
+async def test_missing_label_blocks_and_a_workers_taint_is_only_reported():
+    taints = [{"key": key, "effect": "NoSchedule"} for key in ("set", "unset", "node.cilium.io/agent-not-ready")]
+    wanted = config(nodeLabels={"a": "", "b": "new"}, kubelet={"extraConfig": {"registerWithTaints": taints}})
+    node = Node.of({"metadata": {"name": "w", "labels": {"a": "", "b": "old"}}, "spec": {"taints": taints[:1]}})
+    faults = (await inspect(wanted, node=node)).all_faults
+    assert {fault.subject: fault.blocks for fault in faults} == {"label b": True, "taint unset": False}
+    assert problems((await inspect(wanted)).all_faults) == ["Node: is not registered"]
