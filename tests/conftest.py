@@ -15,6 +15,7 @@ from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 
 from tests.network import allow_loopback_only
+from tests.refused_modules import REASON
 from tests.suites import KUBEADM, LONGEST, REAL_KUBERNETES, suite_of, suites_in
 
 if TYPE_CHECKING:
@@ -62,6 +63,8 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     for counter, description in _COUNTERS.items():
         if count := sum(int(str(value)) for name, value in properties if name == counter):
             terminalreporter.write_line(f"==> {count} {description}")
+    if count := sum(REASON in str(report.longrepr) for report in terminalreporter.getreports("skipped")):
+        terminalreporter.write_line(f"==> WARNING: {count} tests did not run, because {REASON}", yellow=True)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -1,15 +1,13 @@
-"""Build any missing programs that wrap Talos's Go library. Run with `python -m tests.oracle`. CI requires them."""
+"""Build any missing programs that wrap Talos's Go library. Run with `python -m tests.oracle`."""
 
-import os
 import sys
 
 from talos_stacks.pulumi_cli.tools import ToolError
-from tests.oracle.library import RELEASES, program
+from tests.oracle.library import RELEASES, program, skip_reason
 
 for release in RELEASES:
     try:
-        sys.stdout.write(f"{program(release)}\n")
+        reason = skip_reason(release)
     except ToolError as error:
-        if os.environ.get("CI"):
-            sys.exit(str(error))
-        sys.stdout.write(f"tests/oracle will be skipped: {error}\n")
+        sys.exit(str(error))
+    sys.stdout.write(f"the tests against {release} will be skipped: {reason}\n" if reason else f"{program(release)}\n")

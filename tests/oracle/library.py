@@ -16,6 +16,7 @@ import pytest
 from talos_stacks.pulumi_cli.tools import ToolError
 from talos_stacks.pulumi_cli.tools import cache_folder as built_programs
 from talos_stacks.pulumi_cli.tools.build import BuildPlan, build
+from tests.refused_modules import REASON, is_refused
 
 FOLDER = Path(__file__).parent
 RELEASES = tuple(sorted(path.name for path in (FOLDER / "releases").iterdir()))
@@ -46,14 +47,25 @@ def program(release: str) -> Path:
     return binary
 
 
-def query_library(release: str, questions: Sequence[Request]) -> list[Response]:
-    """Return a release's response to each request. Outside CI, skip the test if Go is not available."""
+@cache
+def skip_reason(release: str) -> str:
+    """Build a release, or return why its tests are skipped. In CI, only a refused module is a reason."""
     try:
-        tool = program(release)
+        program(release)
     except ToolError as error:
+        if is_refused(error):
+            return f"Talos's library: {REASON}"
         if os.environ.get("CI"):
             raise
-        pytest.skip(f"Talos's library is not available: {error}")
+        return f"Talos's library is not available: {error}"
+    return ""
+
+
+def query_library(release: str, questions: Sequence[Request]) -> list[Response]:
+    """Return a release's response to each request, or skip the test."""
+    if reason := skip_reason(release):
+        pytest.skip(reason)
+    tool = program(release)
     lines = "".join(json.dumps(question) + "\n" for question in questions)
     result = subprocess.run([tool], input=lines, capture_output=True, text=True, encoding="utf-8", check=False)
     answers = [json.loads(line) for line in result.stdout.splitlines()]

@@ -10,11 +10,10 @@ import pytest
 import yaml
 
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.pulumi_cli.tools import ensure_tool
 from tests.machineconfig.stacks import write
 from tests.migration.talos import fake_topf
 from tests.migration.talos.clusters import bundle
-from tests.migration.talos.programs import TALHELPER
+from tests.migration.talos.programs import talhelper
 from tests.programs import find_program
 
 PROJECTS = {
@@ -57,7 +56,7 @@ def write_project(tool: str, project: dict[str, Any], root: Path, monkeypatch: p
     if tool == "topf":
         fake_topf.install(folder, programs)
     else:
-        (programs / tool).symlink_to(ensure_tool(TALHELPER))
+        (programs / tool).symlink_to(talhelper())
     if "encrypted" in project:
         _encrypt(project["encrypted"], folder, programs, monkeypatch)
     source = folder if tool == "topf" else folder / config

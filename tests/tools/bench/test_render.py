@@ -6,8 +6,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.machinery import parse_configuration
-from talos_stacks.pulumi_cli.tools import ensure_tool
-from tests.migration.talos.programs import TALHELPER
+from tests.migration.talos.programs import talhelper
 from tools.bench import render, render_report
 from tools.bench.render_report import Comparison, Usage
 
@@ -48,7 +47,7 @@ def test_missing_peer_fails_with_a_message(arguments: list[str], message: str, c
 
 
 def test_talhelper_renders_the_same_settings(tmp_path: Path) -> None:
-    result = render.measure_render(tmp_path, 4, str(ensure_tool(TALHELPER)), rounds=1)
+    result = render.measure_render(tmp_path, 4, str(talhelper()), rounds=1)
     assert result.theirs is not None
     (theirs_file,) = tmp_path.glob("talhelper-4/clusterconfig/*worker-0001.yaml")
     (ours_file,) = tmp_path.glob("render-4/out/*/worker-0001/final.yaml")

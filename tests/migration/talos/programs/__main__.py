@@ -2,10 +2,11 @@
 
 import sys
 
-from talos_stacks.pulumi_cli.tools import ToolError, ensure_tool
-from tests.migration.talos.programs import TALHELPER
+from talos_stacks.pulumi_cli.tools import ToolError
+from tests.migration.talos.programs import find_talhelper
+from tests.refused_modules import REASON
 
 try:
-    sys.stdout.write(f"{ensure_tool(TALHELPER)}\n")
+    sys.stdout.write(f"{find_talhelper() or f'the tests with talhelper will be skipped: {REASON}'}\n")
 except ToolError as error:
     sys.exit(str(error))
