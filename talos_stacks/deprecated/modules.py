@@ -1,4 +1,4 @@
-"""Keep the top-level module names of earlier releases importable, such as ``topology`` and ``python -m lab``."""
+"""Keep the module names of earlier releases importable, such as ``topology`` and ``python -m lab``."""
 
 import runpy
 import sys
@@ -42,7 +42,8 @@ class _Finder:
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         parent = name.rpartition(".")[0]
-        if not (isinstance(sys.modules.get(parent), _Alias) if parent else name in MODULES):
+        is_listed = name in MODULES and (not parent or name.startswith("talos_stacks."))
+        if not (is_listed or isinstance(sys.modules.get(parent), _Alias)):
             return None
         try:
             return find_spec(_successor(name)) and ModuleSpec(name, self)  # type: ignore[arg-type]

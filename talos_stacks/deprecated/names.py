@@ -21,6 +21,12 @@ MODULES = {
     "scalewayapi": "talos_stacks.clients.scaleway",
     "snapshots": "talos_stacks.lifecycle.snapshots",
     "stackfile": "talos_stacks.topology.stackfile",
+    "talos_stacks.components.bootstrap_relay": "talos_stacks.components.relay.server",
+    "talos_stacks.components.rollout.dry_run": "talos_stacks.components.relay.apply",
+    "talos_stacks.components.rollout.extension_config": "talos_stacks.components.rollout.upgrade_config",
+    "talos_stacks.components.rollout.first_configuration": "talos_stacks.components.rollout.apply_mode",
+    "talos_stacks.components.state.endpoint_migration": "talos_stacks.components.state.address_mapping",
+    "talos_stacks.simulator.machine.resources.volumes": "talos_stacks.simulator.machine.resources.block",
     "talosapi": "talos_stacks.clients.talos",
     "topology": "talos_stacks.topology",
     "versioning": "talos_stacks.versions",
@@ -64,6 +70,20 @@ NAMES = {
     "nodelist.in_full": "talos_stacks.topology.node_ranges.expand_nodes",
     "stackfile.Written": "talos_stacks.topology.stackfile.StackFileContents",
     "stackfile.without_cluster": "talos_stacks.topology.stackfile.missing_cluster_error",
+    "talos_stacks.components.bootstrap_relay.BootstrapRelay": "talos_stacks.components.deprecated.BootstrapRelay",
+    "talos_stacks.components.rollout.dry_run.check_configuration": (
+        "talos_stacks.components.deprecated.check_configuration"
+    ),
+    "talos_stacks.components.rollout.extension_config.configure_extensions": (
+        "talos_stacks.components.deprecated.configure_extensions"
+    ),
+    "talos_stacks.components.state.endpoint_migration.EndpointMigration": (
+        "talos_stacks.components.deprecated.EndpointMigration"
+    ),
+    "talos_stacks.components.state.endpoint_migration.check_proxy": "talos_stacks.components.deprecated.check_proxy",
+    "talos_stacks.components.state.endpoint_migration.talos_endpoint": (
+        "talos_stacks.components.deprecated.talos_endpoint"
+    ),
     "topology.Move": "talos_stacks.topology.Migration",
     "topology.unsealed": "talos_stacks.topology.tpm_error",
 }

@@ -1,4 +1,4 @@
-"""Keep the constructors that components had before ``(name, args, opts)`` working."""
+"""Keep old signatures working, such as the constructors that components had before ``(name, args, opts)``."""
 
 import functools
 from collections.abc import Callable
@@ -6,7 +6,7 @@ from typing import Any, TypeVar, cast
 
 from talos_stacks.deprecated.members import warn
 
-T = TypeVar("T", bound=Callable[..., None])
+T = TypeVar("T", bound=Callable[..., Any])
 
 
 def legacy_signature(legacy_init: Callable[..., None]) -> Callable[[T], T]:
@@ -25,5 +25,22 @@ def legacy_signature(legacy_init: Callable[..., None]) -> Callable[[T], T]:
 
         vars(dispatch)["legacy_init"] = legacy_init
         return cast(T, dispatch)
+
+    return decorate
+
+
+def removed_parameter(name: str, position: int) -> Callable[[T], T]:
+    """Accept and ignore a former parameter of a function whose parameters are all required."""
+
+    def decorate(function: T) -> T:
+        @functools.wraps(function)
+        def call(*arguments: Any, **keywords: Any) -> Any:
+            if len(arguments) + len(keywords) > function.__code__.co_argcount:
+                warn(f"{function.__name__}({name}=)", "the call without it")
+                keywords.pop(name, None)
+                arguments = arguments[:position] + arguments[position + 1 :]
+            return function(*arguments, **keywords)
+
+        return cast(T, call)
 
     return decorate

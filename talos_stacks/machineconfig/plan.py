@@ -6,7 +6,7 @@ from pathlib import Path
 
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.machineconfig.kubernetes_secrets import is_gitops_key
-from talos_stacks.machineconfig.manifests import manifest_patches
+from talos_stacks.machineconfig.manifests import build_manifest_patches
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.render import render_nodes
 from talos_stacks.machineconfig.schematic import Schematic
@@ -115,7 +115,7 @@ def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = Fals
             from talos_stacks.machineconfig.kernel_arguments import with_kernel_arguments  # imports the slow checks
 
             patches[node.name] = with_kernel_arguments(topology, node, patches[node.name])
-    manifests = manifest_patches(topology, sources, inline_secrets=inline_secrets)
+    manifests = build_manifest_patches(topology, sources, inline_secrets=inline_secrets)
     keys: list[Patch] = []
     for node in topology.controlplanes:
         if node.name in patches:

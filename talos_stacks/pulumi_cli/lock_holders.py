@@ -5,7 +5,7 @@ import os
 import socket
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from talos_stacks.pulumi_cli.processes import command_line, current_user
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, project_name
@@ -17,10 +17,10 @@ from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
 class LockHolder:
     """The process that holds a stack's lock, as the backend reports it."""
 
-    user: str
     host: str
     pid: int
     text: str
+    user: str = field(default_factory=lambda: current_user().name)
 
     def is_alive(self) -> bool | None:
         """Return whether the process is still running, or None if it may be on another machine.
@@ -35,13 +35,13 @@ class LockHolder:
         return None if is_ci or self.user != current_user().name else False
 
 
-_UNKNOWN_HOLDER = LockHolder("", "", 0, "the backend does not name the holder")
+_UNKNOWN_HOLDER = LockHolder("", 0, "the backend does not name the holder", user="")
 
 
 def holders_in_error(text: str) -> list[LockHolder]:
     """Return the holders in Pulumi's error about a locked stack. With Pulumi Cloud, the holder is unknown."""
     entries = LOCK_ENTRY.finditer(text)
-    return [LockHolder(entry["user"], entry["host"], int(entry["pid"]), entry[0]) for entry in entries] or [
+    return [LockHolder(entry["host"], int(entry["pid"]), entry[0], entry["user"]) for entry in entries] or [
         _UNKNOWN_HOLDER
     ]
 
@@ -81,7 +81,7 @@ def require_unlocked(stack: PulumiStack) -> None:
 def _parse_file(content: bytes) -> LockHolder:
     try:
         lock = json.loads(content)
-        return LockHolder(lock["username"], lock["hostname"], lock["pid"], LOCK_ENTRY_FORMAT.format_map(lock))
+        return LockHolder(lock["hostname"], lock["pid"], LOCK_ENTRY_FORMAT.format_map(lock), lock["username"])
     except (ValueError, LookupError, TypeError):
         return _UNKNOWN_HOLDER
 

@@ -21,7 +21,7 @@ def write_script(path: Path, command: list[str], before: str = ":") -> None:
     temporary.replace(path)
 
 
-def with_language_host(environment: Mapping[str, str], pulumi: Path) -> dict[str, str]:
+def with_language_host(environment: Mapping[str, str], pulumi: Path | None = None) -> dict[str, str]:
     """Return an environment in which Pulumi finds a language host: the real one, or the fallback at the end of PATH.
 
     It also exempts Pulumi's address from any proxy, because gRPC for Python has no exception for loopback.
@@ -36,10 +36,10 @@ def with_language_host(environment: Mapping[str, str], pulumi: Path) -> dict[str
     }
 
 
-def write_language_host(folder: Path, pulumi: Path) -> None:
+def write_language_host(folder: Path, pulumi: Path | None = None) -> None:
     """Keep the fallback language host in ``folder``, unless there is a real one on PATH or beside ``pulumi``."""
     fallback = folder / _LANGUAGE_HOST
-    if shutil.which(pulumi.resolve().with_name(_LANGUAGE_HOST)):
+    if pulumi and shutil.which(pulumi.resolve().with_name(_LANGUAGE_HOST)):
         fallback.unlink(missing_ok=True)  # Pulumi prefers a host on PATH to its own
     elif not shutil.which(_LANGUAGE_HOST):
         write_script(fallback, [sys.executable, "-P", str(Path(__file__).with_name("language_host.py"))])

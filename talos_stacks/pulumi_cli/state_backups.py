@@ -13,6 +13,7 @@ from talos_stacks.clients.object_store import download_options
 from talos_stacks.findings import plural
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.state_store import SCHEMES, list_files, open_store, read_file
+from talos_stacks.pulumi_cli.state_store import BackendUnreadableError as BackendUnreadableError
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ from talos_stacks.cli.doctor.results import CheckTarget, Diagnosis
 _PULUMI_ADDRESS = IPv4Address("127.0.0.1")
 
 
-def check_proxy(_subject: CheckTarget) -> Iterator[Diagnosis]:
+def check_proxy(subject: CheckTarget) -> Iterator[Diagnosis]:
     """Report variables that divert the connection from the program to Pulumi."""
     if variable := _pulumi_proxy(os.environ):
         problem = f"{variable} sends the program to Pulumi through a proxy: `make up` works, plain `pulumi` does not"

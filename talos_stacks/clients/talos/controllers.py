@@ -14,6 +14,7 @@ from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import redact
 from talos_stacks.clients.talos.propagation import active_config
 from talos_stacks.clients.talos.unmet import Unmet
+from talos_stacks.deprecated.signatures import removed_parameter
 
 _TAIL = 3000  # lines; a failed controller logs again at least every 90 s
 _ENTRY = re.compile(
@@ -61,6 +62,7 @@ def current_failure(log: Sequence[LogEntry]) -> LogEntry | None:
     return next((entry for entry in last.values() if entry.is_failure), None)
 
 
+@removed_parameter("source", 2)
 async def failure(client: Client, controller: str, what: str) -> Unmet | None:
     """Return the error of a controller that has failed and not restarted yet. Raises TalosError.
 

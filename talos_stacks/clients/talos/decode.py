@@ -107,7 +107,9 @@ def resource(message: cosi_pb2.Resource) -> models.Resource:
 def containers(messages: Iterable[machine_pb2.ContainerInfo]) -> tuple[models.Container, ...]:
     """Return the containers of pods, without their sandboxes."""
     return tuple(
-        models.Container(info.pod_id, info.name, info.id.rpartition(":")[2], info.image, info.status == _RUNNING)
+        models.Container(
+            info.pod_id, info.name, info.id.rpartition(":")[2], info.image, info.status == _RUNNING, info.pid
+        )
         for info in messages
         if info.id != info.pod_id
     )

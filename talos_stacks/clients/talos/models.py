@@ -196,6 +196,7 @@ class Container:
     id: str
     image: str
     running: bool
+    pid: int = field(default=0, compare=False)
 
     def is_of(self, static_pod: str, name: str) -> bool:
         """Return whether it is this container of a static pod. The kubelet appends the node name to ``static_pod``."""

@@ -49,11 +49,13 @@ class Outcome:
 class Applier:
     """Applies objects through one API server. A dry run only finds out what would change."""
 
-    def __init__(self, client: Client, *, inventory_name: str, dry_run: bool = False) -> None:
-        """Objects are annotated as part of the inventory ``inventory_name``, unless that is empty."""
+    def __init__(
+        self, client: Client, *, inventory_name: str = "", dry_run: bool = False, inventoried: bool = False
+    ) -> None:
+        """Objects are annotated as part of the inventory ``inventory_name``, or of Talos's if ``inventoried``."""
         self.objects = Objects(client)
         self._client = client
-        self._inventory_name = inventory_name
+        self._inventory_name = inventory.NAME if inventoried else inventory_name
         self._dry_run = dry_run
 
     async def resolve(

@@ -26,13 +26,19 @@ class DesiredManifests:
     Attributes:
         prunes: All control planes run a Talos version that keeps an inventory.
         staged: The control planes that have different manifests staged for their next boot.
-        shown: The manifest names that are no secrets.
+        hidden: The manifests whose names may be secrets.
+        shown: The manifest names that are no secrets. By default, those that are not hidden.
     """
 
     manifests: Mapping[str, Sequence[Object]] = field(repr=False)
     prunes: bool
     staged: tuple[str, ...] = ()
-    shown: frozenset[str] = frozenset()
+    hidden: frozenset[str] = frozenset()
+    shown: frozenset[str] | None = None
+
+    def __post_init__(self) -> None:
+        shown = frozenset(map(name_of, self.manifests.keys() - self.hidden)) if self.shown is None else self.shown
+        vars(self).update(shown=shown, hidden=frozenset(key for key in self.manifests if name_of(key) not in shown))
 
     @property
     def inventory_name(self) -> str:
@@ -64,7 +70,7 @@ async def read_desired_manifests(
         {name: objects for result in reversed(listings) for name, objects in result.manifests.items()},
         all(result.prunes for result in listings),
         tuple(name for result in listings for name in result.staged),
-        frozenset().union(*(result.shown for result in listings)),
+        shown=frozenset().union(*(result.shown or () for result in listings)),
     )
 
 
@@ -92,7 +98,7 @@ async def _query(
         release = read_version(version.tag)
         staged = (node.name,) if declared(texts.get("persistent", "")) not in (active, declared("")) else ()
         prunes = release is not None and release.contract.after(_LAST_MINOR_WITHOUT_INVENTORY)
-        return DesiredManifests(listed, prunes, staged, manifests.names | (names - active.manifests.keys()))
+        return DesiredManifests(listed, prunes, staged, shown=manifests.names | (names - active.manifests.keys()))
 
     return await poll_until(node, probe, wait_options)
 

@@ -39,7 +39,11 @@ async def release(
 
 
 async def membership(
-    spec: Membership, credentials: Credentials, report: Report, *, wait_options: WaitOptions = _QUICK_PROBE
+    spec: Membership,
+    credentials: Credentials,
+    report: Report = lambda _: None,
+    *,
+    wait_options: WaitOptions = _QUICK_PROBE,
 ) -> dict[str, str] | None:
     """Return the outputs that show how a membership has ended: none if it is intact, and None if that is unknown."""
     async with wait_options.client_pool(credentials) as client_pool:

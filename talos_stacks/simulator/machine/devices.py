@@ -11,6 +11,12 @@ from talos_stacks.machinery.cel.evaluate import evaluate
 
 MIB, GIB, TIB = 1024**2, 1024**3, 1024**4
 ETHERNET = 1
+_DISK_TYPES: dict[str, dict[str, object]] = {
+    "hdd": {"rotational": True},
+    "nvme": {"transport": "nvme"},
+    "sd": {"transport": "mmc"},
+    "cd": {"cdrom": True},
+}
 
 
 @dataclass(frozen=True)
@@ -23,6 +29,7 @@ class Disk:
     serial: str = ""
     wwid: str = ""
     bus_path: str = "/pci0000:00/0000:00:05.0/virtio2/host2/target2:0:0/2:0:0:0"
+    type: str = "ssd"  # any other type is short for a value of `transport`, `rotational` or `cdrom`
     transport: str = "virtio"
     uuid: str = ""
     modalias: str = ""
@@ -30,6 +37,9 @@ class Disk:
     rotational: bool = False
     readonly: bool = False
     cdrom: bool = False
+
+    def __post_init__(self) -> None:
+        vars(self).update(_DISK_TYPES.get(self.type, {}))
 
     @property
     def identity(self) -> tuple[str, str]:
@@ -40,6 +50,7 @@ class Disk:
     def spec(self) -> dict[str, Any]:
         """The fields of the Disk resource."""
         values = asdict(self) | {"symlinks": [*self.symlinks], "pretty_size": f"{self.size / 10**9:.0f} GB"}
+        del values["type"]
         constant = {"io_size": 512, "sector_size": 512, "sub_system": "/sys/class/block"}
         return {"dev_path": values.pop("name"), **values, **constant}
 

@@ -112,6 +112,8 @@ def read_disk(raw: object) -> Disk:
 
 
 def _attributes(raw: object, device: type[Disk | Port]) -> Mapping[str, Any]:
+    if device is Port and isinstance(raw, str):
+        return {"bus_path": raw}
     name = device.__name__.lower()
     if not isinstance(raw, Mapping):
         raise HardwareError(f"{name}: expected a mapping, got {type(raw).__name__}")

@@ -67,7 +67,7 @@ class MachineState(PoweredMachine):
         arguments = kernel.grub_arguments(parse_config(text or ""), self.next_entry, with_lifecycle_service=False)
         self.add_boot_entry(image, image_version(image, self.hardware.talos_version), arguments)
 
-    def add_boot_entry(self, image: str, version: str, grub_arguments: list[str] | None) -> None:
+    def add_boot_entry(self, image: str, version: str, grub_arguments: list[str] | None = None) -> None:
         """Write a Talos version to the disk, for the next boot."""
         running = self.disk.default
         if grub_arguments is None or self.hardware.uefi or kernel.is_secure_boot(image):

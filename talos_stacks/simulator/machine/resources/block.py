@@ -5,7 +5,13 @@ from collections.abc import Iterator
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.simulator.machine.block.install_disk import UNATTENDED
+from talos_stacks.simulator.machine.block.volume_config import SYSTEM_VOLUMES
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
+
+
+def locations(session: ResourceContext) -> dict[str, str]:
+    """Return the block device of each system volume by label. A volume that is a directory has an empty one."""
+    return {name: status.location for name, status in session.volumes.statuses.items() if name in SYSTEM_VOLUMES}
 
 
 def _id(path: str) -> str:
@@ -59,10 +65,11 @@ _DISK_COLUMNS = (
 )
 _DISCOVERED_COLUMNS = (("Discovered", "{.name}"), ("PartitionLabel", "{.partition_label}"))
 _VOLUME_COLUMNS = (("Phase", "{.phase}"), ("Location", "{.location}"))
+VOLUME_STATUS = ResourceType("VolumeStatuses.block.talos.dev", "runtime", (), _volume_statuses, columns=_VOLUME_COLUMNS)
 BLOCK = (
     ResourceType("Disks.block.talos.dev", "runtime", (), _disks, columns=_DISK_COLUMNS),
     ResourceType("SystemDisks.block.talos.dev", "runtime", (), _system_disk, columns=(("Disk", "{.diskID}"),)),
     ResourceType("DiscoveredVolumes.block.talos.dev", "runtime", (), _discovered_volumes, columns=_DISCOVERED_COLUMNS),
-    ResourceType("VolumeStatuses.block.talos.dev", "runtime", (), _volume_statuses, columns=_VOLUME_COLUMNS),
+    VOLUME_STATUS,
     ResourceType("UnattendedInstallStatuses.runtime.talos.dev", "runtime", (), _install_status, since=14),
 )

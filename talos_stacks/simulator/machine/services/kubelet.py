@@ -5,6 +5,7 @@ import ipaddress
 from typing import Any
 
 from talos_stacks.clients.talos.address_map import format_host_port
+from talos_stacks.deprecated.members import warn
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine import durations, releases
 from talos_stacks.simulator.machine.context import BootContext
@@ -41,6 +42,10 @@ class Kubelet:
             self.joined = True
             self.certificate = self.certificate or response.json()["certificate"].encode()
             session.record("kubelet-joined", via=server, version=session.settings.kubernetes_version)
+
+    async def apply_labels(self, before: object) -> None:
+        """Do nothing. Deprecated: a controller keeps the labels current."""
+        warn("Kubelet.apply_labels", "controllers.node_apply")
 
     async def _put_node(self) -> tuple[str, Response]:
         """Write the Node until an API server accepts it. Return that server and its answer."""
