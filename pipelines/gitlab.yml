@@ -1,5 +1,5 @@
-# Use it with `include: { local: pipelines/gitlab.yml }`, and list your stacks in .stacks. docs/how-to/ci.md describes
-# the variables, and how to keep a merge request from changing the jobs that get them.
+# List your stacks in .stacks, and use this file from another project, where a merge request cannot change it.
+# docs/how-to/ci.md describes that, and the variables.
 stages: [validate, preview, plan, apply, drift]
 
 .stacks:

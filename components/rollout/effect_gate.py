@@ -53,7 +53,10 @@ class EffectGate:
     async def record(self, node: Node, *, is_new: bool = False) -> None:
         """Note the faults that a node has before a change."""
         self._after.pop(node.name, None)
-        self._before[node.name] = _NO_FAULTS if is_new else (await self._inspect_all([node]))[node.name]
+        before = _NO_FAULTS if is_new else (await self._inspect_all([node]))[node.name]
+        if before.unknown:  # then the gate can only warn, so one lost call must not decide
+            before = (await self._inspect_all([node]))[node.name]
+        self._before[node.name] = before
 
     async def reject_known_failure(self, node: Node, config: str) -> None:
         """Raise RunError if the node would get a change that has failed on another node. Call `record` first.
@@ -63,7 +66,7 @@ class EffectGate:
         pending = (await self._inspect_all([node], config))[node.name].new_since(self._before[node.name])
         for name, inspection in (await self._unchanged()).items() if pending else ():
             for fault in inspection.all_faults:
-                if fault.blocks and any(fault.subject == wanted.subject for wanted in pending):
+                if fault.blocks and any(map(fault.is_like, pending)):
                     raise pulumi.RunError(f"{node.name} was not changed, because the change fails on {name}: {fault}")
 
     async def wait(self, *nodes: Node) -> None:
@@ -92,7 +95,11 @@ class EffectGate:
 
     async def _probe(self, client_pool: ClientPool, node: Node) -> Inspection | Unmet:
         before, now = self._before.get(node.name, _NO_FAULTS), await self._inspect(client_pool, node)
-        if faults := now.new_since(before):
+        faults = now.new_since(before)
+        if faults:  # a VM's devices and image change before its config, which may then stop asking for them
+            desired = await self._inspect(client_pool, node, await self._registry.configs[node.name].future() or "")
+            faults = [fault for fault in faults if fault in desired.all_faults or desired.unknown]
+        if faults:
             seen = "; ".join(f"{fault.subject}: {fault.problem}" for fault in faults)
             hint = "; ".join(dict.fromkeys(fault.hint for fault in faults))
             is_pending = all(fault.is_pending for fault in faults)

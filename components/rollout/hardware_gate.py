@@ -72,9 +72,11 @@ class HardwareGate:
     async def _check_new_nodes(self) -> str:
         configured = self._state.configured
         nodes = (node for node in self._bare_metal() if node.name not in configured & self._state.joined)
+        kubeadm = {old.address for old in self._topology.move.kubeadm.nodes} if self._topology.move else set()
         checks = (
             self._check(node, is_new=True, wait=not self._topology.move and node.name not in configured)
             for node in nodes
+            if node.address not in kubeadm
         )
         return "\n".join(filter(None, await asyncio.gather(*checks)))
 
@@ -135,7 +137,7 @@ class HardwareGate:
         # Maintenance mode cannot be verified, so a dry run needs the same trust as an apply.
         dry_run = bool(applied) or await self._trust.allows_unverified(node, await self._credentials())
         try:
-            return await check_fit(client, self._topology, node, config, applied=applied, dry_run=dry_run)
+            return await check_fit(client, self._topology, node, config, applied=applied, dry_run=bool(dry_run))
         except TalosError as error:
             return Unmet(error.message, error.hint, "the machine to list its disks and links")
 

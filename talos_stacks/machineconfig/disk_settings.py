@@ -47,7 +47,9 @@ class VolumeSettings:
     selector: str
     """The CEL expression for its disk. It is empty if Talos provisions nothing."""
     min_size: int
-    fills_disk: bool
+    max_size: int
+    """The most bytes that it takes, or 0 for all free space. A limit that depends on the disk counts as the minimum."""
+    grows: bool
     is_partition: bool
     filesystem: str
     key_types: tuple[str, ...]
@@ -86,12 +88,15 @@ def volume_settings(config: Configuration) -> Iterator[VolumeSettings]:
 
 def _volume(name: str, values: Mapping[str, Any], keys: list[Mapping[str, Any]]) -> VolumeSettings:
     provisioning, is_ephemeral = values.get("provisioning") or {}, name == "EPHEMERAL"
+    min_size = absolute_size(provisioning.get("minSize", "")) or (_MIN_EPHEMERAL if is_ephemeral else _MIN_OTHER)
+    limit = provisioning.get("maxSize") or ""
     return VolumeSettings(
         name,
         is_system="-" not in name,
         selector=get(provisioning, "diskSelector", "match") or ("system_disk" if is_ephemeral else ""),
-        min_size=absolute_size(provisioning.get("minSize", "")) or (_MIN_EPHEMERAL if is_ephemeral else _MIN_OTHER),
-        fills_disk=not provisioning.get("maxSize"),
+        min_size=min_size,
+        max_size=min_size if limit.startswith("-") or limit.endswith("%") else absolute_size(limit),
+        grows=bool(provisioning.get("grow", is_ephemeral)),
         is_partition=values.get("volumeType") != "disk",
         filesystem=get(values, "filesystem", "type") or "",
         key_types=tuple(kind for kind in _KEY_TYPES if any(key and key.get(kind) is not None for key in keys)),

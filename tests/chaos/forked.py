@@ -42,7 +42,9 @@ class ForkedCluster(Cluster):
     @contextlib.contextmanager
     def deployed(self) -> Iterator["ForkedCluster"]:
         """Deploy the cluster, and record it as up to date."""
-        with super().deployed():
+        with contextlib.ExitStack() as stack:
+            with self.confirming():  # with imported secrets, the machines might already run the cluster
+                stack.enter_context(super().deployed())
             self._run(run.adopt)
             yield self
 

@@ -111,6 +111,7 @@ def test_impostor_gets_no_config_and_evicts_no_node(lab):
     label_worker(lab, "third")
     lab.power(WORKER, "off")
     with lab.monitor(pose_as_node, lab.node(WORKER)["address"]) as impostor:
+        assert "hardware" in lab.cli_result("doctor").stdout
         output = lab.up("--refresh", fails=True)
     since = len(lab.journal())
     lab.power(WORKER, "on")

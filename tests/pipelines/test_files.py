@@ -27,6 +27,15 @@ def test_zizmor_finds_no_vulnerability() -> None:
     assert result.returncode == 0, result.stdout
 
 
+def test_github_preview_runs_mains_code_and_never_for_a_fork() -> None:
+    workflow = yaml.safe_load((ROOT / "pipelines/github/preview.yml").read_text())
+    assert workflow[True]["pull_request_target"]["branches"] == ["main"]  # YAML 1.1 reads the key `on` as true
+    (job,) = workflow["jobs"].values()
+    assert job["if"] == "github.event.pull_request.head.repo.full_name == github.repository"
+    checkouts = [step for step in job["steps"] if step.get("uses", "").startswith("actions/checkout@")]
+    assert [step["with"]["ref"] for step in checkouts] == ["refs/heads/main"]
+
+
 def resolve_job(jobs: dict[str, Any], name: str) -> dict[str, Any]:
     """Return a GitLab job with its `extends` resolved: mappings are merged, and other values are replaced."""
     extends = jobs[name].get("extends", [])

@@ -116,7 +116,7 @@ async def _booted(client_pool: ClientPool, machine: Machine) -> Unmet | None:
     stage = _describe_stage(status)
     with contextlib.suppress(TalosError):
         if obstacle := await installation.boot_obstacle(await client_pool.client(machine)):
-            return replace(obstacle, seen=f"{stage}; {obstacle.seen}", final=False)  # this update may still repair it
+            return Unmet(f"{stage}; {obstacle.seen}", obstacle.hint)  # not final: this update may still repair it
     with contextlib.suppress(TalosError):
         if "etcd" in stage and (await (await client_pool.client(machine)).etcd_status()).is_learner:
             return Unmet(f"{stage}, and the etcd member is still a learner", _etcd_hint(machine))

@@ -3,7 +3,9 @@
 Source: Talos v1.13.9, locate.go and disk.go in controllers/block/internal/volumes, and imager/quirks/partitions.go.
 """
 
+import math
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 
 from talos_stacks.clients.talos.hardware import Disk, Hardware, selector_fields
 from talos_stacks.lifecycle.inspection.fault import Fault
@@ -34,15 +36,16 @@ def disk_faults(config: Configuration, hardware: Hardware, *, is_new: bool) -> I
     """Yield the faults of the install disk and of the volumes that do not exist yet."""
     if not hardware.disks:
         return
+    creates_disks = any(document.kind.startswith(("RAID", "LVM")) for document in config.documents)
     target, selector = hardware.system_disk, install_disk(config)
     if selector and (is_new or not target):
         matches = select_disks(selector.expression, hardware.disks)
-        yield from _install_faults(selector, matches, target)
+        yield from _install_faults(selector, None if creates_disks and not matches else matches, target)
         target = target or (matches[0].dev_path if matches and len(matches) == 1 else "")
     layout = _Layout(hardware, target)
-    for volume in sorted(volume_settings(config), key=lambda volume: (not volume.is_system, volume.fills_disk)):
+    for volume in sorted(volume_settings(config), key=lambda it: (not it.is_system, it.grows, it.max_size or math.inf)):
         if volume.selector and volume.id not in layout.labels and (target or volume.selector != "system_disk"):
-            yield from layout.provision(volume)
+            yield from (replace(fault, blocks=False) if creates_disks else fault for fault in layout.provision(volume))
 
 
 def format_size(size: int) -> str:
@@ -95,7 +98,7 @@ class _Layout:
         suitable = [disk for disk in matches or () if not self._obstacle(volume, disk.dev_path)]
         if len(suitable) == 1:
             path = suitable[0].dev_path
-            self._free[path] = 0 if volume.fills_disk else self._free[path] - volume.min_size
+            self._free[path] -= volume.max_size or self._free[path]
         elif matches and not suitable:
             obstacles = "; ".join(self._obstacle(volume, disk.dev_path) for disk in matches)
             hint = "lower minSize, select another disk, or wipe this one if its data is not needed"

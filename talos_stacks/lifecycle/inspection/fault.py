@@ -25,6 +25,10 @@ class Fault:
     def __str__(self) -> str:
         return f"{self.subject}: {self.problem}; {self.hint}"
 
+    def is_like(self, other: "Fault") -> bool:
+        """Return whether another node's fault is about the same request. Each node has its own disk for a volume."""
+        return self == other or (self.subject == other.subject and self.subject.startswith("volume "))
+
 
 def without_waived(topology: Topology, node: Node, faults: Iterable[Fault]) -> list[Fault]:
     """Return the distinct faults that the stack file does not waive."""

@@ -25,6 +25,7 @@ def port_faults(config: Configuration, links: Links) -> Iterator[Fault]:
     """Yield the ports that a config uses and that the machine lacks. The config need not be applied."""
     settings = [link for link in link_settings(config) if not link.is_ignored]
     created = {link.created_name for link in settings} | {doc.name for doc in config.of_kind("VRFConfig")}
+    created |= {name for doc in config.of_kind("VethConfig") for name in (doc.name, get(doc.values, "peer", "name"))}
     aliases = dict(_predict_aliases(config, links))
     for reference in (reference for link in settings for reference in (link.parent or link.reference, *link.members)):
         name = _describe(reference)
@@ -44,7 +45,8 @@ def link_faults(settings: Sequence[LinkSettings], links: Links, addresses: Pairs
         subject = f"link {link.created_name or _describe(link.reference)}"
         names = _find(link, links)
         if not names:
-            yield Fault(subject, "does not exist", _LOG_HINT)
+            is_needed = link.created_name or link.addresses or link.vip  # the node is reachable without this lease
+            yield Fault(subject, "does not exist", _LOG_HINT, blocks=bool(is_needed))
             continue
         mtus |= dict.fromkeys(names, link.mtu) if link.mtu else {}
         for missing in _missing_parts(link, names, links, addresses, routes):

@@ -45,7 +45,7 @@ async def probe_volumes(running: RunningNode) -> AsyncIterator[Fault]:
             yield Fault(f"volume {volume.id}", "has no VolumeStatus", _VOLUME_HINT, repr(volume))
     for name, status in statuses.items():
         if status.phase == status.FAILED:
-            yield Fault(f"volume {name}", hardware.describe_volume(status), _VOLUME_HINT)
+            yield Fault(f"volume {name}", hardware.describe_volume(status), _VOLUME_HINT, blocks=False)
 
 
 def _volume_faults(volume: VolumeSettings, status: hardware.VolumeStatus) -> Iterator[Fault]:
@@ -147,7 +147,9 @@ async def probe_node(running: RunningNode) -> AsyncIterator[Fault]:
     for kind, key, value, blocks in missing:
         problem = "is missing on the Node, or has another value" + (f": {error}" if error else "")
         hint = f"set it with `kubectl {kind} node {node.name} --overwrite`, or remove it from the config"
-        yield Fault(f"{kind} {key}", problem, hint, value, blocks, is_pending="forbidden" not in error)
+        # Without an error, Talos skips a label that someone else has set (k8s/node_apply.go).
+        is_pending = "forbidden" not in error if error else key not in node.labels
+        yield Fault(f"{kind} {key}", problem, hint, value, blocks, is_pending)
 
 
 async def probe_manifests(running: RunningNode) -> AsyncIterator[Fault]:

@@ -44,7 +44,9 @@ class Update:
             return lab.configuration(name, "controlplane", NO_LABELS, *patches.get(name, ()))
 
         self.configs = {name: text(name, desired) for name in OCTETS}
-        state = DeployedState({name: AppliedConfig(name, "", text(name, applied)) for name in applied or ()})
+        state = DeployedState(
+            {name: AppliedConfig(name, f"{lab.network}.{OCTETS[name]}", text(name, applied)) for name in applied or ()}
+        )
         registry = NodeRegistry(configs={name: pulumi.Output.from_input(it) for name, it in self.configs.items()})
         access = AsyncMock(return_value=lab.credentials()), WaitOptions(timeout=timeout)
         self.hardware = HardwareGate(topology, {}, state, registry, *access)
@@ -56,6 +58,7 @@ class Update:
 def short_grace_periods(monkeypatch):
     monkeypatch.setattr(effect_gate, "RETRY_SECONDS", 0)
     monkeypatch.setattr(installation, "LEAVES_MAINTENANCE", 0)
+    monkeypatch.setattr(installation, "DISK_DISCOVERY", 0)
 
 
 async def boot(lab, names="abc", **hardware):
@@ -87,6 +90,25 @@ async def test_dry_run_finds_a_boot_medium_that_is_too_old(lab):
     update = Update(lab, {})
     with pytest.raises(pulumi.RunError, match="machine config: Talos rejects it: failed to parse config"):
         await update.hardware.check(update.a, is_new=True)
+
+
+async def test_machine_at_a_configured_nodes_address_gets_no_dry_run(lab):
+    await boot(lab, "ab")
+    update = Update(lab, {}, {"a": []})
+    for node in (update.a, update.b):
+        await update.hardware.check(node, is_new=True)
+    assert {call["machine"] for call in lab.events("call") if call["method"] == "ApplyConfiguration"} == {"b"}
+
+
+async def test_fault_that_the_coming_config_removes_does_not_block(lab, monkeypatch):
+    (machine,) = await boot(lab, "a")
+    await configure(lab, machine, NO_LABELS, TOO_LARGE)
+    update = Update(lab, {}, {"a": [TOO_LARGE]})
+    await volume_status(machine, "u-local")
+    await update.effects.wait(update.a)
+    monkeypatch.setattr("pulumi.log.warn", warn := Mock())
+    await update.effects.report()
+    assert "a: volume u-local" in warn.call_args[0][0]
 
 
 async def test_running_node_is_checked_only_for_what_is_new(lab):

@@ -64,6 +64,8 @@ def partition(label, size=3 * GIB, disk="/dev/nvme0n1"):
         ([volume("a", NVME), volume("b", NVME, "1GiB", "1GiB")], [], ""),
         ([], [partition("old", 12 * GIB, "/dev/vda"), Content(dev_path="/dev/vda", name="ext4")], ""),
         ([volume("a", NVME, "100GiB")], [], "volume u-a: needs 100.0 GiB, but /dev/nvme0n1 has 4.0 GiB free"),
+        ([volume("a", NVME, "2GiB"), volume("b", NVME, "1GiB", "3GiB")], [], "u-a: needs 2.0 GiB"),
+        ([volume("a", NVME, "2GiB"), volume("b", NVME, "1GiB", "30%")], [], ""),
         ([volume("a", NVME, "4GiB")], [], "needs 4.0 GiB"),
         ([volume("a", NVME, "2GiB")], [partition("other")], "has 1.0 GiB free"),
         ([volume("a", NVME)], [Content(dev_path="/dev/nvme0n1", name="xfs")], "is formatted as xfs"),
