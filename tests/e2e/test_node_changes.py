@@ -16,7 +16,6 @@ pytestmark = pytest.mark.stack
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
     rehearsal.topology["rollout"] = {"timeout": 60}
-    rehearsal.topology["firewall"] = {"talosApi": ["127.0.0.0/8"], "kubernetesApi": ["127.0.0.0/8"]}
     rehearsal.save()
     with rehearsal.deployed():
         yield rehearsal
@@ -107,6 +106,9 @@ def test_deleted_node_entries_are_rejected_together_by_name(cluster: Rehearsal) 
 
 
 def test_control_planes_and_worker_join_through_the_firewall(cluster: Rehearsal) -> None:
+    cluster.topology["firewall"] = {"talosApi": ["127.0.0.0/8"], "kubernetesApi": ["127.0.0.0/8"]}
+    cluster.save()
+    cluster.up()
     cluster.topology["nodes"] += map(new_node, ("lab-controlplane-04", "lab-controlplane-05", "lab-worker-03"))
     cluster.save()
     cluster.up()
