@@ -93,7 +93,7 @@ def test_successful_updates_expose_no_secret(watched: WatchedStack) -> None:
         watched.pulumi(*UP, "--diff", *VERBOSE)
     watched.change(1)
     output = watched.pulumi("preview", "--diff", "--non-interactive")
-    assert re.search(r"ConfigurationApply: \(update\)[^~]*machineConfigurationInput: \[secret\]", output)
+    assert re.search(r"ConfigurationApply: \(update\)[^~]*~ endpoint[^~]*machineConfigurationInput: \[secret\]", output)
     watched.pulumi("preview", "--json", "--non-interactive")
     watched.pulumi(*UP, *VERBOSE)
     watched.pulumi("refresh", "--yes", "--skip-preview", "--diff", "--non-interactive", *VERBOSE)
