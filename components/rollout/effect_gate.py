@@ -97,7 +97,7 @@ class EffectGate:
         before, now = self._before.get(node.name, _NO_FAULTS), await self._inspect(client_pool, node)
         faults = now.new_since(before)
         if faults:  # a VM's devices and image change before its config, which may then stop asking for them
-            desired = await self._inspect(client_pool, node, await self._registry.configs[node.name].future() or "")
+            desired = await self._inspect(client_pool, node, await self._registry.config_of(node.name))
             faults = [fault for fault in faults if fault in desired.all_faults or desired.unknown]
         if faults:
             seen = "; ".join(f"{fault.subject}: {fault.problem}" for fault in faults)
@@ -110,10 +110,10 @@ class EffectGate:
         return now
 
     async def _inspect_unchanged_nodes(self) -> dict[str, Inspection]:
-        applied, desired = self._state.nodes, self._registry.configs
+        applied = self._state.nodes
         nodes = [node for node in self._topology.nodes if node.name in applied]
         return await self._inspect_all(
-            [node for node in nodes if applied[node.name].text == await desired[node.name].future()]
+            [node for node in nodes if applied[node.name].text == await self._registry.config_of(node.name)]
         )
 
     async def _inspect_all(self, nodes: Iterable[Node], config: str = "") -> dict[str, Inspection]:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pulumi
 
-from talos_stacks.clients.talos import NotReady, TalosError
+from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.conditions import API_RESPONDS, Unmet, in_maintenance
 from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
@@ -98,9 +98,9 @@ class HardwareGate:
         """Return a node's errors with its hardware, or an empty string. Without ``wait``, skip a silent machine."""
         from talos_stacks.lifecycle.inspection.fit import changes_hardware_use
 
-        config = await self._registry.configs[node.name].future() or ""
+        config = await self._registry.config_of(node.name)
         applied = "" if is_new or node.name not in self._state.nodes else self._state.nodes[node.name].text
-        if not is_new and not (applied and changes_hardware_use(applied, config)):
+        if not config or not (is_new or (applied and changes_hardware_use(applied, config))):
             return ""
         fit: Fit | None = None
 
@@ -139,6 +139,8 @@ class HardwareGate:
         try:
             return await check_fit(client, self._topology, node, config, applied=applied, dry_run=bool(dry_run))
         except TalosError as error:
+            if error.code in (Code.UNIMPLEMENTED, Code.UNKNOWN) and not dry_run:
+                return None  # This is not Talos. The relay rejects it, and says why.
             return Unmet(error.message, error.hint, "the machine to list its disks and links")
 
 

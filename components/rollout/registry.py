@@ -25,3 +25,7 @@ class NodeRegistry:
     """The Kubernetes resource of a running cluster. None in a new cluster, where it comes after the applies."""
     wait_for_control_planes: Callable[[], Awaitable[object]] | None = None
     """Waits for the steps of the control planes that precede those of the workers. None in a kubeadm migration."""
+
+    async def config_of(self, name: str) -> str:
+        """Return a node's desired config, or an empty string if it has none."""
+        return (await self.configs[name].future() if name in self.configs else None) or ""

@@ -47,14 +47,14 @@ def test_irregular_stack_file_is_a_finding_of_its_stack(
 
 def test_permission_error_is_a_finding_of_its_stack(checkout: Path, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     (checkout / "Pulumi.odd.yaml").touch()
-    read = Path.read_text
+    read = Path.read_bytes
 
-    def deny(path: Path, *arguments: str, **options: str) -> str:
+    def deny(path: Path) -> bytes:
         if path.name == "Pulumi.odd.yaml":
             raise PermissionError(13, "Permission denied", str(path))
-        return read(path, *arguments, **options)
+        return read(path)
 
-    monkeypatch.setattr(Path, "read_text", deny)
+    monkeypatch.setattr(Path, "read_bytes", deny)
     code, out, _ = run("check")
     assert code == 2
     assert out.endswith("odd: 1 finding\n  Pulumi.odd.yaml: cannot be read: Permission denied; make it readable\n")

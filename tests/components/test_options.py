@@ -264,6 +264,7 @@ MACHINE_CHANGE = ("ask the platform before a change", "what reboots a machine", 
         ("Instance", "before_update", [*MACHINE_CHANGE]),
         ("Instance", "after_update", ["a machine is back"]),
         ("Instance", "on_error", ["a server is in error", "a machine failed"]),
+        ("Bootstrap", "before_create", ["a node is installed"]),
         ("Kubeconfig", "before_create", ["the relay is used", "the cluster is healthy"]),
     ],
 )
@@ -275,7 +276,7 @@ def test_health_gate_hooks_surround_each_change(kind: str, moment: str, hooks: l
 def test_no_other_resource_has_hooks(resources: Requests) -> None:
     with_hooks = {kind for (kind, _), request in resources.items() if request.hooks.ByteSize()}
     machine = {"VmLegacy", "Instance", "Server", "Membership", "Release", "ConfigurationApply"}
-    assert with_hooks <= {*machine, "Manifests", "Kubeconfig"}
+    assert with_hooks <= {*machine, "Bootstrap", "Manifests", "Kubeconfig"}
 
 
 def test_bootstrap_waits_only_for_its_own_node_config(resources: Requests, topology: Topology) -> None:

@@ -31,7 +31,7 @@ from tests.topology.stacks import clusters
 
 TESTED_ELSEWHERE = {
     *("kubeadm-encryption", "kubeadm-etcd", "kubeadm-snapshot", "message-size", "secret-in-clear", "size"),
-    *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses"),
+    *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses", "kms-only", "bus-path", "node-fault"),
     *("unknown-argument", "unverified-argument", "etcd-image", "runtime-value", "resource-quantity"),
     *(f"talos-access-{name}" for name in ("admin", "audit", "disabled", "identity", "namespaces", "secret")),
     *SETTINGS,

@@ -16,7 +16,7 @@ provisioning:
   minSize: 900TiB
 """
 _NO_DISK = 'disk.serial == "life-cycle"'
-_OPAQUE = 'disk.serial == "life-cycle" || size(disk.serial) > 999'
+_OPAQUE = "size(disk.serial) > 999"
 """The hardware check cannot evaluate this selector, so Talos gets the volume and fails it."""
 
 
@@ -51,7 +51,7 @@ async def failed_volume(run: Run) -> str:
     try:
         file.write_text(_VOLUME_PATCH % _NO_DISK)
         _expect_failure(await project.up(check=False), "the hardware check failed", "volume u-life-cycle")
-        file.write_text(_VOLUME_PATCH % f"({_OPAQUE})")
+        file.write_text(_VOLUME_PATCH % _OPAQUE)
         quoted = "volume u-life-cycle: is in phase failed: no disks matched"
         _expect_failure(await project.up(check=False), quoted)
         _expect_failure(await project.talos_stacks("status", check=False), quoted)
