@@ -79,7 +79,12 @@ def test_variables_of_other_programs_are_ignored():
 
 
 def test_steps_range_from_first_to_last_inclusive():
-    assert settings(REAL_FROM="patch", REAL_UNTIL="bad-flag").steps == ("patch", "good-flag", "bad-flag")
+    assert settings(REAL_FROM="patch", REAL_UNTIL="bad-flag").steps == (
+        "patch",
+        "failed-volume",
+        "good-flag",
+        "bad-flag",
+    )
 
 
 def test_each_machine_can_have_its_own_install_disk():
