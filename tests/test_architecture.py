@@ -119,8 +119,7 @@ def test_program_uses_nothing_that_windows_lacks():
         return imports(path) & POSIX_MODULES | names & POSIX_NAMES
 
     portable = set(files("__main__", *PACKAGES)) - set(files("talos_stacks.simulator", "tools"))
-    found = {path.parts[-2:]: posix_only(path) for path in portable if posix_only(path)}
-    assert found == {("cli", "background.py"): {"fork"}}  # only on Linux, as its tests show
+    assert {path: names for path in portable if (names := posix_only(path))} == {}
 
 
 def test_decision_records_are_indexed_under_unique_numbers():

@@ -2,13 +2,11 @@
 
 import argparse
 import json
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import ExitStack
-from functools import cache, partial
+from collections.abc import Iterable, Iterator, Mapping
+from functools import cache
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.background import in_background
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     Parsers,
@@ -20,27 +18,23 @@ from talos_stacks.cli.options import (
     selected_stacks,
 )
 from talos_stacks.cli.render_output import MANIFEST, Rendering, write
-from talos_stacks.cli.rendered_configs import PreparedStack, prepare, prepare_with
+from talos_stacks.cli.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.secrets_file import SECRETS_FILE, format_secrets
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.cli.terminal import print_json, print_result, warn
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import format_config_path
-from talos_stacks.machineconfig.placeholder import placeholder_bundle, with_all_markers
-from talos_stacks.machineconfig.plan import Plan, plan_from_sources
+from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.origins import Origins, SectionOrigins
 from talos_stacks.machineconfig.provenance.trace import ValueEvents
 from talos_stacks.machineconfig.redaction import DocumentPath, placeholder_paths
-from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.sharing import once_per_object
 
 FINAL = "final.yaml"
 ORIGINS = "origins.json"
 SECRETS = "secrets.json"
 """The paths of the values that depend on a secret. It is needed when the config shows no placeholders."""
-_BACKGROUND_NODES = 25
-"""The fewest nodes that get a second process. Start-up dominates the time of a smaller stack."""
 _ABOUT = """Write each node's rendered patches and final machine config to a directory. This needs no Pulumi,
 credentials or network access, and the same input always gives the same bytes.
 
@@ -93,14 +87,13 @@ def run(options: argparse.Namespace) -> int:
         raise CliError("--node needs --stack, because node names are specific to a stack")
     renderings: list[Rendering] = []
     summaries: list[dict[str, Any]] = []
-    with ExitStack() as processes:
-        for prepared, files in [_prepare_stack(stack, options, processes) for stack in stacks]:
-            for warning in prepared.plan.warnings:
-                warn(f"{prepared.stack}: {warning}")
-            names = [node.name for node in prepared.nodes(options.node)]
-            folder = _output_folder(options, prepared.stack)
-            renderings.append(Rendering(folder, files(), is_partial=bool(options.node)))
-            summaries.append({"stack": prepared.stack, "folder": str(folder), "nodes": names})
+    for prepared in [_prepare_stack(stack, options) for stack in stacks]:
+        for warning in prepared.plan.warnings:
+            warn(f"{prepared.stack}: {warning}")
+        names = [node.name for node in prepared.nodes(options.node)]
+        folder = _output_folder(options, prepared.stack)
+        renderings.append(Rendering(folder, _render_files(prepared, options), is_partial=bool(options.node)))
+        summaries.append({"stack": prepared.stack, "folder": str(folder), "nodes": names})
     write(renderings, secret=options.show_secrets)
     if options.output == "json":
         print_json(summaries)
@@ -110,27 +103,12 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _prepare_stack(
-    stack: StackFile, options: argparse.Namespace, processes: ExitStack
-) -> tuple[PreparedStack, Callable[[], dict[str, str]]]:
-    """Check a stack, and return it with a function that returns its files. A large one is rendered meanwhile."""
-    if options.show_secrets:
-        from talos_stacks.cli import state  # imports the Talos client, which is slow
+def _prepare_stack(stack: StackFile, options: argparse.Namespace) -> PreparedStack:
+    if not options.show_secrets:
+        return prepare(stack)
+    from talos_stacks.cli import state  # imports the Talos client, which is slow
 
-        prepared = prepare(stack, state=state.read(stack))
-        return prepared, partial(_render_files, prepared, options)
-    files = None
-
-    def start(plan: Plan) -> None:
-        nonlocal files
-        if len(options.node or plan.topology.nodes) >= _BACKGROUND_NODES:
-            unchecked = PreparedStack(stack, plan, placeholder_bundle())
-            files = processes.enter_context(in_background(partial(_render_files, unchecked, options)))
-
-    prepared = prepare_with(
-        lambda: plan_from_sources(stack.cluster, Sources(stack.patches), before_checks=start), stack, None
-    )
-    return prepared, files or partial(_render_files, prepared, options)
+    return prepare(stack, state=state.read(stack))
 
 
 def _render_files(prepared: PreparedStack, options: argparse.Namespace) -> dict[str, str]:
@@ -161,7 +139,7 @@ def _render_files(prepared: PreparedStack, options: argparse.Namespace) -> dict[
         if options.show_secrets:
             files[f"{node.name}/{SECRETS}"] = _json(secrets)
         if origins:
-            files[f"{node.name}/{ORIGINS}"] = _origins_json(origins, secrets)
+            files[f"{node.name}/{ORIGINS}"] = _json({**origins_table(origins), "secret": secrets})
     return files
 
 
@@ -180,27 +158,12 @@ def origins_table(origins: Origins) -> dict[str, Mapping[str, list[str]]]:
     """Return each path's origins, the effective one first. The table contains no values."""
     return {
         "set": {path: steps for section in origins.sections for path, steps in _section_table(section).items()},
-        "removed": _removed_table(origins),
+        "removed": {format_config_path(title, path): _newest_first(steps) for title, path, steps in origins.removed},
     }
 
 
-def _origins_json(origins: Origins, secrets: list[str]) -> str:
-    """Return ``origins_table`` and the secret paths as JSON. Indented JSON is slow, so sections are formatted once."""
-    entries = ",\n".join(map(_section_json, origins.sections))
-    rest = _json({"removed": _removed_table(origins), "secret": secrets}).removeprefix("{\n")
-    return f'{{\n  "set": {{\n{entries}\n  }},\n{rest}'
-
-
 @once_per_object
-def _section_json(section: SectionOrigins) -> str:
-    return "\n".join(f"  {line}" for line in _json(_section_table(section)).split("\n")[1:-2])
-
-
-def _removed_table(origins: Origins) -> dict[str, list[str]]:
-    return {format_config_path(title, path): _newest_first(steps) for title, path, steps in origins.removed}
-
-
-def _section_table(section: SectionOrigins) -> dict[str, list[str]]:
+def _section_table(section: SectionOrigins) -> Mapping[str, list[str]]:
     return {format_config_path(section.title, path): _newest_first(steps) for path, _, steps in section.all()}
 
 

@@ -21,6 +21,7 @@ MODULES = {
     "scalewayapi": "talos_stacks.clients.scaleway",
     "snapshots": "talos_stacks.lifecycle.snapshots",
     "stackfile": "talos_stacks.topology.stackfile",
+    "talos_stacks.cli.background": "talos_stacks.cli.render",
     "talos_stacks.components.bootstrap_relay": "talos_stacks.components.relay.server",
     "talos_stacks.components.rollout.dry_run": "talos_stacks.components.relay.apply",
     "talos_stacks.components.rollout.extension_config": "talos_stacks.components.rollout.upgrade_config",

@@ -74,7 +74,7 @@ def test_unexpected_error_shows_type_and_location_but_not_its_text(
     def fail(*_: object, **__: object) -> None:
         raise ValueError("hunter2")
 
-    monkeypatch.setattr("talos_stacks.cli.render.prepare_with", fail)
+    monkeypatch.setattr("talos_stacks.cli.render.prepare", fail)
     code, out, err = run("render")
     assert (code, out) == (1, "")
     assert err.startswith("error: internal error: ValueError in test_main.py line ") and "hunter2" not in err
