@@ -9,17 +9,14 @@ from typing import Any
 import pulumi
 
 from talos_stacks.findings import Finding, FindingsError, plural
-from talos_stacks.lifecycle.snapshots.settings import check_recipients
 from talos_stacks.machineconfig import PlanError, make_plan, plan
-from talos_stacks.machineconfig.checks import check_all
+from talos_stacks.machineconfig.checks.secret_values import check_secret_values
 from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_objects
-from talos_stacks.machineconfig.model import Patch, redact_finding
+from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.orphaned_patches import find_orphaned_patches
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.migration.kubeadm.preflight_inputs import (
     describe_differences,
-    missing_argument_warnings,
-    preflight_errors,
 )
 from talos_stacks.migration.secrets_source import (
     BOOTSTRAP_TOKEN_KEY,
@@ -30,8 +27,9 @@ from talos_stacks.migration.secrets_source import (
 from talos_stacks.project import PROJECT as NAMESPACE
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
+from talos_stacks.validation import validate_stack
 
-from .changes.analysis import Severity, analyze
+from .changes.analysis import ERRORS, WARNINGS, analyze, describe
 from .changes.change import StackChange
 from .changes.firewall_lockout import check_firewall_lockout
 from .nodes import PLATFORMS
@@ -42,6 +40,9 @@ from .state.address_mapping import check_port_forwards
 PROJECT = Path.cwd()
 """The program's working directory. Patches and relative paths in the topology are looked up here."""
 PATCHES = PROJECT / "patches"
+_HIDDEN_REASON = (
+    "fails with the real value of one of its secrets (the reason is not shown, as it could contain the value)"
+)
 
 
 @dataclass(frozen=True)
@@ -63,8 +64,8 @@ class Plan(plan.Plan):
 
         def fill_and_check(values: dict[str, str]) -> Sequence[Patch]:
             with_secrets = [resolve_patch_secrets(patch, values) for patch in patches]
-            if errors := check_all(self.topology, {node.name: with_secrets}, complete=False).errors:
-                raise _secret_value_error(errors, patches)
+            if errors := check_secret_values(self.topology, {node.name: with_secrets}, _HIDDEN_REASON):
+                raise pulumi.RunError(str(FindingsError(errors)))
             return with_secrets
 
         secrets = {key: self.config.require_secret(key) for key in keys}
@@ -111,24 +112,18 @@ def prepare(
         topology: The topology in stack file form. By default it is read from the config key ``cluster``.
         opts: The cluster's resource options, which may hold the platform's provider.
     """
-    rendered, plan_errors = _try_plan(read_config_object(config, "cluster") if topology is None else topology)
-    errors = [*beside, *plan_errors, *check_lifecycle_plugin()]
-    source = read_secrets_source(rendered.topology, config) if rendered else None
-    errors += map(str, source.errors if source else ())
+    raw = read_config_object(config, "cluster") if topology is None else topology
+    validation = validate_stack(raw, PROJECT, _import_secrets(config))
+    rendered, errors = validation.plan, list[Finding | str]((*beside, *validation.errors, *check_lifecycle_plugin()))
     if rendered is not None:
         platform_secrets, variables = _platform_requirements(rendered.topology, opts)
         errors += missing_secrets(config, {**rendered.secrets, **platform_secrets})
-        errors += map(str, (*check_recipients(rendered.topology.backup), *preflight_errors(rendered.topology, PROJECT)))
         errors += check_port_forwards(rendered.topology)
         errors += check_environment(variables, os.environ)
     if rendered is None or errors:
         raise validation_error(errors)
-    other_warnings = (
-        *find_orphaned_patches(rendered.topology, PROJECT),
-        *check_firewall_lockout(rendered.topology),
-        *missing_argument_warnings(rendered, PROJECT),
-    )
-    for warning in (*rendered.warnings, *(source.warnings if source else ()), *other_warnings):
+    orphans = find_orphaned_patches(rendered.topology, PROJECT)
+    for warning in (*validation.warnings, *orphans, *check_firewall_lockout(rendered.topology)):
         pulumi.log.warn(str(warning))
     if note := describe_differences(rendered.topology, PROJECT):
         pulumi.log.info(note)
@@ -137,16 +132,19 @@ def prepare(
         rendered.schematics,
         rendered.patches,
         config,
-        source,
+        validation.secrets_source,
         secret_manifests=rendered.secret_manifests,
     )
 
 
 def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Plan:
     """Validate and render only what machine configs need, without the platform's credentials or the machine secrets."""
-    rendered, errors = _try_plan(topology, inline_secrets=True)  # without a Cluster, only Talos can create them
-    errors += missing_secrets(config, rendered.secrets) if rendered else ()
-    if rendered is None or errors:
+    try:
+        rendered = make_plan(topology, patches=PATCHES, inline_secrets=True)  # only a Cluster can create the Secrets
+    except PlanError as error:
+        missing = missing_secrets(config, error.plan.secrets) if error.plan else ()
+        raise validation_error([*error.findings, *missing]) from None
+    if errors := missing_secrets(config, rendered.secrets):
         raise validation_error(errors)
     for warning in rendered.warnings:
         pulumi.log.warn(warning)
@@ -155,10 +153,11 @@ def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Pla
 
 def read_secrets_source(topology: Topology, config: pulumi.Config) -> SecretsSource | None:
     """Read the source that ``secrets.importFrom`` names, if any."""
-    secrets = {
-        key: value for key in (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY) if (value := config.get(key)) is not None
-    }
-    return secrets_source(topology, PROJECT, secrets)
+    return secrets_source(topology, PROJECT, _import_secrets(config))
+
+
+def _import_secrets(config: pulumi.Config) -> dict[str, str]:
+    return {key: value for key in (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY) if (value := config.get(key)) is not None}
 
 
 def _platform_requirements(
@@ -177,17 +176,17 @@ def check_changes(edits: StackChange, beside: Iterable[Finding]) -> None:
 
     ``beside`` holds the platform's errors.
     """
-    if errors := [*analyze(edits, Severity.ERROR), *map(str, beside)]:
+    if errors := [*analyze(edits, ERRORS), *beside]:
         raise validation_error(errors)
-    for warning in analyze(edits, Severity.WARNING):
-        pulumi.log.warn(warning)
-    for note in analyze(edits, Severity.NOTE):
+    for warning in analyze(edits, WARNINGS):
+        pulumi.log.warn(str(warning))
+    for note in describe(edits):
         pulumi.log.info(note)
 
 
-def validation_error(faults: Iterable[str]) -> pulumi.RunError:
+def validation_error(faults: Iterable[Finding | str]) -> pulumi.RunError:
     """Return the exception that ends an update with a list of errors, before anything has changed."""
-    lines = tuple(dict.fromkeys(faults))
+    lines = tuple(dict.fromkeys(map(str, faults)))
     summary = f"{plural(len(lines), 'error')}; nothing was changed"
     return pulumi.RunError("\n".join([summary, *(f"  {line}" for line in lines)]))
 
@@ -200,14 +199,6 @@ def check_environment(expected: Mapping[str, str | None], environment: Mapping[s
         for name, value in expected.items()
         if environment.get(name, "") not in ("", value)
     ]
-
-
-def _try_plan(topology: object, *, inline_secrets: bool = False) -> tuple[plan.Plan | None, list[str]]:
-    """Return the plan, which is partial or None if there are errors, together with those errors."""
-    try:
-        return make_plan(topology, patches=PATCHES, inline_secrets=inline_secrets), []
-    except PlanError as error:
-        return error.plan, list(error.lines)
 
 
 def read_config_object(config: pulumi.Config, key: str) -> object:
@@ -229,12 +220,3 @@ def missing_secrets(config: pulumi.Config, wanted: Mapping[str, str]) -> list[st
         for key, needed_by in sorted(wanted.items())
         if config.get_secret(key) is None
     ]
-
-
-def _secret_value_error(findings: Iterable[Finding], patches: Sequence[Patch]) -> pulumi.RunError:
-    """Report where the real secret values fail a check. The reason is withheld, because it could contain them."""
-    message = "fails with the real value of one of its secrets (the reason is not shown, as it could contain the value)"
-    redacted = (
-        redact_finding(finding, message, patches) for finding in findings if not finding.location.is_in_stack_file
-    )
-    return pulumi.RunError("\n".join(dict.fromkeys(map(str, redacted))))

@@ -1,8 +1,8 @@
-"""The rules that compare the stack file with the deployed state."""
+"""The rules that compare the stack file with the deployed state, in the order in which their results are printed."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from enum import Enum, auto
+from typing import Generic, TypeVar
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.waivers import is_waived
@@ -24,84 +24,89 @@ from . import (
 )
 from .change import StackChange
 
-
-class Severity(Enum):
-    """How a rule's findings affect the update."""
-
-    ERROR = auto()
-    """The cluster cannot make this change. The update stops before it changes anything."""
-    WARNING = auto()
-    """The change has no effect, or has one that the preview does not show."""
-    NOTE = auto()
-    """What the update will do to the nodes, in addition to what the preview shows."""
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
-class ChangeRule:
-    """A function that reports on a change. It yields findings, or plain text where no single value is the cause."""
+class ChangeRule(Generic[T]):
+    """A function that reports on a change."""
 
-    severity: Severity
-    check: Callable[[StackChange], Iterable[Finding | str]]
+    check: Callable[[StackChange], Iterable[T]]
     before_bootstrap: bool = False
     """Whether the rule also applies to a cluster that is not bootstrapped yet."""
 
 
-RULES = (
-    ChangeRule(Severity.ERROR, rotation.check_counters, before_bootstrap=True),
-    ChangeRule(Severity.ERROR, migration.check_section_removed, before_bootstrap=True),
-    ChangeRule(Severity.ERROR, migration.check_up_to, before_bootstrap=True),
-    ChangeRule(Severity.ERROR, migration.check_versions, before_bootstrap=True),
-    ChangeRule(Severity.ERROR, migration.check_vip_handover, before_bootstrap=True),
-    ChangeRule(Severity.ERROR, node_changes.check_missing_nodes),
-    ChangeRule(Severity.ERROR, node_changes.check_retiring_nodes),
-    ChangeRule(Severity.ERROR, node_changes.check_roles),
-    ChangeRule(Severity.ERROR, node_changes.check_addresses),
-    ChangeRule(Severity.ERROR, node_changes.check_reused_addresses),
-    ChangeRule(Severity.ERROR, cluster_settings.check_contract),
-    ChangeRule(Severity.ERROR, cluster_settings.check_subnets),
-    ChangeRule(Severity.ERROR, token_issuer.check_tokens_stay_valid),
-    ChangeRule(Severity.ERROR, secrets_encryption.check_secrets_stay_readable),
-    ChangeRule(Severity.ERROR, disk_encryption.check_disk_keys),
-    ChangeRule(Severity.ERROR, kubernetes_upgrade.check_upgrade_path),
-    ChangeRule(Severity.ERROR, kubernetes_upgrade.check_removed_arguments),
-    ChangeRule(Severity.ERROR, talos_upgrade.check_upgrade_path),
-    ChangeRule(Severity.ERROR, talos_upgrade.check_kubernetes_support),
-    ChangeRule(Severity.ERROR, pinned_images.check_secure_boot_kept),
-    ChangeRule(Severity.ERROR, etcd_upgrade.check_version_steps),
-    ChangeRule(Severity.ERROR, etcd_upgrade.check_applied_arguments),
-    ChangeRule(Severity.WARNING, cluster_settings.check_name),
-    ChangeRule(Severity.WARNING, node_changes.check_renamed_workers),
-    ChangeRule(Severity.WARNING, talos_upgrade.check_unknown_versions),
-    ChangeRule(Severity.WARNING, pinned_images.check_pinned_installers),
-    ChangeRule(Severity.WARNING, pinned_images.check_pinned_kubernetes),
-    ChangeRule(Severity.WARNING, pinned_images.check_schematic_kept),
-    ChangeRule(Severity.WARNING, pinned_images.check_own_installers),
-    ChangeRule(Severity.WARNING, cluster_settings.check_endpoint),
-    ChangeRule(Severity.WARNING, token_issuer.check_new_issuer),
-    ChangeRule(Severity.WARNING, etcd_upgrade.check_patch_release),
-    ChangeRule(Severity.WARNING, waivers.check_leftover_waivers),
-    ChangeRule(Severity.WARNING, secrets_encryption.check_leftover_acceptance),
-    ChangeRule(Severity.WARNING, secrets_encryption.check_removed_providers),
-    ChangeRule(Severity.WARNING, create_only.check_architecture),
-    ChangeRule(Severity.WARNING, create_only.check_imported_secrets),
-    ChangeRule(Severity.WARNING, create_only.check_bootstrap_node),
-    ChangeRule(Severity.WARNING, create_only.check_recover_from),
-    ChangeRule(Severity.NOTE, migration.describe_order, before_bootstrap=True),
-    ChangeRule(Severity.NOTE, migration.describe_point_of_no_return, before_bootstrap=True),
-    ChangeRule(Severity.NOTE, rotation.describe_rotations),
-    ChangeRule(Severity.NOTE, secrets_encryption.describe_next_step),
-    ChangeRule(Severity.NOTE, talos_upgrade.describe_upgrades),
-    ChangeRule(Severity.NOTE, kubernetes_upgrade.describe_upgrade),
-    ChangeRule(Severity.NOTE, create_only.describe_kept_secrets),
-    ChangeRule(Severity.NOTE, node_changes.describe_removals),
+ERRORS: tuple[ChangeRule[Finding], ...] = (
+    ChangeRule(rotation.check_counters, before_bootstrap=True),
+    ChangeRule(migration.check_section_removed, before_bootstrap=True),
+    ChangeRule(migration.check_up_to, before_bootstrap=True),
+    ChangeRule(migration.check_versions, before_bootstrap=True),
+    ChangeRule(migration.check_vip_handover, before_bootstrap=True),
+    ChangeRule(node_changes.check_missing_nodes),
+    ChangeRule(node_changes.check_retiring_nodes),
+    ChangeRule(node_changes.check_roles),
+    ChangeRule(node_changes.check_addresses),
+    ChangeRule(node_changes.check_reused_addresses),
+    ChangeRule(cluster_settings.check_contract),
+    ChangeRule(cluster_settings.check_subnets),
+    ChangeRule(token_issuer.check_tokens_stay_valid),
+    ChangeRule(secrets_encryption.check_secrets_stay_readable),
+    ChangeRule(disk_encryption.check_disk_keys),
+    ChangeRule(kubernetes_upgrade.check_upgrade_path),
+    ChangeRule(kubernetes_upgrade.check_removed_arguments),
+    ChangeRule(talos_upgrade.check_upgrade_path),
+    ChangeRule(talos_upgrade.check_kubernetes_support),
+    ChangeRule(pinned_images.check_secure_boot_kept),
+    ChangeRule(etcd_upgrade.check_version_steps),
+    ChangeRule(etcd_upgrade.check_applied_arguments),
 )
-"""All rules, in the order in which their findings are printed."""
+"""The changes that the cluster cannot make. The update stops before it changes anything."""
+
+WARNINGS: tuple[ChangeRule[Finding], ...] = (
+    ChangeRule(cluster_settings.check_name),
+    ChangeRule(node_changes.check_renamed_workers),
+    ChangeRule(talos_upgrade.check_unknown_versions),
+    ChangeRule(pinned_images.check_pinned_installers),
+    ChangeRule(pinned_images.check_pinned_kubernetes),
+    ChangeRule(pinned_images.check_schematic_kept),
+    ChangeRule(pinned_images.check_own_installers),
+    ChangeRule(cluster_settings.check_endpoint),
+    ChangeRule(token_issuer.check_new_issuer),
+    ChangeRule(etcd_upgrade.check_patch_release),
+    ChangeRule(waivers.check_leftover_waivers),
+    ChangeRule(secrets_encryption.check_leftover_acceptance),
+    ChangeRule(secrets_encryption.check_removed_providers),
+    ChangeRule(create_only.check_architecture),
+    ChangeRule(create_only.check_imported_secrets),
+    ChangeRule(create_only.check_bootstrap_node),
+    ChangeRule(create_only.check_recover_from),
+)
+"""The changes that have no effect, or one that the preview does not show."""
+
+NOTES: tuple[ChangeRule[str], ...] = (
+    ChangeRule(migration.describe_order, before_bootstrap=True),
+    ChangeRule(migration.describe_point_of_no_return, before_bootstrap=True),
+    ChangeRule(rotation.describe_rotations),
+    ChangeRule(secrets_encryption.describe_next_step),
+    ChangeRule(talos_upgrade.describe_upgrades),
+    ChangeRule(kubernetes_upgrade.describe_upgrade),
+    ChangeRule(create_only.describe_kept_secrets),
+    ChangeRule(node_changes.describe_removals),
+)
+"""What the update will do to the nodes, in addition to what the preview shows."""
 
 
-def analyze(change: StackChange, severity: Severity) -> list[str]:
-    """Run the rules of one severity, and return one line per finding that is not waived."""
-    rules = (
-        rule for rule in RULES if rule.severity is severity and (change.state.is_bootstrapped or rule.before_bootstrap)
-    )
-    findings = (finding for rule in rules for finding in rule.check(change))
-    return [str(finding) for finding in findings if isinstance(finding, str) or not is_waived(change.topology, finding)]
+def analyze(change: StackChange, rules: Iterable[ChangeRule[Finding]]) -> list[Finding]:
+    """Return the findings of ``ERRORS`` or ``WARNINGS`` that are not waived."""
+    return [finding for finding in _run(change, rules) if not is_waived(change.topology, finding)]
+
+
+def describe(change: StackChange) -> list[str]:
+    """Return the notes about a change."""
+    return list(_run(change, NOTES))
+
+
+def _run(change: StackChange, rules: Iterable[ChangeRule[T]]) -> Iterator[T]:
+    for rule in rules:
+        if change.state.is_bootstrapped or rule.before_bootstrap:
+            yield from rule.check(change)

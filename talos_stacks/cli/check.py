@@ -20,12 +20,10 @@ from talos_stacks.cli.options import (
 from talos_stacks.cli.stackfile import StackFile, read
 from talos_stacks.cli.terminal import colorize, print_json, print_result, warn
 from talos_stacks.findings import Finding, format_path, plural
-from talos_stacks.lifecycle.snapshots.settings import check_recipients
-from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import CHECKS
-from talos_stacks.migration.kubeadm.preflight_inputs import missing_argument_warnings, preflight_errors
-from talos_stacks.migration.secrets_source import secrets_source
 from talos_stacks.topology.stackfile import StackFileError
+from talos_stacks.validation import validate_stack
 
 _ABOUT = """Validate stacks as a preview would, but from their files alone. All findings are reported at once, each
 with its file, line, node, value and fix. This covers:
@@ -135,33 +133,20 @@ def _check(file: StackFile, without_secrets: bool) -> _StackResult:
         return _finish_result(
             file, None, (*key_warnings(file, None), *foundation_warnings), (*key_errors(file, None), *findings)
         )
-    try:
-        plan: Plan | None = make_plan(file.config["cluster"], patches=file.folder / "patches")
-    except PlanError as error:
-        plan, findings = error.plan, (*findings, *error.findings)
+    validation = validate_stack(file.config["cluster"], file.folder, dict.fromkeys((*file.config, *file.lab_keys)))
+    plan, findings = validation.plan, (*findings, *validation.errors)
     if plan is None:
         return _finish_result(file, None, (), findings)
     missing = tuple(missing_secrets(file, plan))
-    imported = secrets_source(plan.topology, file.folder, dict.fromkeys((*file.config, *file.lab_keys)))
     warnings = (
-        *plan.topology.warnings,
-        *plan.warned,
+        *validation.warnings,
         *foundation_warnings,
         *key_warnings(file, plan),
-        *missing_argument_warnings(plan, file.folder),
         *(missing if without_secrets else ()),
-        *((*imported.missing, *imported.warnings) if imported else ()),
+        *(validation.secrets_source.missing if validation.secrets_source else ()),
     )
-    missing_errors = () if without_secrets else missing
-    import_errors = imported.errors if imported else ()
-    other_errors = (
-        *check_recipients(plan.topology.backup),
-        *preflight_errors(plan.topology, file.folder),
-        *check_cluster_foundation(file, plan.topology),
-    )
-    return _finish_result(
-        file, plan, warnings, (*missing_errors, *key_errors(file, plan), *import_errors, *other_errors, *findings)
-    )
+    errors = (*key_errors(file, plan), *check_cluster_foundation(file, plan.topology), *findings)
+    return _finish_result(file, plan, warnings, errors if without_secrets else (*missing, *errors))
 
 
 def _finish_result(

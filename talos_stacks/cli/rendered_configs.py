@@ -11,7 +11,6 @@ from talos_stacks.findings import plural
 from talos_stacks.machineconfig import Patch, Plan, PlanError, make_plan
 from talos_stacks.machineconfig.generation import argument_sources, generate_args
 from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_objects
-from talos_stacks.machineconfig.model import redact_finding
 from talos_stacks.machineconfig.placeholder import (
     machine_secrets,
     placeholder_bundle,
@@ -170,12 +169,7 @@ def _secret_errors(plan: Plan, state: "State") -> Iterator[str]:
     }
     if not with_secrets:
         return
-    from talos_stacks.machineconfig.checks import check_all  # slow to import, and `status` rarely needs it
+    from talos_stacks.machineconfig.checks.secret_values import check_secret_values  # slow, and rarely needed
 
     message = "is invalid with the real value of a secret; the reason is hidden, as it could contain the value"
-    findings = check_all(plan.topology, with_secrets, complete=False).errors
-    patches = [patch for node_patches in plan.patches.values() for patch in node_patches]
-    masked = (
-        redact_finding(finding, message, patches) for finding in findings if not finding.location.is_in_stack_file
-    )
-    yield from dict.fromkeys(map(str, masked))
+    yield from dict.fromkeys(map(str, check_secret_values(plan.topology, with_secrets, message)))

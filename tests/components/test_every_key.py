@@ -14,7 +14,7 @@ import pytest
 import yaml
 from google.protobuf.json_format import MessageToDict
 
-from components.changes.analysis import Severity, analyze
+from components.changes.analysis import ERRORS, WARNINGS, analyze, describe
 from components.changes.change import StackChange
 from components.nodes import PLATFORMS
 from components.state.deployed import DeployedState
@@ -175,7 +175,7 @@ def effect(kind: str, key: str) -> str:
     has_new_source = new_plan.topology.secrets.import_from not in (None, old_plan.topology.secrets.import_from)
     imported = SecretsSource(Path(), ca_certificates=frozenset({"another"})) if has_new_source else None
     change = StackChange(record, new_plan, PLATFORMS[kind]().WORDS, imported)
-    if any(analyze(change, severity) for severity in Severity):
+    if analyze(change, (*ERRORS, *WARNINGS)) or describe(change):
         return "message"
     if resources(cluster) != original_resources(kind):
         return "resources"

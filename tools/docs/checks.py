@@ -36,7 +36,7 @@ def blocks() -> Iterator[str]:
     yield from _stack_file_rules()
     yield "## Changes"
     yield "These rules compare the stack file with the Pulumi state. See also [Effects of changes](changes.md)."
-    yield _summaries(rule.check for rule in analysis.RULES if rule.severity is not analysis.Severity.NOTE)
+    yield _summaries(rule.check for rule in (*analysis.ERRORS, *analysis.WARNINGS))
     yield "The findings of some rules have an ID. Waive it for one update, and then remove the waiver."
     yield _check_table(CHANGE_CHECKS)
     yield from _node_checks()

@@ -8,7 +8,7 @@ from typing import Any
 import pulumi
 import yaml
 
-from components.changes.analysis import Severity, analyze
+from components.changes.analysis import ERRORS, WARNINGS, analyze, describe
 from components.changes.change import StackChange
 from components.nodes.base import PlatformMessages
 from components.state.deployed import DeployedState
@@ -98,15 +98,15 @@ def change_of(
 
 
 def errors(change: StackChange) -> list[str]:
-    return analyze(change, Severity.ERROR)
+    return list(map(str, analyze(change, ERRORS)))
 
 
 def warnings(change: StackChange) -> list[str]:
-    return analyze(change, Severity.WARNING)
+    return list(map(str, analyze(change, WARNINGS)))
 
 
 def notes(change: StackChange) -> list[str]:
-    return analyze(change, Severity.NOTE)
+    return describe(change)
 
 
 def errors_for(edit: Edit, **options: Any) -> list[str]:
