@@ -18,6 +18,7 @@ from talos_stacks.simulator.base import NO_TARGET, Base, NoBase, check_out, dige
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.exec import execute
 from talos_stacks.simulator.history import Deployment, has_changes, is_deployed
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.lifecycle import Log
 from talos_stacks.simulator.outcome import Failure, Kind, Outcome, Stage
 from talos_stacks.simulator.run import Run
@@ -184,7 +185,7 @@ def _has_settled(run: Run, stack: StackFile) -> bool:
 
 def _check_invariants(result: UpdateResult, entries: list[journal.Entry]) -> UpdateResult:
     """Turn a successful update into a failure if it violated an invariant."""
-    violated = dict.fromkeys(entry["invariant"] for entry in entries if entry["event"] == "violation")
+    violated = dict.fromkeys(entry["invariant"] for entry in entries if entry["event"] == JournalEvent.VIOLATION)
     return replace(result, code=1, cause=f"the update caused {join_names(list(violated))}") if violated else result
 
 

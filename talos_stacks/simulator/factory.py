@@ -15,6 +15,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from talos_stacks.simulator.images import build_image
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.registry import NEWEST, OLDEST, Registry, served_minor_version
 from talos_stacks.simulator.schematic import OFFICIAL_EXTENSIONS, SchematicError, canonicalize, schematic_id
 
@@ -43,11 +44,11 @@ class Factory:
         try:
             text = canonicalize(body.decode())
         except (SchematicError, UnicodeDecodeError) as error:
-            self._record("schematic refused", why=str(error))
+            self._record(JournalEvent.SCHEMATIC_REFUSED, why=str(error))
             return _text(HTTPStatus.BAD_REQUEST, str(error))
         name = schematic_id(text)
         self._schematics[name] = text
-        self._record("schematic", id=name)
+        self._record(JournalEvent.SCHEMATIC, id=name)
         return _json({"id": name}, HTTPStatus.CREATED)
 
     def get(self, path: str) -> Response:
@@ -86,7 +87,7 @@ class Factory:
         content = build_image(name, schematic, version)
         if content is None:
             return _text(HTTPStatus.NOT_FOUND, f"no image is called {name}")
-        self._record("image", schematic=schematic, version=version, name=name)
+        self._record(JournalEvent.IMAGE, schematic=schematic, version=version, name=name)
         return HTTPStatus.OK, "application/octet-stream", content
 
 

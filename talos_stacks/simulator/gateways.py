@@ -10,7 +10,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from talos_stacks.simulator.external_network import ExternalNetwork
-from talos_stacks.simulator.journal import Journal
+from talos_stacks.simulator.journal import Journal, JournalEvent
 from talos_stacks.simulator.machine.http import Request, Response
 from talos_stacks.simulator.run import Run
 
@@ -74,13 +74,13 @@ class Gateways:
         await self._external.forward(gateway.address, port, address, private_port)
         created = {**rule, "id": str(uuid.uuid4()), "created_at": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}
         self._rules[created["id"]] = gateway, created
-        self._journal.record("port-opened", port=port, leads_to=f"{address}:{private_port}")
+        self._journal.record(JournalEvent.PORT_OPENED, port=port, leads_to=f"{address}:{private_port}")
         return Response.of(created)
 
     def _close_port(self, rule_id: str) -> None:
         gateway, rule = self._rules.pop(rule_id)
         self._external.close(gateway.address, rule["public_port"])
-        self._journal.record("port-shut", port=rule["public_port"])
+        self._journal.record(JournalEvent.PORT_SHUT, port=rule["public_port"])
 
 
 def _listing(name: str, items: Sequence[Mapping[str, Any]]) -> Response:

@@ -4,9 +4,19 @@ import json
 from dataclasses import asdict, dataclass, replace
 
 from talos_stacks.simulator import journal
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.run import Run
 
-_CHANGES = frozenset({"configuration", "install", "deleted", "wiped", "etcd-left", "etcd-restored"})
+_CHANGES = frozenset(
+    {
+        JournalEvent.CONFIGURATION,
+        JournalEvent.INSTALL,
+        JournalEvent.DELETED,
+        JournalEvent.WIPED,
+        JournalEvent.ETCD_LEFT,
+        JournalEvent.ETCD_RESTORED,
+    }
+)
 """The journal events after which a cluster is no longer as it was deployed."""
 
 

@@ -16,6 +16,7 @@ from talos_stacks.cli.html_report import Page, grouped, html
 from talos_stacks.deprecated import renamed
 from talos_stacks.findings import join_names
 from talos_stacks.simulator import control, journal, narrative
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.outcome import Failure, Kind, Outcome, Stage
 from talos_stacks.simulator.replay import History, MachineHistory
 from talos_stacks.simulator.run import Run
@@ -74,7 +75,7 @@ def write(
         return None
     entries = journal.read(run.journal)
     history, status = History(entries, outcome.change_start), _read_status(run)
-    violations = [_format_violation(entry) for entry in history.events if entry["event"] == "violation"]
+    violations = [_format_violation(entry) for entry in history.events if entry["event"] == JournalEvent.VIOLATION]
     has_figures = narrative.has_figures(outcome, history)
     figures = narrative.figures(history) if has_figures else ()
     speed = float(run.settings().get("speed") or 1)

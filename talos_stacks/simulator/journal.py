@@ -5,18 +5,146 @@ import binascii
 import json
 import re
 from collections.abc import Callable, Iterable
+from enum import StrEnum
 from pathlib import Path
 from types import TracebackType
-from typing import IO, Any
+from typing import IO, Any, TypedDict, Unpack, cast
 
 from talos_stacks.simulator.clock import Clock
 
-Entry = dict[str, Any]
 REDACTED = "[redacted]"
 _PRIVATE = re.compile(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(-----END|$)", re.S)
 _BASE64 = re.compile(r"LS0tLS1CRUdJTi[A-Za-z0-9+/=]*")
 _KEY_LINE = re.compile(r"^(\s*)(?:[A-Za-z0-9+/]{64}|[A-Za-z0-9+/]{2,63}={1,2})$")  # a line of a PEM body
 _MIN_SECRET_LENGTH = 8  # characters; anything shorter would match by chance
+
+
+class JournalEvent(StrEnum):
+    """What an entry reports. The values are stored, so they never change."""
+
+    ADDRESS_LOST = "address-lost"
+    APISERVER_RESTART = "apiserver-restart"
+    APISERVER_UP = "apiserver-up"
+    BOOT = "boot"
+    CALL = "call"
+    CLOUD_CONTROLLER_FAILED = "cloud-controller-failed"
+    COMPONENT_FAILED = "component-failed"
+    CONFIGURATION = "configuration"
+    CONFIGURATION_REFUSED = "configuration-refused"
+    CONFIGURATION_TAKEN_BACK = "configuration-taken-back"
+    CORDONED = "cordoned"
+    DEFECT = "defect"
+    DELETED = "deleted"
+    DRAIN_FAILED = "drain-failed"
+    ETCD_BOOTSTRAP = "etcd-bootstrap"
+    ETCD_DEFRAGMENTED = "etcd-defragmented"
+    ETCD_DOWN = "etcd-down"
+    ETCD_FAILED = "etcd-failed"
+    ETCD_HEALTHY = "etcd-healthy"
+    ETCD_LEFT = "etcd-left"
+    ETCD_MEMBER_ADDED = "etcd-member-added"
+    ETCD_RESTORE_FAILED = "etcd-restore-failed"
+    ETCD_RESTORED = "etcd-restored"
+    ETCD_SNAPSHOT_UPLOADED = "etcd-snapshot-uploaded"
+    ETCD_UP = "etcd-up"
+    ETCD_VOTING = "etcd-voting"
+    FATAL = "fatal"
+    FAULT = "fault"
+    HARDWARE_ASSUMED = "hardware-assumed"
+    IMAGE = "image"
+    IMAGE_DELETED = "image-deleted"
+    IMAGE_PULLED = "image-pulled"
+    INSTALL = "install"
+    INSTALL_FAILED = "install-failed"
+    INSTALLED = "installed"
+    INSTALLER_FAILED = "installer-failed"
+    INSTALLER_STARTED = "installer-started"
+    KUBELET_JOINED = "kubelet-joined"
+    LEFT_OUT = "left-out"
+    LOCKED = "locked"
+    MAINTENANCE = "maintenance"
+    NODE_CORDONED = "node-cordoned"
+    NODE_UNCORDONED = "node-uncordoned"
+    NOTHING_TO_BOOT = "nothing-to-boot"
+    PORT_DETACHED = "port-detached"
+    PORT_OPENED = "port-opened"
+    PORT_SHUT = "port-shut"
+    POWER_OFF = "power-off"
+    POWER_ON = "power-on"
+    PROVEN = "proven"
+    PULL_FAILED = "pull-failed"
+    REBOOT = "reboot"
+    REGISTERED = "registered"
+    RESET = "reset"
+    RUNNING = "running"
+    SCHEMATIC = "schematic"
+    SCHEMATIC_REFUSED = "schematic refused"
+    SERVER_STOPPED = "server-stopped"
+    TURNED_BACK = "turned-back"
+    UNCORDONED = "uncordoned"
+    UNREACHABLE = "unreachable"
+    VIOLATION = "violation"
+    VIP_RELEASED = "vip-released"
+    VIP_TAKEN = "vip-taken"
+    VOLUME_FAILED = "volume-failed"
+    WIPED = "wiped"
+
+
+class Details(TypedDict, total=False):
+    """The fields of an entry that only some events have."""
+
+    address: str
+    addresses: list[str]
+    beside: str
+    cluster: str
+    code: str | int
+    component: str
+    disks: list[str]
+    fault: str
+    graceful: bool
+    hostname: str
+    id: str
+    image: str
+    invariant: str
+    ip: str
+    kubeadm: bool
+    labels: list[str]
+    leads_to: str
+    learner: bool
+    lost: bool
+    member: str
+    method: str
+    mode: str
+    name: str
+    objects: int
+    on: bool
+    pods: list[str]
+    port: int | str
+    ports: list[str]
+    reboot: bool
+    relayed: list[str]
+    revision: int
+    role: str
+    running: str
+    schematic: str
+    sequence: str
+    server: str
+    to: str
+    uuid: str
+    version: str
+    via: str
+    volume: str
+    what: str
+    why: str
+
+
+class Entry(Details):
+    """A line of the journal. ``n`` is a sequence number, and ``at`` is in simulated seconds."""
+
+    n: int
+    at: float
+    machine: str
+    event: str  # a JournalEvent, unless another release wrote it
 
 
 def read(path: Path) -> list[Entry]:
@@ -51,8 +179,7 @@ class Reader:
 class Journal:
     """Appends entries to a file that only its owner can read, and notifies watchers.
 
-    An entry is ``{"n", "at", "machine", "event", …}``, where ``n`` is a sequence number and ``at`` is in simulated
-    seconds. Every line is flushed immediately. Key material and values passed to ``add_secrets`` are redacted, and a
+    Every line is flushed immediately. Key material and values passed to ``add_secrets`` are redacted, and a
     ``violation`` entry names the event that contained them.
     """
 
@@ -91,30 +218,30 @@ class Journal:
                 if len(piece) >= _MIN_SECRET_LENGTH:
                     self._secrets.add(piece)
 
-    def record(self, event: str, machine: str = "", **fields: object) -> None:
+    def record(self, event: JournalEvent, machine: str = "", **fields: Unpack[Details]) -> None:
         """Write an entry. A secret in it is redacted and reported as a violation."""
         entry = json.loads(json.dumps({"machine": machine, "event": event, **fields}, default=str))
         redacted = self._redact(entry)
         self._write(redacted)
         if redacted != entry:
-            self.violation("secret in a log", machine, where=f"journal entry {event!r}")
+            self.violation("secret in a log", machine, where=f"journal entry {str(event)!r}")
 
     def violation(self, invariant: str, machine: str = "", **fields: object) -> None:
         """Record an invariant violation."""
-        self._write({"machine": machine, "event": "violation", "invariant": invariant, **fields})
+        self._write({"machine": machine, "event": JournalEvent.VIOLATION, "invariant": invariant, **fields})
 
     def violations(self) -> list[Entry]:
         """Return all violations so far."""
-        return [entry for entry in self.entries if entry["event"] == "violation"]
+        return [entry for entry in self.entries if entry["event"] == JournalEvent.VIOLATION]
 
-    def events(self, event: str, machine: str | None = None) -> list[Entry]:
+    def events(self, event: JournalEvent, machine: str | None = None) -> list[Entry]:
         """Return the entries of one event type, for one machine or for all."""
         return [e for e in self.entries if e["event"] == event and machine in (None, e["machine"])]
 
-    def _write(self, fields: Entry) -> None:
+    def _write(self, fields: dict[str, object]) -> None:
         if not self._file:
             return
-        entry: Entry = {"n": len(self.entries), "at": round(self._clock.now(), 3), **fields}
+        entry = cast(Entry, {"n": len(self.entries), "at": round(self._clock.now(), 3), **fields})
         self.entries.append(entry)
         self._file.write(json.dumps(entry, default=str) + "\n")
         self._file.flush()

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from talos_stacks.cli.html_report import Figure, format_seconds
 from talos_stacks.findings import join_names, plural
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.outcome import Failure, Kind, Outcome, Stage
 from talos_stacks.simulator.replay import Gap, History, MachineHistory, State
 from talos_stacks.versions import read_version
@@ -84,7 +85,7 @@ def _describe_creation(history: History) -> str:
     count = sum(machine.software.is_member for machine in history.machines.values() if machine.software.talos)
     if any(entry.get("kubeadm") for entry in history.events):
         return f"migrated a kubeadm cluster to {plural(count, 'Talos node')}"
-    is_restored = any(entry["event"] == "etcd-restored" for entry in history.events)
+    is_restored = any(entry["event"] == JournalEvent.ETCD_RESTORED for entry in history.events)
     return f"{'restored' if is_restored else 'created'} a cluster of {plural(count, 'node')}"
 
 

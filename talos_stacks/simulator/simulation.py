@@ -16,11 +16,12 @@ import sys
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Unpack
 from urllib.parse import urlsplit
 
 from talos_stacks.simulator import external_network, namespace
 from talos_stacks.simulator.errors import LabError
+from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, SCALEWAY_HOST, StackError, StackFile, read
 
@@ -109,7 +110,7 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
     simulator = Simulator(run, Path(settings["etcd"]), Path(settings["etcdutl"]), kubernetes, float(settings["speed"]))
     loop, storage = asyncio.get_running_loop(), None
 
-    def record(event: str, **fields: Any) -> None:
+    def record(event: JournalEvent, **fields: Unpack[Details]) -> None:
         loop.call_soon_threadsafe(partial(simulator.journal.record, event, "image factory", **fields))
 
     for number in (signal.SIGINT, signal.SIGTERM):

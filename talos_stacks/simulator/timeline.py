@@ -5,17 +5,17 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from talos_stacks.cli.html_report import Lane, Mark, Span
-from talos_stacks.simulator.journal import Entry
+from talos_stacks.simulator.journal import Entry, JournalEvent
 from talos_stacks.simulator.narrative import format_gap
 from talos_stacks.simulator.replay import History, MachineHistory, Quorum
 from talos_stacks.simulator.replay.machine import CREATED, PROBLEMS
 
-_MARKS = {
-    "configuration": ("configured", "configured"),
-    "etcd-bootstrap": ("voting", "etcd voter"),
-    "etcd-restored": ("voting", "etcd voter"),
-    "etcd-voting": ("voting", "etcd voter"),
-    "kubelet-joined": ("ready", "kubelet registered"),
+_MARKS: dict[str, tuple[str, str]] = {
+    JournalEvent.CONFIGURATION: ("configured", "configured"),
+    JournalEvent.ETCD_BOOTSTRAP: ("voting", "etcd voter"),
+    JournalEvent.ETCD_RESTORED: ("voting", "etcd voter"),
+    JournalEvent.ETCD_VOTING: ("voting", "etcd voter"),
+    JournalEvent.KUBELET_JOINED: ("ready", "kubelet registered"),
     **{event: ("fault", text) for event, text in PROBLEMS.items()},
 }
 _MARGIN = 15.0
@@ -52,7 +52,7 @@ def build_lanes(entries: Sequence[Entry], start: int = 0) -> tuple[Lane, ...]:
 
 def _mark(entry: Entry) -> Mark | None:
     at = float(entry["at"])
-    if entry["event"] == "fault":
+    if entry["event"] == JournalEvent.FAULT:
         return Mark(at, "fault", f"{entry['fault']} {'on' if entry['on'] else 'off'}")
     if entry["event"] not in _MARKS:
         return None

@@ -8,10 +8,10 @@ The time that a machine waits for its config or for the bootstrap call is the pr
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from talos_stacks.simulator.journal import Entry
+from talos_stacks.simulator.journal import Entry, JournalEvent
 from talos_stacks.simulator.machine.durations import PULL, UPGRADE
 
-_UP = ("etcd-up", "etcd-voting", "apiserver-up", "kubelet-joined")
+_UP = (JournalEvent.ETCD_UP, JournalEvent.ETCD_VOTING, JournalEvent.APISERVER_UP, JournalEvent.KUBELET_JOINED)
 """The health gate can pass after the last of these events."""
 
 
@@ -32,11 +32,11 @@ class CriticalPath:
 
 def creation_path(entries: Sequence[Entry], speed: float) -> CriticalPath:
     """Return the critical path of a cluster's creation. ``speed`` is simulated seconds per real second."""
-    configured, running = _first_times(entries, "configuration"), _first_times(entries, "running")
+    configured, running = _first_times(entries, JournalEvent.CONFIGURATION), _first_times(entries, JournalEvent.RUNNING)
     if not running or configured.keys() - running.keys():
         raise ValueError("the journal has no complete cluster creation: a machine was configured but never started")
     installing = max(running[machine] - at for machine, at in configured.items())
-    (bootstrap,) = _first_times(entries, "etcd-bootstrap").values()
+    (bootstrap,) = _first_times(entries, JournalEvent.ETCD_BOOTSTRAP).values()
     up = max(entry["at"] for entry in entries if entry["event"] in _UP)
     return CriticalPath(installing / speed, (up - bootstrap) / speed)
 
@@ -47,15 +47,19 @@ def upgrade_path_seconds(entries: Sequence[Entry], speed: float) -> float:
     A machine counts from the start of its installer until it has rejoined. All machines first pull the image at once.
     """
     chains: list[tuple[float, float]] = []  # end time and length
-    for machine, installed in sorted(_first_times(entries, "installed").items(), key=lambda item: item[1]):
-        up = [entry["at"] for entry in entries if entry["machine"] == machine and entry["event"] in ("running", *_UP)]
+    for machine, installed in sorted(_first_times(entries, JournalEvent.INSTALLED).items(), key=lambda item: item[1]):
+        up = [
+            entry["at"]
+            for entry in entries
+            if entry["machine"] == machine and entry["event"] in (JournalEvent.RUNNING, *_UP)
+        ]
         begin, end = installed - UPGRADE, max(up)
         before = max((length for previous_end, length in chains if previous_end <= begin), default=PULL)
         chains.append((end, before + end - begin))
     return max(length for _, length in chains) / speed
 
 
-def _first_times(entries: Iterable[Entry], event: str) -> dict[str, float]:
+def _first_times(entries: Iterable[Entry], event: JournalEvent) -> dict[str, float]:
     times: dict[str, float] = {}
     for entry in entries:
         if entry["event"] == event:

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
 from talos_stacks.simulator.kubeadm.keepalived import keepalived
 from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
@@ -106,7 +107,7 @@ class KubeadmCluster:
 
     def _on_fault_change(self, name: str, fault: str, on: bool) -> None:
         if machine := self.find(name):
-            machine.record("fault", fault=fault, on=on)
+            machine.record(JournalEvent.FAULT, fault=fault, on=on)
             serving = next(
                 (other for other in self.machines if other.control_plane and other.control_plane.running), None
             )

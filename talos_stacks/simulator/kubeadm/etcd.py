@@ -7,6 +7,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from talos_stacks.simulator.clock import Clock
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.child import ChildProcess
 from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
@@ -96,7 +97,9 @@ class StackedEtcd:
                 self._membership.set_member_id(member)
                 self._membership.record_up()
                 if first:
-                    self._host.record("etcd-bootstrap" if self._founder else "etcd-voting", cluster=self.cluster)
+                    self._host.record(
+                        JournalEvent.ETCD_BOOTSTRAP if self._founder else JournalEvent.ETCD_VOTING, cluster=self.cluster
+                    )
                 self.healthy = await self._membership.check_health(self._local)
                 await self._detect_removed_members(self._local)
             await asyncio.sleep(1.0 if self.healthy else _POLL)

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
 from talos_stacks.simulator.kubeadm.description import NodeSpec
 from talos_stacks.simulator.kubeadm.site import KubeadmEnvironment
@@ -85,8 +86,8 @@ class KubeadmHost:
 
     def on_joined(self) -> None:
         """Record the join in the journal."""
-        self.record("kubelet-joined")
+        self.record(JournalEvent.KUBELET_JOINED)
 
-    def record(self, event: str) -> None:
+    def record(self, event: JournalEvent) -> None:
         """Write an event of this machine to the journal."""
         self._site.simulation.journal.record(event, self._lab_name)

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Iterator, Sequence
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.invariants import TWO_OWNERS
@@ -28,11 +29,11 @@ async def keepalived(ip: str, machines: Sequence[KubeadmMachine], simulation: Si
         if holder and holder not in eligible:
             if holder.control_plane:
                 holder.control_plane.release(ip)
-            holder.record("vip-released", ip=ip)
+            holder.record(JournalEvent.VIP_RELEASED, ip=ip)
             holder = None
         if eligible and not holder and eligible[0].control_plane and await eligible[0].control_plane.hold(ip):
             holder = eligible[0]
-            holder.record("vip-taken", ip=ip)
+            holder.record(JournalEvent.VIP_TAKEN, ip=ip)
         rival = next(_talos_candidates(ip, simulation), "") if holder else ""
         if holder and rival and not reported:
             simulation.journal.violation(TWO_OWNERS, rival, ip=ip, other=holder.name)

@@ -5,6 +5,7 @@ import shutil
 from functools import partial
 from typing import Any
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.kubeadm import manifests
 from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
 from talos_stacks.simulator.kubeadm.description import NodeSpec
@@ -37,7 +38,7 @@ class KubeadmMachine(PoweredMachine):
             founder = node is site.description.control_planes[0]
             self.etcd = StackedEtcd(self, site.simulation.members, child, pki, node.address, founder=founder)
         self.kubelet = PodlessKubelet(KubeadmHost(node, name, site, self.control_plane), site.simulation.clock)
-        self.record("registered", address=node.address, kubeadm=True)
+        self.record(JournalEvent.REGISTERED, address=node.address, kubeadm=True)
 
     async def power_on(self) -> None:
         """Power the machine on, unless it is on already."""
@@ -63,7 +64,7 @@ class KubeadmMachine(PoweredMachine):
 
     async def delete(self) -> None:
         """Remove the machine with its disk."""
-        self.record("deleted")
+        self.record(JournalEvent.DELETED)
         await self.power_off()
         shutil.rmtree(self.root, ignore_errors=True)
 
@@ -90,7 +91,7 @@ class KubeadmMachine(PoweredMachine):
         }
 
     def _record_apiserver_up(self) -> None:
-        self.record("apiserver-up")
+        self.record(JournalEvent.APISERVER_UP)
 
     async def _run(self) -> None:
         try:

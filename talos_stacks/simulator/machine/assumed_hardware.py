@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import fitting, links
 from talos_stacks.simulator.machine.block import install_disk
 from talos_stacks.simulator.machine.block.volume_config import Volume, volumes
@@ -37,7 +38,7 @@ def assume_hardware(machine: MachineState, settings: Settings) -> None:
     ports = [port.name for port in hardware.ports if port not in before.ports]
     if disks or ports:
         machine.hardware = hardware
-        machine.record("hardware-assumed", disks=disks, ports=ports)
+        machine.record(JournalEvent.HARDWARE_ASSUMED, disks=disks, ports=ports)
 
 
 def _disks(hardware: Hardware, wanted: Sequence[Volume], system: str) -> tuple[Disk, ...]:

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 
 from talos_stacks.deprecated.members import warn
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import drain, durations, installation, installer
 from talos_stacks.simulator.machine.block.install_disk import UNATTENDED, selector_expression
 from talos_stacks.simulator.machine.boot_session import BootSession
@@ -49,7 +50,7 @@ async def _install_staged(session: BootSession, image: str) -> None:
 
 async def _start_services(session: BootSession) -> None:
     session.running = True
-    session.record("running", hostname=session.hostname, role=session.settings.role)
+    session.record(JournalEvent.RUNNING, hostname=session.hostname, role=session.settings.role)
     await session.clock.sleep(durations.CRI)
     session.cri = True
     session.spawn(ImageCollector(session).run())
@@ -67,7 +68,7 @@ async def _confirm_boot(session: BootSession) -> None:
     )
     if disk.unproven and disk.default == session.entry:
         disk.unproven = False
-        session.record("proven", version=session.entry.version)
+        session.record(JournalEvent.PROVEN, version=session.entry.version)
 
 
 async def _wait_until(session: BootSession, condition: Callable[[], bool]) -> None:

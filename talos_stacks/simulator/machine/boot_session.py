@@ -5,12 +5,13 @@ import contextlib
 import time
 import uuid
 from collections.abc import Callable, Coroutine, Iterator, Mapping
-from typing import Any, Self
+from typing import Any, Self, Unpack
 
 from grpclib.const import Handler
 
 from talos_stacks.clients.talos.gen.machine_pb2 import MachineStatusEvent
 from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec
+from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine import durations, kernel, sequences
 from talos_stacks.simulator.machine.apid.port import ApiPort
 from talos_stacks.simulator.machine.block.volume_manager import VolumeManager
@@ -124,7 +125,7 @@ class BootSession:
         """The newest container of each static pod."""
         return list(self.kubeapi.containers.values()) if self.kubeapi else []
 
-    def record(self, event: str, **fields: object) -> None:
+    def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
         """Write an event of this machine to the journal."""
         self.machine.record(event, **fields)
 
@@ -202,10 +203,10 @@ class BootSession:
 
     async def fail_sequence(self, reason: str, actor: str = "") -> None:
         """Fail the running sequence and reboot. An unconfirmed version is rolled back to the previous one."""
-        self.record("fatal", why=reason)
+        self.record(JournalEvent.FATAL, why=reason)
         self.stage = "rebooting"
         if self.machine.disk.unproven and (previous := self.machine.disk.roll_back()):
-            self.record("turned-back", to=previous.version)
+            self.record(JournalEvent.TURNED_BACK, to=previous.version)
         await self.clock.sleep(durations.FATAL)
         self.end(POWER_CYCLE, actor)
 
@@ -257,7 +258,7 @@ class BootSession:
         self.volumes.reconcile()
         await self.api_port.open_maintenance()
         self.stage = "maintenance"
-        self.record("maintenance")
+        self.record(JournalEvent.MAINTENANCE)
         await self._configured.wait()
         await self.api_port.close_gracefully()
 
@@ -327,7 +328,7 @@ class BootSession:
     def _on_task_done(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
         if not task.cancelled() and (error := task.exception()):
-            self.record("defect", what=f"{type(error).__name__}: {error}")
+            self.record(JournalEvent.DEFECT, what=f"{type(error).__name__}: {error}")
             with contextlib.suppress(Exception):
                 asyncio.get_running_loop().call_exception_handler({"message": "machine task", "exception": error})
 

@@ -2,9 +2,10 @@
 
 import asyncio
 from collections.abc import Coroutine, Iterator
-from typing import Any, Protocol
+from typing import Any, Protocol, Unpack
 
 from talos_stacks.simulator.clock import Clock
+from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine.controllers.log import ControllerLog
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.machine_state import MachineState
@@ -43,7 +44,7 @@ class BootContext(NodeView, Protocol):
     def containers(self) -> list[Container]:
         """The newest container of each static pod."""
 
-    def record(self, event: str, **fields: object) -> None:
+    def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
         """Write an event of this machine to the journal."""
 
     def fault_value(self, name: str, argument: str) -> float:

@@ -8,6 +8,7 @@ from typing import Any
 
 from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import client_context
@@ -30,7 +31,7 @@ async def cordon(session: BootContext) -> bool:
         return True
     for _ in range(int(_CORDON_TIMEOUT / _RETRY_INTERVAL)):
         if (node := await get_node(session)) and (_is_cordoned(node) or await _set_cordoned(session, cordoned=True)):
-            session.record("cordoned")
+            session.record(JournalEvent.CORDONED)
             return True
         await session.clock.sleep(_RETRY_INTERVAL, at_least=_POLL)
     return False
@@ -46,7 +47,7 @@ async def drain(session: BootContext) -> None:
     pods = [pod["metadata"] for pod in items if _is_evictable(pod["metadata"])]
     gone = await asyncio.gather(*(_evict(session, metadata) for metadata in pods))
     if remaining := [metadata["name"] for metadata, is_gone in zip(pods, gone, strict=True) if not is_gone]:
-        session.record("drain-failed", pods=remaining)
+        session.record(JournalEvent.DRAIN_FAILED, pods=remaining)
 
 
 async def _evict(session: BootContext, metadata: Mapping[str, Any]) -> bool:
@@ -86,7 +87,7 @@ async def uncordon(session: BootContext) -> None:
             if _CORDONED_ANNOTATION not in node["metadata"].get("annotations", {}):
                 return
             if await _set_cordoned(session, cordoned=False):
-                session.record("uncordoned")
+                session.record(JournalEvent.UNCORDONED)
                 return
         await session.clock.sleep(_RETRY_INTERVAL, at_least=_POLL)
 

@@ -6,6 +6,7 @@ Source: Talos v1.13.9, internal/app/machined/pkg/controllers/cri/image_gc.go.
 from collections import Counter
 
 from talos_stacks.clients.talos.gen.common_pb2 import NS_SYSTEM
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
 
@@ -38,4 +39,4 @@ class ImageCollector:
             if self._sweeps[image] > GRACE_SWEEPS:
                 del self._sweeps[image]
                 machine.images.remove((NS_SYSTEM, image))
-                machine.record("image-deleted", image=image)
+                machine.record(JournalEvent.IMAGE_DELETED, image=image)

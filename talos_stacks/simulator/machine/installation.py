@@ -1,6 +1,7 @@
 """The first installation of Talos, by the install sequence or by an UnattendedInstallConfig."""
 
 from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec as Status
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.block import install_disk
 from talos_stacks.simulator.machine.boot_session import BootSession
@@ -14,11 +15,11 @@ async def install(session: BootSession) -> None:
     """Install Talos and reboot. The install sequence also reboots after a failure, which drops the configuration."""
     is_unattended = any(session.settings.kind(install_disk.UNATTENDED))
     await session.enter_stage(BOOTING if is_unattended else "installing")
-    session.record("install", image=session.settings.installer)
+    session.record(JournalEvent.INSTALL, image=session.settings.installer)
     if is_unattended:
         await _install_unattended(session)
     elif error := await _run_installer(session, install_disk.select(session.settings, session.hardware)):
-        session.record("install-failed", why=error)
+        session.record(JournalEvent.INSTALL_FAILED, why=error)
     session.end(REBOOT)
 
 
@@ -35,7 +36,7 @@ async def _install_unattended(session: BootSession) -> None:
         if not status.error:
             return
         if status.error != recorded:
-            session.record("install-failed", why=(recorded := status.error))
+            session.record(JournalEvent.INSTALL_FAILED, why=(recorded := status.error))
         await session.clock.sleep(durations.INSTALL_RETRY)
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations, kernel, releases
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.system_disk import image_version
@@ -17,10 +18,10 @@ async def run(session: BootSession, image: str, log: Log, *, with_lifecycle_serv
     The installer rejects an upgrade from an unsupported version. The machine keeps running whatever the exit code is.
     """
     version = image_version(image, session.hardware.talos_version)
-    session.record("installer-started", version=version)
+    session.record(JournalEvent.INSTALLER_STARTED, version=version)
     arguments = kernel.grub_arguments(session.settings, session.entry, with_lifecycle_service=with_lifecycle_service)
     if code := await _install(session, image, version, arguments, log):
-        session.record("installer-failed", code=code)
+        session.record(JournalEvent.INSTALLER_FAILED, code=code)
     return code
 
 

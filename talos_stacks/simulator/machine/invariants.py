@@ -1,8 +1,9 @@
 """Detect violations of cluster invariants in the whole lab, using only the journal."""
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from talos_stacks.simulator.journal import Entry, Journal
+from talos_stacks.simulator.journal import Entry, Journal, JournalEvent
 
 QUORUM = "fewer voting etcd members up than a majority"
 TWO_OWNERS = "an address on two machines"
@@ -44,6 +45,25 @@ class Invariants:
         self._upgraded: dict[str, str] = {}  # the image that each machine was upgraded to, unless it rolled back
         self._not_booted: set[str] = set()  # machines that have not booted their newly installed version yet
         self._enabled = True
+        self._handlers: dict[str, Callable[[str, _Cluster, Entry], None]] = {
+            JournalEvent.REGISTERED: self._on_registered,
+            JournalEvent.DELETED: self._on_deleted,
+            JournalEvent.CALL: self._on_call,
+            JournalEvent.CONFIGURATION: self._on_configuration,
+            JournalEvent.INSTALLED: self._on_installed,
+            JournalEvent.BOOT: self._on_boot,
+            JournalEvent.TURNED_BACK: self._on_turned_back,
+            JournalEvent.WIPED: self._on_wiped,
+            JournalEvent.ETCD_RESTORED: self._on_etcd_restored,
+            JournalEvent.ETCD_BOOTSTRAP: self._on_etcd_bootstrap,
+            JournalEvent.ETCD_VOTING: self._on_etcd_voting,
+            JournalEvent.ETCD_UP: self._on_etcd_up,
+            JournalEvent.ETCD_HEALTHY: self._on_etcd_healthy,
+            JournalEvent.APISERVER_RESTART: self._on_apiserver_restart,
+            JournalEvent.APISERVER_UP: self._on_apiserver_up,
+            JournalEvent.ETCD_DOWN: self._on_etcd_down,
+            JournalEvent.ETCD_LEFT: self._on_etcd_left,
+        }
         journal.watch(self._handle_entry)
 
     def disable(self) -> None:
@@ -51,13 +71,12 @@ class Invariants:
         self._enabled = False
 
     def _handle_entry(self, entry: Entry) -> None:
-        if not self._enabled or entry["event"] == "violation":
+        if not self._enabled or entry["event"] == JournalEvent.VIOLATION:
             return
         machine = entry["machine"]
         if "cluster" in entry:
             self._cluster_of[machine] = entry["cluster"]
-        handler = getattr(self, f"_on_{entry['event'].replace('-', '_')}", None)
-        if handler:
+        if handler := self._handlers.get(entry["event"]):
             handler(machine, self._clusters.setdefault(self._cluster_of.get(machine, ""), _Cluster()), entry)
 
     def _on_registered(self, machine: str, _: _Cluster, entry: Entry) -> None:

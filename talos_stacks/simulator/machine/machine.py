@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import boot, durations
 from talos_stacks.simulator.machine.api.dispatch import serve
 from talos_stacks.simulator.machine.api.handlers import HANDLERS
@@ -30,7 +31,7 @@ class Machine(MachineState):
         self._fault_cleared = asyncio.Event()
         self._attached = {disk.identity for disk in hardware.disks}
         simulation.register(self)
-        self.record("registered", address=hardware.address, uuid=hardware.uuid)
+        self.record(JournalEvent.REGISTERED, address=hardware.address, uuid=hardware.uuid)
 
     async def power_on(self) -> None:
         """Power the machine on, unless it is on already."""
@@ -42,7 +43,7 @@ class Machine(MachineState):
     async def delete(self) -> None:
         """Power the machine off and delete it, with its disk."""
         self.simulation.forget(self)
-        self.record("deleted")
+        self.record(JournalEvent.DELETED)
         await self.power_off()
         shutil.rmtree(self.directory, ignore_errors=True)
 
@@ -82,15 +83,15 @@ class Machine(MachineState):
             await self._boot()
             if not self.disk.installed and not self.hardware.boot_media:
                 self.stage = "nothing to boot from"
-                return self.record("nothing-to-boot")
+                return self.record(JournalEvent.NOTHING_TO_BOOT)
             if self.partitions.system_disk and not self.disk.installed:
                 await self._halt()
             outcome = await self._run_session()
             if outcome == SHUTDOWN:
                 await self.simulation.clock.sleep(durations.POWER_OFF)
                 self.stage = "off"
-                return self.record("power-off", why="shut down")
-            self.record("reboot", mode="kexec" if outcome == REBOOT else outcome)
+                return self.record(JournalEvent.POWER_OFF, why="shut down")
+            self.record(JournalEvent.REBOOT, mode="kexec" if outcome == REBOOT else outcome)
             await self._wait_while_hung(after_kexec=outcome == REBOOT)
             await self.simulation.clock.sleep(durations.FIRMWARE)
 
@@ -99,12 +100,12 @@ class Machine(MachineState):
         if self.fault("etcd-lost"):
             self.wipe_etcd()
         await self.simulation.clock.sleep(durations.BOOT + self.fault_value("reboot-late", "seconds"))
-        self.record("boot", version=self.version)
+        self.record(JournalEvent.BOOT, version=self.version)
 
     async def _halt(self) -> None:
         """Halt as an ISO with ``talos.halt_if_installed`` does. Clearing the fault stands for wiping the disk."""
         self.stage = "halted"
-        self.record("fatal", why="Talos is already installed to disk but booted from another media")
+        self.record(JournalEvent.FATAL, why="Talos is already installed to disk but booted from another media")
         while self.fault("half-installed"):
             self._fault_cleared.clear()
             await self._fault_cleared.wait()
@@ -142,7 +143,7 @@ class Machine(MachineState):
 
     def on_fault_change(self, fault: str, on: bool) -> None:
         """Handle a fault that was switched on or off."""
-        self.record("fault", fault=fault, on=on)
+        self.record(JournalEvent.FAULT, fault=fault, on=on)
         if not on:
             self._fault_cleared.set()
         if fault == "refuse" and self.session:

@@ -3,6 +3,7 @@
 import shutil
 from pathlib import Path
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import kernel
 from talos_stacks.simulator.machine.block.partitions import Partitions
 from talos_stacks.simulator.machine.block.volume_config import SYSTEM_VOLUMES
@@ -75,7 +76,7 @@ class MachineState(PoweredMachine):
         else:
             cmdline = kernel.command_line(self.hardware, grub_arguments)
         self.disk.write(image, version, image_schematic(image), cmdline)
-        self.record("installed", image=image, version=version, beside=running.version if running else "")
+        self.record(JournalEvent.INSTALLED, image=image, version=version, beside=running.version if running else "")
 
     def pull_error(self, image: str) -> str:
         """Return why an image cannot be pulled, or an empty string."""
@@ -90,7 +91,7 @@ class MachineState(PoweredMachine):
         self.cluster = self.role = ""
         self.wipe_ephemeral()
         self.wipe_etcd()
-        self.record("wiped")
+        self.record(JournalEvent.WIPED)
 
     def wipe_ephemeral(self) -> None:
         """Delete the pulled images and the uploaded snapshot."""

@@ -2,8 +2,9 @@
 
 import asyncio
 from collections.abc import Coroutine
-from typing import Any
+from typing import Any, Unpack
 
+from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine.environment import Simulation
 
 
@@ -15,7 +16,7 @@ class PoweredMachine:
         self.stage = "off"
         self._task: asyncio.Task[None] | None = None
 
-    def record(self, event: str, **fields: object) -> None:
+    def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
         """Write an event of this machine to the journal."""
         self.simulation.journal.record(event, self.name, **fields)
 
@@ -33,17 +34,17 @@ class PoweredMachine:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
             self._task = None
-            self.record("power-off")
+            self.record(JournalEvent.POWER_OFF)
         self.stage = "off"
 
     def _start_task(self, stage: str, work: Coroutine[Any, Any, None]) -> None:
         self.stage = stage
-        self.record("power-on")
+        self.record(JournalEvent.POWER_ON)
         self._task = asyncio.get_running_loop().create_task(work)
         self._task.add_done_callback(self._on_task_done)
 
     def _on_task_done(self, task: asyncio.Task[None]) -> None:
         if not task.cancelled() and (error := task.exception()):
             self.stage = "broken by a fault in the lab"
-            self.record("defect", what=f"{type(error).__name__}: {error}")
+            self.record(JournalEvent.DEFECT, what=f"{type(error).__name__}: {error}")
             asyncio.get_running_loop().call_exception_handler({"message": "machine life", "exception": error})

@@ -8,6 +8,7 @@ from google.protobuf.any_pb2 import Any as AnyMessage
 
 from talos_stacks.clients.talos.gen import common_pb2
 from talos_stacks.clients.talos.gen.machine_pb2 import Event, SequenceEvent
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 
 BOOT, REBOOT, RESET, UPGRADE, STAGE_UPGRADE = "boot", "reboot", "reset", "upgrade", "stageUpgrade"
@@ -36,7 +37,7 @@ class Sequences:
         """Start a sequence for the call with ID ``actor``, preempting the running sequence if that is allowed."""
         if self.running and name not in (*_ALWAYS_PREEMPT, *_PREEMPTED_BY.get(self.running, ())):
             locked = common_pb2.Error(code=common_pb2.LOCKED, message="locked")
-            self._session.record("locked", sequence=name, running=self.running)
+            self._session.record(JournalEvent.LOCKED, sequence=name, running=self.running)
             return self._emit(SequenceEvent(sequence=name, action=SequenceEvent.NOOP, error=locked), actor)
         if self._task:
             self._task.cancel()

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.settings import Settings
 
@@ -28,6 +29,6 @@ class TryMode:
 
     async def _revert_after(self, seconds: float, text: str | None, settings: Settings) -> None:
         await self._session.clock.sleep(seconds)
-        self._session.record("configuration-taken-back")
+        self._session.record(JournalEvent.CONFIGURATION_TAKEN_BACK)
         if text is not None:
             self._configure(text, settings)

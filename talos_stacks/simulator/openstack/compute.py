@@ -3,8 +3,9 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from http import HTTPStatus
-from typing import Any, Protocol
+from typing import Any, Protocol, Unpack
 
+from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine.http import Response
 from talos_stacks.simulator.openstack.networking import Transaction, mark_deleted
 
@@ -21,7 +22,7 @@ class Machine(Protocol):
     def describe(self) -> Mapping[str, Any]:
         """Return a description that includes ``stage``."""
 
-    def record(self, event: str, **fields: object) -> None:
+    def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
         """Write an event to the journal."""
 
 
@@ -113,7 +114,7 @@ class Compute:
     def _stop_server(self, server_id: str, machine: Machine) -> Response:
         if conflict := self._conflict(server_id, machine, "stop", {"active"}):
             return conflict
-        machine.record("server-stopped", server=server_id)
+        machine.record(JournalEvent.SERVER_STOPPED, server=server_id)
         self._stopping[server_id] = asyncio.ensure_future(self._stop(machine.name))
         return Response(HTTPStatus.ACCEPTED)
 
@@ -127,7 +128,7 @@ class Compute:
             inventory[server_id]["uses"].remove(port)
             if inventory[port].get("made_with") == server_id:
                 mark_deleted(inventory, port)
-        machine.record("port-detached", port=port)
+        machine.record(JournalEvent.PORT_DETACHED, port=port)
         return Response(HTTPStatus.ACCEPTED)
 
 

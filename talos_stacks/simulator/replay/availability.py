@@ -3,9 +3,18 @@
 from dataclasses import dataclass
 
 from talos_stacks.findings import plural
-from talos_stacks.simulator.journal import Entry
+from talos_stacks.simulator.journal import Entry, JournalEvent
 
-_API_SERVER_STOPS = frozenset({"reboot", "power-off", "deleted", "etcd-down", "wiped", "apiserver-restart"})
+_API_SERVER_STOPS = frozenset(
+    {
+        JournalEvent.REBOOT,
+        JournalEvent.POWER_OFF,
+        JournalEvent.DELETED,
+        JournalEvent.ETCD_DOWN,
+        JournalEvent.WIPED,
+        JournalEvent.APISERVER_RESTART,
+    }
+)
 
 
 @dataclass(frozen=True)
@@ -36,15 +45,15 @@ class EtcdTracker:
         """Return the quorum after an entry, or None until etcd first has one."""
         machine = entry["machine"]
         match entry["event"]:
-            case "etcd-bootstrap" | "etcd-voting":
+            case JournalEvent.ETCD_BOOTSTRAP | JournalEvent.ETCD_VOTING:
                 self._voting.add(machine)
-            case "etcd-restored":
+            case JournalEvent.ETCD_RESTORED:
                 self._voting = {machine}
-            case "etcd-left":
+            case JournalEvent.ETCD_LEFT:
                 self._voting.discard(entry["member"])
-            case "etcd-up":
+            case JournalEvent.ETCD_UP:
                 self._up.add(machine)
-            case "etcd-down":
+            case JournalEvent.ETCD_DOWN:
                 self._up.discard(machine)
         quorum = Quorum(len(self._voting & self._up), len(self._voting))
         self._has_started = self._has_started or quorum.spare >= 0
@@ -62,17 +71,17 @@ class ApiTracker:
     def observe(self, entry: Entry, quorum: Quorum | None) -> bool | None:
         """Return whether the cluster's endpoint serves after an entry, or None until it first does."""
         machine, event = entry["machine"], entry["event"]
-        if event == "apiserver-up":
+        if event == JournalEvent.APISERVER_UP:
             self._serving.add(machine)
         elif event in _API_SERVER_STOPS:
             self._serving.discard(machine)
-        elif event == "vip-taken":
+        elif event == JournalEvent.VIP_TAKEN:
             # A new VIP replaces a released one of the same address family.
             self._holders = {
                 vip: holder for vip, holder in self._holders.items() if holder or (":" in vip) != (":" in entry["ip"])
             }
             self._holders[entry["ip"]] = machine
-        elif event == "vip-released" and machine == self._holders.get(entry["ip"]):
+        elif event == JournalEvent.VIP_RELEASED and machine == self._holders.get(entry["ip"]):
             self._holders[entry["ip"]] = ""
         has_quorum = quorum is not None and quorum.spare >= 0
         is_available = has_quorum and bool(self._serving) and self._serving.issuperset(self._holders.values())

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import pairwise
 
-from talos_stacks.simulator.journal import Entry
+from talos_stacks.simulator.journal import Entry, JournalEvent
 from talos_stacks.simulator.replay.availability import ApiTracker, EtcdTracker, Quorum
 from talos_stacks.simulator.replay.machine import DRAINED, MachineHistory
 
@@ -43,11 +43,11 @@ class History:
     def observe(self, entry: Entry) -> None:
         """Handle the journal's next entry."""
         self.now = float(entry["at"])
-        if entry["event"] == "call":
+        if entry["event"] == JournalEvent.CALL:
             return
-        if entry["event"] == "registered":
+        if entry["event"] == JournalEvent.REGISTERED:
             self.machines.setdefault(entry["machine"], MachineHistory(entry["machine"]))
-        machine = self.machines.get(entry["member"] if entry["event"] == "etcd-left" else entry["machine"])
+        machine = self.machines.get(entry["member"] if entry["event"] == JournalEvent.ETCD_LEFT else entry["machine"])
         if machine:
             machine.observe(entry)
         quorum = self._etcd.observe(entry)
@@ -61,7 +61,7 @@ class History:
             return
         self.quorums = [(0.0, quorum)] if quorum else []
         self.availability = [] if is_available is None else [(0.0, is_available)]
-        if machine and entry["event"] == "deleted":
+        if machine and entry["event"] == JournalEvent.DELETED:
             del self.machines[machine.name]
         elif machine:
             machine.restart()

@@ -5,35 +5,44 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from talos_stacks.simulator.journal import Entry
+from talos_stacks.simulator.journal import Entry, JournalEvent
 
 CREATED, CONFIGURED, DRAINED, REBOOTED = "created", "configured", "drained", "rebooted"
 """The steps that other modules look for."""
-_STEPS = {
-    "registered": CREATED,
-    "etcd-bootstrap": "bootstrapped etcd",
-    "etcd-restored": "restored etcd",
-    "etcd-voting": "joined etcd",
-    "etcd-left": "left etcd",
-    "installed": "installed {version}",
-    "reset": "reset",
-    "deleted": "deleted",
+_STEPS: dict[str, str] = {
+    JournalEvent.REGISTERED: CREATED,
+    JournalEvent.ETCD_BOOTSTRAP: "bootstrapped etcd",
+    JournalEvent.ETCD_RESTORED: "restored etcd",
+    JournalEvent.ETCD_VOTING: "joined etcd",
+    JournalEvent.ETCD_LEFT: "left etcd",
+    JournalEvent.INSTALLED: "installed {version}",
+    JournalEvent.RESET: "reset",
+    JournalEvent.DELETED: "deleted",
 }
-PROBLEMS = {
-    "configuration-refused": "config rejected",
-    "pull-failed": "image pull failed",
-    "install-failed": "installation failed",
-    "installer-failed": "installer failed",
-    "volume-failed": "volume {volume} failed",
-    "drain-failed": "drain failed",
-    "component-failed": "{component} failed",
-    "fatal": "fatal error",
-    "turned-back": "rolled back to {to}",
-    "nothing-to-boot": "nothing to boot from",
-    "defect": "simulator error",
+PROBLEMS: dict[str, str] = {
+    JournalEvent.CONFIGURATION_REFUSED: "config rejected",
+    JournalEvent.PULL_FAILED: "image pull failed",
+    JournalEvent.INSTALL_FAILED: "installation failed",
+    JournalEvent.INSTALLER_FAILED: "installer failed",
+    JournalEvent.VOLUME_FAILED: "volume {volume} failed",
+    JournalEvent.DRAIN_FAILED: "drain failed",
+    JournalEvent.COMPONENT_FAILED: "{component} failed",
+    JournalEvent.FATAL: "fatal error",
+    JournalEvent.TURNED_BACK: "rolled back to {to}",
+    JournalEvent.NOTHING_TO_BOOT: "nothing to boot from",
+    JournalEvent.DEFECT: "simulator error",
 }
 """The step of each event that shows a problem."""
-_ENDS_DRAIN = frozenset({"installer-started", "reboot", "reset", "power-off", "deleted", "etcd-left"})
+_ENDS_DRAIN = frozenset(
+    {
+        JournalEvent.INSTALLER_STARTED,
+        JournalEvent.REBOOT,
+        JournalEvent.RESET,
+        JournalEvent.POWER_OFF,
+        JournalEvent.DELETED,
+        JournalEvent.ETCD_LEFT,
+    }
+)
 """The events after which a cordoned Node counts as drained. A drain that fails is followed by none of them."""
 
 
@@ -51,16 +60,16 @@ class State(StrEnum):
     RUNNING = "running"
 
 
-_PHASES = {
-    "power-on": State.BOOTING,
-    "reboot": State.BOOTING,
-    "maintenance": State.MAINTENANCE,
-    "install": State.INSTALLING,
-    "running": State.JOINING,
-    "kubelet-joined": State.RUNNING,
-    "power-off": State.OFF,
-    "nothing-to-boot": State.OFF,
-    "deleted": State.OFF,
+_PHASES: dict[str, State] = {
+    JournalEvent.POWER_ON: State.BOOTING,
+    JournalEvent.REBOOT: State.BOOTING,
+    JournalEvent.MAINTENANCE: State.MAINTENANCE,
+    JournalEvent.INSTALL: State.INSTALLING,
+    JournalEvent.RUNNING: State.JOINING,
+    JournalEvent.KUBELET_JOINED: State.RUNNING,
+    JournalEvent.POWER_OFF: State.OFF,
+    JournalEvent.NOTHING_TO_BOOT: State.OFF,
+    JournalEvent.DELETED: State.OFF,
 }
 
 
@@ -145,7 +154,7 @@ class MachineHistory:
                 self._busy_until = min(self._busy_until, at)
 
     def _track_cordon(self, event: str) -> None:
-        if event in ("node-cordoned", "cordoned") and not self._is_cordoned:
+        if event in (JournalEvent.NODE_CORDONED, JournalEvent.CORDONED) and not self._is_cordoned:
             self._is_cordoned = True
             if self._phase is State.JOINING and self.steps[-1:] == [REBOOTED]:  # a kubelet can notice it this late
                 self._is_drained = True
@@ -153,52 +162,58 @@ class MachineHistory:
         elif event in _ENDS_DRAIN and self._is_cordoned and not self._is_drained:
             self._is_drained = True
             self.steps.append(DRAINED)
-        if event in ("node-uncordoned", "uncordoned", "wiped", "maintenance", "deleted"):
+        if event in (
+            JournalEvent.NODE_UNCORDONED,
+            JournalEvent.UNCORDONED,
+            JournalEvent.WIPED,
+            JournalEvent.MAINTENANCE,
+            JournalEvent.DELETED,
+        ):
             self._is_cordoned = self._is_drained = False
 
     def _track_power(self, event: str) -> None:
-        if event in ("reboot", "power-on") and self._has_run:
+        if event in (JournalEvent.REBOOT, JournalEvent.POWER_ON) and self._has_run:
             self.reboots += 1
             self._is_rebooting = True
-        elif event == "boot" and self._is_rebooting:
+        elif event == JournalEvent.BOOT and self._is_rebooting:
             self._is_rebooting = False
             self.steps.append(REBOOTED)
-        elif event == "power-off" and self._phase is not State.OFF:
+        elif event == JournalEvent.POWER_OFF and self._phase is not State.OFF:
             self.steps.append("powered off")
-        elif event in ("running", "wiped", "deleted"):
-            self._has_run = event == "running"
+        elif event in (JournalEvent.RUNNING, JournalEvent.WIPED, JournalEvent.DELETED):
+            self._has_run = event == JournalEvent.RUNNING
 
     def _track_services(self, entry: Entry) -> None:
         match entry["event"]:
-            case "configuration":
+            case JournalEvent.CONFIGURATION:
                 self._configured_at = min(self._configured_at, float(entry["at"]))
                 self.steps.append("config staged" if entry.get("mode") == "STAGED" else CONFIGURED)
-            case "installer-started":
+            case JournalEvent.INSTALLER_STARTED:
                 self._is_upgrading = True
-            case "installed" | "installer-failed":
+            case JournalEvent.INSTALLED | JournalEvent.INSTALLER_FAILED:
                 self._is_upgrading = False
-            case "apiserver-restart":
+            case JournalEvent.APISERVER_RESTART:
                 self._is_restarting = True
-            case "apiserver-up" if self._is_restarting:
+            case JournalEvent.APISERVER_UP if self._is_restarting:
                 self._is_restarting = False
                 self.steps.append("API server restarted")
-            case "reboot" | "power-off":
+            case JournalEvent.REBOOT | JournalEvent.POWER_OFF:
                 self._is_upgrading = self._is_restarting = False
-            case "kubelet-joined" if self._phase is not State.RUNNING:
+            case JournalEvent.KUBELET_JOINED if self._phase is not State.RUNNING:
                 self.steps.append("joined Kubernetes")
-            case "kubelet-joined":
+            case JournalEvent.KUBELET_JOINED:
                 is_new = entry.get("version", "") != self.software.kubelet
                 self.steps.append(f"kubelet {entry['version']}" if is_new else "kubelet restarted")
 
     def _track_software(self, entry: Entry) -> None:
         match entry["event"]:
-            case "configuration" | "running":
+            case JournalEvent.CONFIGURATION | JournalEvent.RUNNING:
                 self.software = replace(self.software, is_member=True)
-            case "kubelet-joined":
+            case JournalEvent.KUBELET_JOINED:
                 self.software = replace(self.software, is_member=True, kubelet=entry.get("version", ""))
-            case "boot":
+            case JournalEvent.BOOT:
                 self.software = replace(self.software, talos=entry.get("version", ""))
-            case "installed" if entry.get("beside"):
+            case JournalEvent.INSTALLED if entry.get("beside"):
                 self.has_new_image = True
-            case "reset" | "deleted":
+            case JournalEvent.RESET | JournalEvent.DELETED:
                 self.software, self.has_left = replace(self.software, is_member=False), True

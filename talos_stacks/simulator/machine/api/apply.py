@@ -7,6 +7,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
     ApplyConfigurationRequest,
     ApplyConfigurationResponse,
 )
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.api.dispatch import Call
 from talos_stacks.simulator.machine.api.maintenance import has_maintenance_service
@@ -92,7 +93,7 @@ def _validate(session: BootSession, request: ApplyConfigurationRequest) -> tuple
     except UnicodeDecodeError as error:
         raise GRPCError(Status.INVALID_ARGUMENT, "the configuration is not UTF-8 text") from error
     except ConfigRejectedError as error:
-        session.record("configuration-refused")
+        session.record(JournalEvent.CONFIGURATION_REFUSED)
         raise _rejection(session, error) from error
     if not settings.complete and session.configured:
         raise GRPCError(
@@ -171,7 +172,7 @@ def _commit(
 def _record(session: BootSession, settings: Settings, mode: "Mode.ValueType", dry_run: bool) -> None:
     if not dry_run:
         session.record(
-            "configuration",
+            JournalEvent.CONFIGURATION,
             mode=Request.Mode.Name(mode),
             hostname=settings.hostname or "",
             addresses=list(settings.addresses),

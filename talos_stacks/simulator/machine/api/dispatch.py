@@ -19,6 +19,7 @@ from talos_stacks.clients.talos.gen import (
     machine_grpc,
     storage_grpc,
 )
+from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.api.maintenance import check_maintenance_call, has_maintenance_service
 from talos_stacks.simulator.machine.apid import relay
@@ -81,7 +82,7 @@ async def _handle(session: BootSession, path: str, implementation: RpcHandler | 
     lost = session.simulation.faults.should_drop(machine.name)
     drops_response = bool(machine.fault_value("drop", "answer"))
     code = Status.OK.name
-    extra: dict[str, object] = {"lost": True} if lost else {}
+    extra: Details = {"lost": True} if lost else {}
     if session.configured and stream.metadata and (nodes := _proxy_targets(stream.metadata)):
         extra["relayed"] = nodes
     try:
@@ -98,7 +99,7 @@ async def _handle(session: BootSession, path: str, implementation: RpcHandler | 
         code = Status.INTERNAL.name
         raise
     finally:
-        machine.record("call", method=path.rpartition("/")[2], code=code, **extra)
+        machine.record(JournalEvent.CALL, method=path.rpartition("/")[2], code=code, **extra)
     return None
 
 

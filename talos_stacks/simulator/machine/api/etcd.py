@@ -12,6 +12,7 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen import machine_pb2
 from talos_stacks.clients.talos.gen.common_pb2 import Data
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.api.lifecycle import require_control_plane
@@ -149,14 +150,14 @@ async def recover(call: Call) -> machine_pb2.EtcdRecoverResponse:
     if not call.session.cri:
         raise GRPCError(Status.FAILED_PRECONDITION, "etcd service is not ready for recovery yet")
     call.session.machine.snapshot.write_bytes(b"".join(chunk.bytes for chunk in call.chunks))
-    call.session.record("etcd-snapshot-uploaded")
+    call.session.record(JournalEvent.ETCD_SNAPSHOT_UPLOADED)
     return machine_pb2.EtcdRecoverResponse(messages=[machine_pb2.EtcdRecover()])
 
 
 async def defragment(call: Call) -> machine_pb2.EtcdDefragmentResponse:
     """Defragment the local member."""
     await _query(call, "etcd defragment", lambda etcd: etcd.local().defragment(), "failed to defragment etcd: ")
-    call.session.record("etcd-defragmented")
+    call.session.record(JournalEvent.ETCD_DEFRAGMENTED)
     return machine_pb2.EtcdDefragmentResponse(messages=[machine_pb2.EtcdDefragment()])
 
 

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Mapping
 from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen import common_pb2, image_pb2, machine_pb2
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations, releases
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.boot_session import BootSession
@@ -32,7 +33,7 @@ async def fetch(session: BootSession, image: str, *, retries: bool = True) -> No
     failure = f'failed to pull image "{image}": failed to resolve reference "{image}"'
     attempts = int(_RETRY_FOR / _RETRY_EVERY) if retries else 1
     while machine.fault("registry-unreachable"):
-        machine.record("pull-failed", image=image)
+        machine.record(JournalEvent.PULL_FAILED, image=image)
         attempts -= 1
         if not attempts:
             raise GRPCError(Status.UNKNOWN, f"{failure}: failed to do request: dial tcp: i/o timeout")
@@ -89,7 +90,7 @@ def _store(session: BootSession, namespace: int, image: str) -> str:
     name, at, _ = image.partition("@")
     pinned = image if at else f"{name.rpartition(':')[0]}@sha256:{digest}"
     session.machine.images |= {(namespace, image), (namespace, pinned)}
-    session.record("image-pulled", image=image)
+    session.record(JournalEvent.IMAGE_PULLED, image=image)
     return pinned
 
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen import machine_pb2
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import releases, sequences
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, REBOOT, SHUTDOWN
@@ -62,7 +63,7 @@ async def rollback(call: Call) -> machine_pb2.RollbackResponse:
     previous = call.session.machine.disk.roll_back()
     if previous is None:
         raise GRPCError(Status.FAILED_PRECONDITION, "there is no previous version to roll back to")
-    call.session.record("turned-back", to=previous.version)
+    call.session.record(JournalEvent.TURNED_BACK, to=previous.version)
     actor = str(uuid.uuid4())
     call.session.sequences.start(sequences.ROLLBACK, actor, lambda: _end(call, REBOOT, actor))
     return machine_pb2.RollbackResponse(messages=[machine_pb2.Rollback()])

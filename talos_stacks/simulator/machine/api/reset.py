@@ -7,6 +7,7 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen import machine_pb2
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import drain, releases, sequences
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.boot_session import BootSession
@@ -30,7 +31,7 @@ async def reset(call: Call) -> machine_pb2.ResetResponse:
 async def _reset(session: BootSession, request: machine_pb2.ResetRequest, labels: frozenset[str], actor: str) -> None:
     machine = session.machine
     await session.enter_stage("resetting")
-    machine.record("reset", graceful=request.graceful, reboot=request.reboot, labels=sorted(labels))
+    machine.record(JournalEvent.RESET, graceful=request.graceful, reboot=request.reboot, labels=sorted(labels))
     if request.graceful and await drain.cordon(session):
         await drain.drain(session)
     await session.stop_pods()

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from grpclib.const import Handler
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.loopback import can_listen
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.apid.identity import Identity, configured_identity, maintenance_identity
@@ -64,7 +65,7 @@ class ApiPort:
         if reason := KernelNetwork(session.settings.documents, session.hardware.ports).unreachable_reason(
             session.address
         ):
-            session.record("address-lost", why=reason)
+            session.record(JournalEvent.ADDRESS_LOST, why=reason)
             return
         identity = await configured_identity(session)
         self.relay = Proxy(identity.client, session.address) if identity.client else None
@@ -101,6 +102,6 @@ class ApiPort:
             try:
                 return await listener.open()
             except OSError as error:
-                session.record("unreachable", address=listener.addresses[0], why=str(error.strerror))
+                session.record(JournalEvent.UNREACHABLE, address=listener.addresses[0], why=str(error.strerror))
                 await session.clock.sleep(durations.RETRY, at_least=0.5)
         return None

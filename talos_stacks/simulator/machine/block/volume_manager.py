@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Iterable
 
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec as Status
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.block import provision
 from talos_stacks.simulator.machine.block.volume_config import DIRECTORY, EXISTING, EXTERNAL, Volume, volumes
@@ -61,7 +62,7 @@ class VolumeManager:
             except provision.VolumeError as error:
                 status.phase, status.error_message = Status.FAILED, str(error)
                 if status != self.statuses.get(volume.id) and self._session.machine.disk.installed:
-                    self._session.record("volume-failed", volume=volume.id, why=str(error))
+                    self._session.record(JournalEvent.VOLUME_FAILED, volume=volume.id, why=str(error))
             self.statuses[volume.id] = status
             can_create &= status.phase == Status.READY or not volume.needs_disk
 

@@ -6,6 +6,7 @@ Source: Talos v1.13.9 controllers/k8s/kubelet_service.go.
 import asyncio
 import time
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.flags import extra_flags, flag_error
 from talos_stacks.simulator.machine.resources.base import ResourceContext
@@ -48,6 +49,6 @@ class KubeletService:
         settings, self.started = session.settings, time.time()
         self.error = flag_error("kubelet", settings.kubernetes_version, extra_flags(settings.component("kubelet")))
         if self.error:
-            session.record("component-failed", component="kubelet")
+            session.record(JournalEvent.COMPONENT_FAILED, component="kubelet")
         else:
             await session.kubelet.run()

@@ -5,6 +5,7 @@ import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, TypeAlias
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.kubernetes.host import UNINITIALIZED, TalosHost
@@ -49,7 +50,7 @@ class CloudController:
         except ControllerError as error:
             self._pod, failure = "", str(error)
         if failure and failure != self._last_error:
-            self._session.record("cloud-controller-failed", why=failure)
+            self._session.record(JournalEvent.CLOUD_CONTROLLER_FAILED, why=failure)
         self._last_error = failure
 
     async def _run(self, pod: Mapping[str, Any], kubelet: KubeletRequest, network: bool) -> None:

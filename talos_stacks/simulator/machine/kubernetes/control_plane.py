@@ -10,6 +10,7 @@ from pathlib import Path
 from talos_stacks.clients.talos import https, tls
 from talos_stacks.clients.talos.desired_pods import SECRETS_VERSION
 from talos_stacks.clients.talos.kubernetes_images import tag
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.child import ChildProcess
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import EtcdClient
@@ -67,7 +68,7 @@ class ControlPlane(ControlPlaneProcesses):
         await session.static_pods.start()
         assert session.etcd  # noqa: S101 - etcd is healthy by now
         if session.machine.restored and not is_enabled("LAB_IMPORT"):
-            session.record("left-out", objects=await _delete_unusable_objects(session.etcd.local()))
+            session.record(JournalEvent.LEFT_OUT, objects=await _delete_unusable_objects(session.etcd.local()))
         session.machine.restored = False
         await self.supervise()
 
@@ -97,7 +98,7 @@ class ControlPlane(ControlPlaneProcesses):
     def stopping(self, name: str) -> None:
         """Record an API server restart, and forget the container of a disabled component."""
         if name == API_SERVER:
-            self._session.record("apiserver-restart")
+            self._session.record(JournalEvent.APISERVER_RESTART)
         if self.desired_spec(name) is None:
             del self._containers[name]
 
@@ -118,7 +119,7 @@ class ControlPlane(ControlPlaneProcesses):
             if name != API_SERVER and container.running and not container.ready:
                 container.ready = await self._passes_startup_probe(name)
         if not self.running:
-            self._session.record("apiserver-up")
+            self._session.record(JournalEvent.APISERVER_UP)
 
     async def _passes_startup_probe(self, name: str) -> bool:
         with contextlib.suppress(OSError, TimeoutError, ValueError):

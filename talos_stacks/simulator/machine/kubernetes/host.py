@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Any, Protocol
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.kubernetes.control_plane import ControlPlane
 from talos_stacks.simulator.machine.services.kubelet import node, servers
@@ -63,7 +64,7 @@ class Host(Protocol):
         """Handle the registration of the Node."""
         ...
 
-    def record(self, event: str) -> None:
+    def record(self, event: JournalEvent) -> None:
         """Write an event of this machine to the journal."""
         ...
 
@@ -128,8 +129,8 @@ class TalosHost:
 
     def on_joined(self) -> None:
         """Record the join in the journal."""
-        self._session.record("kubelet-joined", version=self._session.settings.kubernetes_version)
+        self._session.record(JournalEvent.KUBELET_JOINED, version=self._session.settings.kubernetes_version)
 
-    def record(self, event: str) -> None:
+    def record(self, event: JournalEvent) -> None:
         """Write an event of this machine to the journal."""
         self._session.record(event)

@@ -14,6 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from talos_stacks.simulator.clock import Clock
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.http import Client, Response
 from talos_stacks.simulator.machine.kubernetes.cloud_controller import CloudController
@@ -150,7 +151,7 @@ class PodlessKubelet:
         """Record a new cordon or uncordon. A cordon just before a reboot is seen only when the Node registers again."""
         was_cordoned, self._is_cordoned = self._is_cordoned, bool(node.get("spec", {}).get("unschedulable"))
         if self._is_cordoned != was_cordoned:
-            self._host.record("node-cordoned" if self._is_cordoned else "node-uncordoned")
+            self._host.record(JournalEvent.NODE_CORDONED if self._is_cordoned else JournalEvent.NODE_UNCORDONED)
 
     def _own_node(self) -> dict[str, Any]:
         """Return the Node without its role labels, which a kubelet may not set."""

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.mini_apiserver.objects import local_etcd, merge_patch
 from talos_stacks.simulator.machine.pki import issued_by
@@ -45,7 +46,7 @@ class Nodes:
 
         await local_etcd(self._session).update(_PREFIX + name, merge)
         if isinstance(spec := patch.get("spec"), dict) and "unschedulable" in spec:
-            event = "node-cordoned" if spec["unschedulable"] else "node-uncordoned"
+            event = JournalEvent.NODE_CORDONED if spec["unschedulable"] else JournalEvent.NODE_UNCORDONED
             for peer in self._session.peers():
                 if peer.hostname == name:
                     self._session.simulation.journal.record(event, peer.hardware.name)

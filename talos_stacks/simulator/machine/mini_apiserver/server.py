@@ -7,6 +7,7 @@ from typing import Any
 
 from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import EtcdError
@@ -71,7 +72,7 @@ class KubeApi:
         for vip in session.vips:
             if vip.held:
                 await self.hold(vip.ip)
-        session.record("apiserver-up")
+        session.record(JournalEvent.APISERVER_UP)
 
     async def hold(self, ip: str) -> bool:
         """Serve on a VIP too. Return False if that is not possible yet."""

@@ -4,6 +4,7 @@ import asyncio
 from typing import Protocol
 
 from talos_stacks.clients.talos.kubernetes_images import tag
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.flags import flag_error
@@ -45,7 +46,7 @@ async def _supervise(session: BootContext, api: _ApiServer, name: str) -> None:
             if starting:
                 starting.cancel()
         if name == API_SERVER:
-            session.record("apiserver-restart")
+            session.record(JournalEvent.APISERVER_RESTART)
             await api.stop()
         api.containers.pop(name, None)
 
@@ -56,7 +57,7 @@ async def _start(session: BootContext, api: _ApiServer, pod: Pod) -> None:
     if error := flag_error(pod.name, tag(pod.image), pod.flags):
         await clock.sleep(durations.FLAG_PARSING)
         container.running, container.log = False, lambda: f"Error: {error}"
-        session.record("component-failed", component=pod.name)
+        session.record(JournalEvent.COMPONENT_FAILED, component=pod.name)
         return
     await clock.sleep(durations.API_SERVER)
     if pod.name == API_SERVER:

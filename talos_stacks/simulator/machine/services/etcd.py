@@ -5,6 +5,7 @@ import contextlib
 import time
 from collections.abc import Sequence
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import CLIENT_PORT, EtcdClient, EtcdError, EtcdUnreachableError
 from talos_stacks.simulator.machine.firewall import can_connect
@@ -192,7 +193,7 @@ class Etcd:
             if self._bootstrap.is_set() and (arguments := await self._create_cluster()) is not None:
                 return arguments
             if self.state != "Failed" and time.monotonic() > deadline:
-                self._fail("etcd-failed", "failed to build initial etcd cluster")
+                self._fail(JournalEvent.ETCD_FAILED, "failed to build initial etcd cluster")
             if self.state == "Failed":
                 await self._bootstrap.wait()
                 continue
@@ -206,21 +207,21 @@ class Etcd:
         if self._recover:
             if not self._machine.snapshot.exists():  # recording controlplane-bootstrap-recover-without-snapshot
                 error = "error verifying snapshot: stat /var/lib/etcd.snapshot: no such file or directory"
-                self._fail("etcd-restore-failed", error)
+                self._fail(JournalEvent.ETCD_RESTORE_FAILED, error)
                 return None
             arguments = (self._simulation.etcdutl, self._machine.snapshot, session.hostname, session.address)
             if error := await self.process.restore(*arguments, skip_hash_check=self._skip_hash_check):
-                self._fail("etcd-restore-failed", f"error recovering from the snapshot: {error}")
+                self._fail(JournalEvent.ETCD_RESTORE_FAILED, f"error recovering from the snapshot: {error}")
                 return None
             self._machine.snapshot.unlink()
             self._machine.restored = True
-            self._machine.record("etcd-restored", cluster=cluster)
+            self._machine.record(JournalEvent.ETCD_RESTORED, cluster=cluster)
             return {}
-        self._machine.record("etcd-bootstrap", cluster=cluster)
+        self._machine.record(JournalEvent.ETCD_BOOTSTRAP, cluster=cluster)
         only_member = f"{session.hostname}={peer_url(session.address)}"
         return {"initial-cluster": only_member, "initial-cluster-state": "new"}
 
-    def _fail(self, event: str, reason: str) -> None:
+    def _fail(self, event: JournalEvent, reason: str) -> None:
         """Fail the service before etcd starts. Talos does not retry: only a bootstrap or a reboot starts it again."""
         self.bootstrap_failed = self.bootstrap_failed or self.bootstrapping
         self.state, self.message = "Failed", f"Failed to run pre stage: {reason}"
@@ -232,7 +233,7 @@ class Etcd:
         client = self._client_for(await self._candidate_hosts())
         self._learner = await join(client, name, url, self._membership.record_left)
         self._membership.set_member_id(self._learner)
-        self._machine.record("etcd-member-added", member=f"{self._learner:016x}", learner=True)
+        self._machine.record(JournalEvent.ETCD_MEMBER_ADDED, member=f"{self._learner:016x}", learner=True)
         return await initial_cluster(client, name, self._learner)
 
     async def _promote(self) -> None:
@@ -246,7 +247,7 @@ class Etcd:
                     await self._client_for([host]).promote(self._learner)
                     self._learner = 0
                     self._membership.record_up()
-                    self._machine.record("etcd-voting", cluster=self._membership.cluster)
+                    self._machine.record(JournalEvent.ETCD_VOTING, cluster=self._membership.cluster)
                     break
 
     async def _watch_health(self) -> None:

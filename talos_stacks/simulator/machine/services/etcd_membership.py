@@ -1,7 +1,8 @@
 """Record the etcd membership of a Talos or kubeadm machine in the journal."""
 
-from typing import Protocol
+from typing import Protocol, Unpack
 
+from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
 from talos_stacks.simulator.machine.pki import CertificateAuthority
 
@@ -16,7 +17,7 @@ class Host(Protocol):
         """The machine's name in the lab."""
         ...
 
-    def record(self, event: str, **fields: object) -> None:
+    def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
         """Write to the journal."""
         ...
 
@@ -39,19 +40,19 @@ class MembershipRecorder:
         """Record that the member is running."""
         if not self._up:
             self._up = True
-            self._host.record("etcd-up", cluster=self.cluster)
+            self._host.record(JournalEvent.ETCD_UP, cluster=self.cluster)
 
     def record_down(self, reason: str) -> None:
         """Record that the member has stopped."""
         if self._up:
-            self._host.record("etcd-down", cluster=self.cluster, why=reason)
+            self._host.record(JournalEvent.ETCD_DOWN, cluster=self.cluster, why=reason)
         self._up = self._healthy = False
 
     def record_left(self, member: int) -> None:
         """Record that this or another member was removed. Only the first machine to notice records it."""
         if member in self._members:
             name = self._members.pop(member)
-            self._host.record("etcd-left", cluster=self.cluster, member=name, id=f"{member:016x}")
+            self._host.record(JournalEvent.ETCD_LEFT, cluster=self.cluster, member=name, id=f"{member:016x}")
 
     async def check_health(self, client: EtcdClient) -> bool:
         """Return whether the member has quorum, and record the cluster ID and revision when it becomes healthy."""
@@ -62,6 +63,6 @@ class MembershipRecorder:
             return False
         if not self._healthy:
             self._healthy = True
-            fields = {"id": f"{int(header['cluster_id']):016x}", "revision": int(header["revision"])}
-            self._host.record("etcd-healthy", cluster=self.cluster, **fields)
+            cluster_id, revision = f"{int(header['cluster_id']):016x}", int(header["revision"])
+            self._host.record(JournalEvent.ETCD_HEALTHY, cluster=self.cluster, id=cluster_id, revision=revision)
         return True

@@ -7,6 +7,7 @@ from typing import Any
 from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.deprecated.members import warn
 from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations, releases
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.controllers.node_apply import CONTROL_PLANE, node_patch, node_spec
@@ -41,7 +42,7 @@ class Kubelet:
             server, response = await self._put_node()
             self.joined = True
             self.certificate = self.certificate or response.json()["certificate"].encode()
-            session.record("kubelet-joined", via=server, version=session.settings.kubernetes_version)
+            session.record(JournalEvent.KUBELET_JOINED, via=server, version=session.settings.kubernetes_version)
 
     async def apply_labels(self, before: object) -> None:
         """Do nothing. Deprecated: a controller keeps the labels current."""

@@ -7,6 +7,7 @@ controllers/network/operator/vip.go).
 import asyncio
 import contextlib
 
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.views import ApiServerView
@@ -67,7 +68,7 @@ class VipElection:
         if self.held:
             self.held = False
             self._kubeapi.release(self.ip)
-            self._session.record("vip-released", ip=self.ip)
+            self._session.record(JournalEvent.VIP_RELEASED, ip=self.ip)
 
     async def _run_round(self) -> None:
         etcd = self._session.etcd
@@ -90,5 +91,5 @@ class VipElection:
         holds = await client.claim(self._key, own_id, self._lease) == own_id
         if holds and not self._stopped and await self._kubeapi.hold(self.ip):
             self.held = True
-            self._session.record("vip-taken", ip=self.ip)
+            self._session.record(JournalEvent.VIP_TAKEN, ip=self.ip)
         return None
