@@ -13,7 +13,7 @@ def warn(name: str, successor: str) -> None:
     """Issue a DeprecationWarning at the first caller outside of this package and the import system."""
     level, frame = 1, inspect.currentframe()
     while frame and frame.f_globals.get("__package__") in (__package__, "importlib"):
-        level += frame.f_globals["__package__"] == __package__  # `warnings` skips the import system by itself
+        level += "_bootstrap" not in frame.f_code.co_filename  # `warnings` skips these frames by itself
         frame = frame.f_back
     warnings.warn(f"{name} is deprecated; use {successor}", DeprecationWarning, stacklevel=level)
 

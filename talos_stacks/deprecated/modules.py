@@ -1,10 +1,10 @@
-"""Keep the module names of earlier releases importable, such as ``topology`` and ``python -m lab``."""
+"""Forward the old modules and names in ``names``, such as ``topology`` and ``python -m lab``, to their successors."""
 
 import runpy
 import sys
 from collections.abc import Sequence
 from importlib import import_module
-from importlib.machinery import ModuleSpec
+from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import find_spec
 from pkgutil import resolve_name
 from types import CodeType, ModuleType
@@ -12,6 +12,13 @@ from typing import Any
 
 from talos_stacks.deprecated.members import warn
 from talos_stacks.deprecated.names import COMMANDS, MODULES, NAMES
+
+_CHANGED = {
+    name
+    for name in (*MODULES, *(old.rpartition(".")[0] for old in MODULES | NAMES))
+    if name.startswith("talos_stacks.")
+}
+"""The modules that moved, or that lost a name or a submodule."""
 
 
 class _Alias(ModuleType):
@@ -23,11 +30,10 @@ class _Alias(ModuleType):
         vars(self).update(__path__=[], _target=import_module(_successor(name)))
 
     def __getattr__(self, name: str) -> Any:
-        if successor := NAMES.get(f"{self.__name__}.{name}"):
-            warn(f"{self.__name__}.{name}", successor)
-            return resolve_name(successor)
+        if (path := f"{self.__name__}.{name}") in NAMES or path in MODULES:
+            return _resolve(path)
         if name == "__all__":  # for `from module import *`
-            return [public for public in dir(self._target) if not public.startswith("_")]
+            return [public for public in dir(self) if not public.startswith("_")]
         return getattr(self._target, name)
 
     def __setattr__(self, name: str, value: object) -> None:
@@ -36,14 +42,16 @@ class _Alias(ModuleType):
         elif not isinstance(value, _Alias):  # the import system binds each submodule to its parent
             setattr(self._target, name, value)
 
+    def __dir__(self) -> list[str]:
+        return dir(self._target)
 
-class _Finder:
+
+class _AliasFinder:
     """Resolve an old module name when no other finder does, so that a user's own modules come first."""
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         parent = name.rpartition(".")[0]
-        is_listed = name in MODULES and (not parent or name.startswith("talos_stacks."))
-        if not (is_listed or isinstance(sys.modules.get(parent), _Alias)):
+        if not (isinstance(sys.modules.get(parent), _Alias) if parent else name in MODULES):
             return None
         try:
             return find_spec(_successor(name)) and ModuleSpec(name, self)  # type: ignore[arg-type]
@@ -62,9 +70,29 @@ class _Finder:
         return compile(f"from {__name__} import run; run({name!r})", name, "exec")
 
 
+class _ChangedFinder(_AliasFinder):
+    """Find the changed modules of this package before Python does, to give them their old names as they load."""
+
+    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        if name not in _CHANGED:
+            return None
+        spec = PathFinder.find_spec(name, path)
+        if not (spec and spec.loader):  # a moved package can leave a folder behind, with only __pycache__ in it
+            return ModuleSpec(name, self) if name in MODULES else None  # type: ignore[arg-type]
+        execute = spec.loader.exec_module
+
+        def exec_module(module: ModuleType) -> None:
+            execute(module)
+            _add_old_names(sys.modules.get(name, module))
+
+        vars(spec.loader)["exec_module"] = exec_module
+        return spec
+
+
 def install() -> None:
-    """Append the finder to ``sys.meta_path``."""
-    sys.meta_path.append(_Finder())
+    """Add the finders to ``sys.meta_path``."""
+    sys.meta_path[:] = [_ChangedFinder(), *sys.meta_path, _AliasFinder()]
+    _add_old_names(sys.modules["talos_stacks"])
 
 
 def forward(name: str) -> None:
@@ -82,6 +110,37 @@ def run(name: str) -> None:
     command = COMMANDS.get(name, f"python -m {successor}")
     sys.stderr.write(f"warning: python -m {name} is deprecated; use {command}\n")
     runpy.run_module(successor, run_name="__main__", alter_sys=True)
+
+
+def _add_old_names(module: ModuleType) -> None:
+    lazy_export = vars(module).get("__getattr__")
+
+    def get_old_name(name: str) -> Any:
+        path = f"{module.__name__}.{name}"
+        if path in NAMES or (path in MODULES and not _is_submodule(module, name)):
+            return _resolve(path)
+        # A package took the name of the module. `from package import submodule` probes the attribute first.
+        if (successor := MODULES.get(module.__name__)) and not (name.startswith("__") or _is_submodule(module, name)):
+            value = getattr(import_module(successor), name)
+            warn(path, f"{successor}.{name}")
+            return value
+        if lazy_export:
+            return lazy_export(name)
+        raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
+
+    vars(module)["__getattr__"] = get_old_name
+
+
+def _is_submodule(package: ModuleType, name: str) -> bool:
+    spec = PathFinder.find_spec(name, vars(package).get("__path__", []))
+    return bool(spec and spec.loader)
+
+
+def _resolve(path: str) -> Any:
+    if path not in NAMES:
+        return import_module(path)
+    warn(path, NAMES[path])
+    return resolve_name(NAMES[path])
 
 
 def _successor(name: str) -> str:

@@ -32,7 +32,10 @@ MODULES = {
     "topology": "talos_stacks.topology",
     "versioning": "talos_stacks.versions",
 }
-"""Old module names and their successors. A submodule that is not listed follows its package."""
+"""Old module names and their successors. A submodule that is not listed follows its package.
+
+If a package took an old module's name, the package forwards the names that it lacks.
+"""
 
 
 COMMANDS = {
@@ -88,4 +91,4 @@ NAMES = {
     "topology.Move": "talos_stacks.topology.Migration",
     "topology.unsealed": "talos_stacks.topology.tpm_error",
 }
-"""Names that an old module exported and its successor does not have."""
+"""Names that left a module, and their successors. The module itself may have moved, or may still exist."""

@@ -5,11 +5,13 @@ import os
 import subprocess
 import sys
 from importlib import import_module
+from importlib.util import find_spec
+from pkgutil import resolve_name
 
 import pytest
 
 from talos_stacks.deprecated import renamed
-from talos_stacks.deprecated.names import MODULES
+from talos_stacks.deprecated.names import MODULES, NAMES
 from tests.compatibility.library_names import library_names
 from tests.compatibility.pins import pinned
 
@@ -63,7 +65,13 @@ def python(*arguments, cwd):
 
 
 def test_pinned_names_exist_and_accept_their_arguments():
-    assert {pin: problem for pin in sorted(pinned("python_names")) if (problem := problem_with(pin))} == {}
+    pins = pinned("python_names") | pinned("python_exports")
+    assert {pin: problem for pin in sorted(pins) if (problem := problem_with(pin))} == {}
+
+
+def test_pinned_modules_import():
+    for name in sorted(pinned("python_modules")):
+        assert find_spec(name) if name.endswith("__main__") else import_module(name)
 
 
 def test_new_library_names_are_pinned():
@@ -82,6 +90,12 @@ def test_new_library_names_are_pinned():
 )
 def test_pin_check_detects_breaking_changes(pin, problem):
     assert problem_with(pin) == problem
+
+
+def test_every_old_name_has_its_successor():
+    for old, successor in NAMES.items():
+        module, _, name = old.rpartition(".")
+        assert getattr(import_module(module), name) == resolve_name(successor), old
 
 
 def test_old_and_new_module_names_share_their_classes():
