@@ -29,17 +29,7 @@ from .images import BootImages, BootImagesArgs
 from .machine_config import MachineConfigArgs, config_text
 from .machine_secrets import MachineSecrets, MachineSecretsArgs, check_importable
 from .nodes import PLATFORMS
-from .nodes.base import (
-    FoundationNetwork,
-    NodeArgs,
-    PlatformArgs,
-    ProvisionedNode,
-    cloud_settings,
-    platform_errors,
-    platform_secrets,
-    provision,
-    replaced_nodes,
-)
+from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, ProvisionedNode
 from .nodes.disks import check_disk_sizes
 from .nodes.imports import ResourceImporter, prepend_hook
 from .nodes.obstacles import ObstacleCheck
@@ -182,7 +172,7 @@ class Cluster(pulumi.ComponentResource):
         await self._bring_up.urn.future()
         if self._renewal.has_renewed:
             pulumi.log.info("renewing a client certificate in the state: less than a third of its lifetime is left")
-        if self._platform_module.WORDS.cluster_rename and self._record.nodes and not self._previous.resources:
+        if self._platform_module.creates_machines and self._record.nodes and not self._previous.resources:
             # A component that is not named after its cluster has an old name that only the user knows.
             is_renamed = self._record.cluster_name != self._plan.topology.name
             raise renamed_cluster_error(
@@ -193,11 +183,11 @@ class Cluster(pulumi.ComponentResource):
         self._record.machines = set(self._machines)
         self._record.protected_machines = {name for name, machine in self._machines.items() if machine.get("protect")}
         check_changes(
-            StackChange(self._record, self._plan, self._platform_module.WORDS, self._plan.secrets_source),
+            StackChange(self._record, self._plan, self._platform_module, self._plan.secrets_source),
             [
                 *check_platform_trust(self._plan.topology, self._previous.resources, os.environ),
                 *check_disk_sizes(self._platform_module, self._plan.topology, self._previous.resources),
-                *platform_errors(self._platform_module, self._plan.topology, self._previous.resources),
+                *self._platform_module.check_changes(self._plan.topology, self._previous.resources),
             ],
         )
         source = self._secrets_to_import
@@ -251,7 +241,7 @@ class Cluster(pulumi.ComponentResource):
                     *(component for machine in machines.values() for component in machine.dependencies),
                     *retained,
                 ],
-                secrets={**platform_secrets(self._platform), **filled_secrets(self._plan)},
+                secrets={**self._platform_module.kubernetes_secrets(self._platform), **filled_secrets(self._plan)},
             )
         )
         if not pulumi.runtime.is_dry_run():
@@ -298,25 +288,27 @@ class Cluster(pulumi.ComponentResource):
             self._secrets.credentials,
             child,
             with_kubeadm_access=topology.move is not None,
-            cloud=cloud_settings(self._platform_module, topology, plan.config),
+            cloud=self._platform_module.cloud(topology, plan.config),
         )
 
     def _create_rollout(self) -> None:
         """Set up the gates and the order of the nodes' changes."""
-        topology, words = self._plan.topology, self._platform_module.WORDS
+        topology, module = self._plan.topology, self._platform_module
         power = PowerBehavior(
-            lambda update: bool(reboot_causes(update.old_inputs, update.new_inputs, words.reboots, update.old_outputs)),
-            words.starts_stopped_machines,
+            lambda update: bool(
+                reboot_causes(update.old_inputs, update.new_inputs, module.reboots, update.old_outputs)
+            ),
+            module.starts_stopped_machines,
             self._obstacles.is_running,
             self._obstacles.check_update,
         )
         self._rollout = Rollout(
             topology, self._schematic_ids, self._secrets.credentials, self._leaving, self._record, power=power
         )
-        self._reboots = RebootWarnings(topology, words.reboots)
+        self._reboots = RebootWarnings(topology, module.reboots)
         gates = prepend_hook(self._reboots.hook, self._rollout.machine_gates)
         self._machine_gates = prepend_hook(self._obstacles.hook, gates)
-        self._machine_order = MachineOrder(topology, self._rollout, self._record.nodes if words.reboots else ())
+        self._machine_order = MachineOrder(topology, self._rollout, self._record.nodes if module.reboots else ())
         self._blank_machines = blank_machines(topology, self._record.configured)
 
     def _create_platform(self, retiring: Sequence[Node]) -> None:
@@ -330,7 +322,7 @@ class Cluster(pulumi.ComponentResource):
         self._adoption = ResourceImporter(self._previous.resources)
         failed_creates = replace_failed_creates(self._previous.resources, [node.name for node in retiring])
         state = self._previous.resources
-        self._guard = ReplacementGuard(state, replaced_nodes(self._platform_module, topology, state))
+        self._guard = ReplacementGuard(state, set(self._platform_module.replaced_nodes(topology, state)))
         self._platform = self._platform_module.Platform(
             topology.platform.kind,
             PlatformArgs(
@@ -343,7 +335,7 @@ class Cluster(pulumi.ComponentResource):
             ),
             pulumi.ResourceOptions(parent=self, transformations=[self._guard.transform, failed_creates]),
         )
-        self._obstacles = ObstacleCheck(self._platform)
+        self._obstacles = ObstacleCheck(self._platform_module, self._platform)
 
     async def _check_deletions(self) -> None:
         """Stop if the platform would keep a machine whose node this update resets. A command can ask about all."""
@@ -382,7 +374,7 @@ class Cluster(pulumi.ComponentResource):
         options = pulumi.ResourceOptions(
             parent=self._platform, depends_on=self._machine_order.machine_dependencies(node)
         )
-        machine = provision(self._platform_module, node.name, args, options)
+        machine = self._platform_module.provision(node.name, args, options)
         has_no_vm = bool(machine.resources) and node.name not in self._machines and not getattr(node, "adopt", None)
         return replace(machine, succeeds_lost_machine=has_no_vm and node.name in self._record.memberships)
 
@@ -397,7 +389,7 @@ class Cluster(pulumi.ComponentResource):
             self._plan.topology, node, self._platform, False, pulumi.ResourceHookBinding(), self._adoption, providers
         )
         options = pulumi.ResourceOptions(parent=self._platform, transformations=[keep_unchanged])
-        provision(self._platform_module, node.name, args, options)
+        self._platform_module.provision(node.name, args, options)
 
     def _machine_config(self, node: Node) -> pulumi.Output[str]:
         plan = self._plan

@@ -33,7 +33,7 @@ from .changes.analysis import ERRORS, WARNINGS, analyze, describe
 from .changes.change import StackChange
 from .changes.firewall_lockout import check_firewall_lockout
 from .nodes import PLATFORMS
-from .nodes.base import HasProvider, SecretInputs
+from .nodes.base import SecretInputs
 from .providers import check_lifecycle_plugin, has_provider
 from .state.address_mapping import check_port_forwards
 
@@ -166,7 +166,7 @@ def _platform_requirements(
     """Return the platform's config secrets, and the environment variables that must not override its provider."""
     kind = topology.platform.kind
     module, needed_by = PLATFORMS[kind](), f"platform {kind}"
-    if opts and isinstance(module, HasProvider) and has_provider(opts, module.PROVIDER_PACKAGE):
+    if opts and (provider := KINDS[kind].provider) and has_provider(opts, provider.package):
         return dict.fromkeys(module.lifecycle_secrets(topology), needed_by), {}
     return dict.fromkeys(KINDS[kind].secrets, needed_by), module.environment(topology)
 

@@ -8,7 +8,7 @@ from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_f
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
 
-from ..nodes.base import PlatformMessages
+from ..nodes.base import PlatformModule
 from ..state.deployed import AppliedConfig, DeployedState
 
 
@@ -18,8 +18,7 @@ class StackChange:
 
     state: DeployedState
     plan: Plan
-    platform: PlatformMessages
-    """The parts of messages that depend on the platform."""
+    platform: PlatformModule
     secrets_source: SecretsSource | None = None
     """The file or folder that ``secrets.importFrom`` names."""
     _rendered: dict[str, FinalConfig | None] = field(default_factory=dict, init=False, repr=False, compare=False)

@@ -42,8 +42,9 @@ def check_name(change: StackChange) -> Iterator[Finding]:
     `config_impact` reports the machine config's field.
     """
     old, new = change.state.cluster_name, change.topology.name
-    if change.platform.cluster_rename and old not in ("", new):
-        message = f"is not the name that this cluster was created with ({old}): {change.platform.cluster_rename}"
+    if change.platform.uses_cluster_name and old not in ("", new):
+        effect = change.platform.messages.cluster_rename
+        message = f"is not the name that this cluster was created with ({old}): {effect}"
         yield Finding.at(("name",), new, message, f"restore {old}, unless this is intended")
 
 

@@ -64,12 +64,12 @@ def check_roles(change: StackChange) -> Iterator[Finding]:
 def check_addresses(change: StackChange) -> Iterator[Finding]:
     """Reject a new address for a node, unless the platform assigns the addresses."""
     for old, node in change.existing_nodes:
-        if change.platform.address_change and old.address != str(node.address):
+        if not change.platform.assigns_addresses and old.address != str(node.address):
             yield Finding.at(
                 (*change.topology.place_of(node), "address"),
                 str(node.address),
                 f"is not the current address of {node.name} ({old.address}); a node is identified by its address, and"
-                f" {change.platform.address_change}",
+                f" {change.platform.messages.address_change}",
                 f"restore {old.address}; to change the address, retire the node and then add a new one ({_MANUAL})",
             )
 
@@ -77,7 +77,8 @@ def check_addresses(change: StackChange) -> Iterator[Finding]:
 def check_reused_addresses(change: StackChange) -> Iterator[Finding]:
     """Reject a new node at a removed worker's address, unless it is the same machine with the same role."""
     for old, node in _renamed(change):
-        if reason := change.platform.address_reuse or (_ROLE_IS_FIXED if node.is_controlplane else ""):
+        if change.platform.creates_machines or node.is_controlplane:
+            reason = change.platform.messages.address_reuse if change.platform.creates_machines else _ROLE_IS_FIXED
             yield Finding.at(
                 (*change.topology.place_of(node), "address"),
                 str(node.address),
@@ -103,7 +104,7 @@ def describe_removals(change: StackChange) -> Iterator[str]:
     topology, state = change.topology, change.state
     for old in sorted(_retiring(change), key=lambda node: node.is_controlplane):
         steps = describe_removal_steps(topology, voters=len(topology.controlplanes) if old.is_controlplane else None)
-        yield f"{_label(old)} is removed at the end of the update: {steps}{change.platform.after_removal}"
+        yield f"{_label(old)} is removed at the end of the update: {steps}{change.platform.messages.after_removal}"
     for node in topology.retiring:
         if node.name in state.nodes.keys() | state.memberships:
             continue

@@ -1,39 +1,21 @@
-"""Machine provisioning, with one module per platform. Each implements ``base.PlatformModule``."""
+"""Machine provisioning, with one module per platform. Its ``MODULE`` is a ``base.PlatformModule``."""
 
 from collections.abc import Callable, Mapping
+from functools import partial
+from importlib import import_module
+
+from talos_stacks.topology import platforms
 
 from .base import PlatformModule
 
 
-def _bare_metal() -> PlatformModule:
-    from . import bare_metal
-
-    return bare_metal
-
-
-def _openstack() -> PlatformModule:
-    from . import openstack
-
-    return openstack
-
-
-def _proxmox() -> PlatformModule:
-    from . import proxmox
-
-    return proxmox
-
-
-def _scaleway() -> PlatformModule:
-    from . import scaleway
-
-    return scaleway
+def _load(kind: platforms.PlatformKind) -> PlatformModule:
+    module: PlatformModule = import_module(f".{kind.module_name}", __package__).MODULE
+    return module
 
 
 PLATFORMS: Mapping[str, Callable[[], PlatformModule]] = {
-    "bare-metal": _bare_metal,
-    "openstack": _openstack,
-    "proxmox": _proxmox,
-    "scaleway": _scaleway,
+    name: partial(_load, kind) for name, kind in platforms.PLATFORMS.items()
 }
 """Maps ``platform.kind`` to a function that imports the platform's module. The platform SDKs are large, so a program
 loads only the one it needs. No other code in this package branches on the platform."""

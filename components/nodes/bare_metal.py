@@ -8,22 +8,16 @@ import pulumi
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 
-from .base import NodeArgs, NodeComponent, OutputsLookup, PlatformArgs, PlatformMessages, ProvisionedNode, ResizableDisk
-
-WORDS = PlatformMessages(
-    after_removal="; you can then reuse the machine or power it off",
-    address_change="nothing assigns the new address to the machine",
+from .base import (
+    NodeArgs,
+    NodeComponent,
+    OutputsLookup,
+    PlatformArgs,
+    PlatformMessages,
+    PlatformModule,
+    ProvisionedNode,
+    ResizableDisk,
 )
-
-
-def disks(topology: Topology, node: NodeModel, known: OutputsLookup) -> Iterable[ResizableDisk]:
-    """Return no disks: the stack file does not set the size of a physical disk."""
-    return ()
-
-
-def environment(topology: Topology) -> Mapping[str, str | None]:
-    """Return no variables: bare metal has no provider."""
-    return {}
 
 
 class Platform(pulumi.ComponentResource):
@@ -46,3 +40,31 @@ class Node(NodeComponent):
     def __init__(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("talos-stacks:bare-metal:Node", name, None, opts)
         self.provisioned = replace(existing_machine(name, args), component=self)
+
+
+class BareMetal(PlatformModule):
+    """The bare-metal platform."""
+
+    Platform, Node = Platform, Node
+    messages = PlatformMessages(
+        after_removal="; you can then reuse the machine or power it off",
+        address_change="nothing assigns the new address to the machine",
+    )
+    creates_machines = uses_cluster_name = False
+
+    def provision(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions) -> ProvisionedNode:
+        """Return a node's machine without registering a resource."""
+        return existing_machine(name, args)
+
+    @staticmethod
+    def disks(topology: Topology, node: NodeModel, known: OutputsLookup) -> Iterable[ResizableDisk]:
+        """Return no disks: the stack file does not set the size of a physical disk."""
+        return ()
+
+    @staticmethod
+    def environment(topology: Topology) -> Mapping[str, str | None]:
+        """Return no variables: bare metal has no provider."""
+        return {}
+
+
+MODULE = BareMetal()

@@ -1,12 +1,14 @@
-"""The interface that every platform implements, so that ``Cluster`` does not depend on the platform."""
+"""The base class of every platform, so that ``Cluster`` does not depend on the platform."""
 
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Protocol, runtime_checkable
+from typing import Any, ClassVar
 
 import pulumi
 
-from talos_stacks.findings import Finding, Path
+from talos_stacks.deprecated import renamed
+from talos_stacks.findings import Finding, Path, did_you_mean
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 
@@ -15,20 +17,16 @@ from .imports import ResourceImporter
 
 @dataclass(frozen=True)
 class PlatformMessages:
-    """The platform-specific parts of the messages about a change. An empty text turns its rule off."""
+    """The platform-specific parts of the messages about a change. No rule depends on their text."""
 
-    after_removal: str
+    after_removal: str = ", and its machine is deleted"
     """What happens to a machine after its node is removed. It starts with the punctuation that joins it."""
-    address_change: str
-    """Why a node's address cannot change. Empty if the platform assigns the addresses."""
-    address_reuse: str = ""
-    """Why a new node cannot have the address of a removed one. Empty if both are the same machine."""
-    cluster_rename: str = ""
+    address_change: str = "its machine keeps the old address"
+    """Why a node's address cannot change."""
+    address_reuse: str = "the old machine keeps the address until it is deleted"
+    """Why a new node cannot have the address of a removed one."""
+    cluster_rename: str = "shared resources are renamed"
     """What a new cluster name changes on the platform."""
-    reboots: Mapping[str, str] = field(default_factory=dict)
-    """The stack file key for each machine property whose change needs a reboot. The node is drained for these."""
-    starts_stopped_machines: bool = False
-    """Whether the provider ends an update by starting a machine that is off, so that Talos may be shut down first."""
 
 
 @dataclass(frozen=True)
@@ -140,119 +138,85 @@ class NodeComponent(pulumi.ComponentResource):
         return pulumi.ResourceOptions.merge(merged, import_options)
 
 
-class PlatformModule(Protocol):
-    """The members of a platform module."""
+@renamed(WORDS="messages")
+class PlatformModule(ABC):
+    """What a platform does in the Pulumi program. ``PlatformKind`` has the data that the commands need too.
 
-    @property
-    def WORDS(self) -> PlatformMessages:  # noqa: N802
-        """Message fragments that describe what changing a node does to its machine."""
+    A subclass can have only the public members that are declared here, so a misspelled one cannot turn a guard off.
+    """
 
-    @property
-    def Platform(self) -> Callable[[str, PlatformArgs, pulumi.ResourceOptions], pulumi.ComponentResource]:  # noqa: N802
-        """The component for resources that all nodes share, such as the provider and the boot images."""
+    Platform: Callable[[str, PlatformArgs, pulumi.ResourceOptions], pulumi.ComponentResource]
+    """The component for resources that all nodes share, such as the provider and the boot images."""
+    Node: Callable[[str, NodeArgs, pulumi.ResourceOptions], NodeComponent]
+    """The component that provisions one machine."""
+    messages: ClassVar[PlatformMessages] = PlatformMessages()
+    creates_machines: ClassVar[bool] = True
+    """Whether each node gets a new machine, which is deleted with the node."""
+    assigns_addresses: ClassVar[bool] = False
+    """Whether the platform chooses the nodes' addresses, so that those in the stack file may change."""
+    uses_cluster_name: ClassVar[bool] = True
+    """Whether resources on the platform are named after the cluster."""
+    starts_stopped_machines: ClassVar[bool] = False
+    """Whether the provider ends an update by starting a machine that is off, so that Talos may be shut down first."""
+    reboots: ClassVar[Mapping[str, str]] = {}
+    """The stack file key for each machine property whose change needs a reboot. The node is drained for these."""
 
-    @property
-    def Node(self) -> Callable[[str, NodeArgs, pulumi.ResourceOptions], NodeComponent]:  # noqa: N802
-        """The component that provisions one machine."""
+    def __init_subclass__(cls) -> None:
+        """Raise TypeError for a public member that overrides nothing."""
+        members = {*vars(PlatformModule), *PlatformModule.__annotations__} - {"WORDS"}
+        for name in (name for base in cls.__mro__ if base is not PlatformModule for name in vars(base)):
+            if not name.startswith("_") and name not in members:
+                raise TypeError(f"{cls.__name__}.{name}: is not in PlatformModule{did_you_mean(name, members)}")
 
-    def disks(self, topology: Topology, node: NodeModel, known: OutputsLookup) -> Iterable[ResizableDisk]:
+    def provision(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions) -> ProvisionedNode:
+        """Register a node's ``Node`` component, and return its machine."""
+        return self.Node(name, args, opts).provisioned
+
+    @staticmethod
+    @abstractmethod
+    def disks(topology: Topology, node: NodeModel, known: OutputsLookup) -> Iterable[ResizableDisk]:
         """Return the disks of a machine whose size the stack file sets. ``known`` looks up deployed outputs."""
 
-    def environment(self, topology: Topology) -> Mapping[str, str | None]:
+    @staticmethod
+    @abstractmethod
+    def environment(topology: Topology) -> Mapping[str, str | None]:
         """Return the provider's environment variables, each with the value that the stack file implies, or None."""
 
-
-@runtime_checkable
-class HasProvider(Protocol):
-    """A platform module that creates machines with a Pulumi provider, which the user can pass as a resource option."""
-
-    @property
-    def PROVIDER_PACKAGE(self) -> str:  # noqa: N802
-        """The package name of that provider."""
-
-    def lifecycle_secrets(self, topology: Topology) -> Collection[str]:
+    @staticmethod
+    def lifecycle_secrets(topology: Topology) -> Collection[str]:
         """Return the config secrets that are required even if the user passes the provider."""
+        return ()
 
+    @staticmethod
+    def cloud(topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
+        """Return the settings with which the talos-lifecycle provider stops kubeadm machines, or None."""
+        return None
 
-@runtime_checkable
-class StopsMachines(Protocol):
-    """A platform module whose cloud API can stop the machines of a kubeadm cluster."""
-
-    def cloud(self, topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
-        """Return the cloud connection settings for the talos-lifecycle provider, or None if it needs none."""
-
-
-@runtime_checkable
-class ChecksChanges(Protocol):
-    """A platform module with its own rules for changes to deployed machines."""
-
-    def check_changes(self, topology: Topology, state: Sequence[Mapping[str, Any]]) -> Iterable[Finding]:
+    @staticmethod
+    def check_changes(topology: Topology, state: Sequence[Mapping[str, Any]]) -> Iterable[Finding]:
         """Return an error for each change that the resources in the Pulumi state cannot take."""
+        return ()
 
-
-@runtime_checkable
-class ReplacesMachines(Protocol):
-    """A platform module with stack file keys whose change replaces a machine."""
-
-    def replaced_nodes(self, topology: Topology, state: Sequence[Mapping[str, Any]]) -> Iterable[str]:
+    @staticmethod
+    def replaced_nodes(topology: Topology, state: Sequence[Mapping[str, Any]]) -> Iterable[str]:
         """Return the names of the nodes whose machines the stack file asks to replace."""
+        return ()
 
+    @staticmethod
+    def kubernetes_secrets(platform: Any, /) -> SecretInputs:
+        """Return the Secrets that pass what the ``Platform`` component has created to workloads in the cluster."""
+        return {}
 
-@runtime_checkable
-class ProvidesSecrets(Protocol):
-    """A ``Platform`` component that passes what it has created to workloads in the cluster."""
+    @staticmethod
+    async def is_running(platform: Any, name: str, /) -> bool | None:
+        """Ask the ``Platform`` component whether a node's machine runs. Return None if there is no answer."""
+        return None
 
-    def kubernetes_secrets(self) -> SecretInputs:
-        """Return the Secrets to write in addition to those of the stack's manifests."""
-
-
-@runtime_checkable
-class QueriesMachines(Protocol):
-    """A ``Platform`` component that asks its platform about the machines in the state, by node name."""
-
-    async def is_running(self, name: str) -> bool | None:
-        """Return whether the platform reports the machine as running, or None if it does not answer."""
-
-    async def obstacles(self, name: str, update: pulumi.ResourceHookArgs | None) -> Sequence[str]:
-        """Return why the platform would reject this update of the machine, or its deletion if ``update`` is None.
+    @staticmethod
+    async def obstacles(platform: Any, name: str, update: pulumi.ResourceHookArgs | None, /) -> Sequence[str]:
+        """Ask the ``Platform`` component why a machine's update would fail, or its deletion if ``update`` is None.
 
         Each reason continues a sentence that starts with the node's name, and ends with the fix. If the platform does
         not answer, log a warning and return none.
         """
-
-
-@runtime_checkable
-class HasExistingMachines(Protocol):
-    """A platform module that creates no machines, so that ``Cluster`` need not register a ``Node`` for each."""
-
-    def existing_machine(self, name: str, args: NodeArgs) -> ProvisionedNode:
-        """Return a node's machine without registering a resource."""
-
-
-def provision(module: PlatformModule, name: str, args: NodeArgs, opts: pulumi.ResourceOptions) -> ProvisionedNode:
-    """Return a node's machine. Its ``Node`` component is registered only if the platform creates the machine."""
-    if isinstance(module, HasExistingMachines):
-        return module.existing_machine(name, args)
-    return module.Node(name, args, opts).provisioned
-
-
-def platform_errors(
-    module: PlatformModule, topology: Topology, state: Sequence[Mapping[str, Any]]
-) -> Iterable[Finding]:
-    """Return the errors from the platform's own rules for changes, if it has any."""
-    return module.check_changes(topology, state) if isinstance(module, ChecksChanges) else ()
-
-
-def replaced_nodes(module: PlatformModule, topology: Topology, state: Sequence[Mapping[str, Any]]) -> set[str]:
-    """Return the names of the nodes whose machines the stack file asks to replace."""
-    return set(module.replaced_nodes(topology, state) if isinstance(module, ReplacesMachines) else ())
-
-
-def cloud_settings(module: PlatformModule, topology: Topology, config: pulumi.Config) -> pulumi.Output[str] | None:
-    """Return the cloud connection settings for stopping kubeadm machines, or None if there are none."""
-    return module.cloud(topology, config) if isinstance(module, StopsMachines) else None
-
-
-def platform_secrets(platform: pulumi.ComponentResource) -> SecretInputs:
-    """Return the Kubernetes Secrets of a ``Platform`` component, if it has any."""
-    return platform.kubernetes_secrets() if isinstance(platform, ProvidesSecrets) else {}
+        return ()

@@ -5,16 +5,16 @@ from collections.abc import Iterable
 
 import pulumi
 
-from .base import QueriesMachines
+from .base import PlatformModule
 from .rejections import Rejections
 
 
 class ObstacleCheck:
     """Checks updates and deletions of machines. It checks nothing on a platform that cannot be queried."""
 
-    def __init__(self, platform: object) -> None:
-        """``platform`` is the ``Platform`` component."""
-        self._platform = platform if isinstance(platform, QueriesMachines) else None
+    def __init__(self, module: PlatformModule, platform: pulumi.ComponentResource) -> None:
+        """``platform`` is the module's ``Platform`` component."""
+        self._module, self._platform = module, platform
         self.rejections = Rejections("these machines cannot be changed, so their nodes were left as they are:")
         options = pulumi.ResourceHookOptions(on_dry_run=True)
         self.hook = pulumi.ResourceHook("ask the platform before a change", self.check_update, options)
@@ -30,8 +30,7 @@ class ObstacleCheck:
 
     async def is_running(self, name: str) -> bool | None:
         """Return whether the platform reports a node's machine as running, or None if that is unknown."""
-        return await self._platform.is_running(name) if self._platform else None
+        return await self._module.is_running(self._platform, name)
 
     async def _errors(self, name: str, update: pulumi.ResourceHookArgs | None) -> list[str]:
-        reasons = await self._platform.obstacles(name, update) if self._platform else ()
-        return [f"{name} {reason}" for reason in reasons]
+        return [f"{name} {reason}" for reason in await self._module.obstacles(self._platform, name, update)]

@@ -16,17 +16,18 @@ def check_platform_trust(
     topology: Topology, state: Sequence[Resource], environment: Mapping[str, str]
 ) -> Iterator[Finding]:
     """Reject a platform URL, or a loss of TLS verification, that neither the state nor the environment has."""
-    api = PLATFORMS[topology.platform.kind].api
-    if api is None:
+    kind = PLATFORMS[topology.platform.kind]
+    api, provider = kind.api, kind.provider
+    if api is None or provider is None:
         return
     url, insecure = getattr(topology.platform, api.url_field), getattr(topology.platform, "insecure", False)
-    providers = (reveal(item.get("inputs") or {}) for item in of_type(state, f"pulumi:providers:{api.package}"))
+    providers = (reveal(item.get("inputs") or {}) for item in of_type(state, f"pulumi:providers:{provider.package}"))
     deployed = [
         _entry(inputs[api.url_key], insecure=inputs.get("insecure") in ("true", True))
         for inputs in providers
         if inputs.get(api.url_key)
     ]
-    if not deployed and not _is_on_another_platform(state, api.package):
+    if not deployed and not _is_on_another_platform(state, provider.package):
         return
     trusted = {*deployed, *(entry.rstrip("/") for entry in environment.get(TRUST_PLATFORM, "").split())}
     needed = _entry(url, insecure=insecure)

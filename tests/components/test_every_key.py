@@ -174,7 +174,7 @@ def effect(kind: str, key: str) -> str:
     record.read(pulumi.StateMigrationArgs(PARENT, copy.deepcopy(old_state)))
     has_new_source = new_plan.topology.secrets.import_from not in (None, old_plan.topology.secrets.import_from)
     imported = SecretsSource(Path(), ca_certificates=frozenset({"another"})) if has_new_source else None
-    change = StackChange(record, new_plan, PLATFORMS[kind]().WORDS, imported)
+    change = StackChange(record, new_plan, PLATFORMS[kind](), imported)
     if analyze(change, (*ERRORS, *WARNINGS)) or describe(change):
         return "message"
     if resources(cluster) != original_resources(kind):

@@ -12,7 +12,7 @@ from components.nodes.base import (
     NodeComponent,
     OutputsLookup,
     PlatformArgs,
-    PlatformMessages,
+    PlatformModule,
     ProvisionedNode,
     ResizableDisk,
 )
@@ -60,10 +60,10 @@ STACK = {
 ADDRESSES = {"cp-01": "198.51.100.11", "worker-01": "198.51.100.21"}
 
 
-class Cloud:
+class Cloud(PlatformModule):
     """The platform module."""
 
-    WORDS = PlatformMessages(after_removal=", and its server is deleted", address_change="")
+    assigns_addresses = True
     Platform = CloudPlatform
     Node = CloudMachine
 
@@ -95,3 +95,11 @@ def test_new_platform_provisions_machines_and_assigns_addresses() -> None:
         == resources["Kubeconfig", "kubeconfig"]["node"]
         == ADDRESSES["cp-01"]
     )
+
+
+@pytest.mark.parametrize(
+    ("wrong", "right"), [("check_change", "check_changes"), ("obstacle", "obstacles"), ("reboot", "reboots")]
+)
+def test_misspelled_member_fails_at_class_definition(wrong: str, right: str) -> None:
+    with pytest.raises(TypeError, match=f"Typo.{wrong}: is not in PlatformModule .did you mean .*{right}"):
+        type("Typo", (Cloud,), {wrong: lambda *_: ()})

@@ -48,7 +48,7 @@ def test_only_changes_that_reboot_a_vm_are_reported(settings: dict[str, Any], ke
         machine("proxmox", {"volumes": {"local": DISK}}),
         machine("proxmox", {"volumes": {"local": DISK}, **settings}),
     )
-    assert reboot_causes(old, new, PLATFORMS["proxmox"]().WORDS.reboots) == keys
+    assert reboot_causes(old, new, PLATFORMS["proxmox"]().reboots) == keys
     # The provider would attach or detach a volume while the VM runs, so only the program restarts the VM for that.
     by_provider = keys - {"volumes"}
     assert bool(needs_reboot(old, new, changed_properties(old, new))) is bool(by_provider), "the fake must agree"
@@ -56,7 +56,7 @@ def test_only_changes_that_reboot_a_vm_are_reported(settings: dict[str, Any], ke
 
 @pytest.mark.parametrize(("kind", "settings"), [("openstack", {"flavor": "m1.huge"}), ("scaleway", {"type": "PRO2-S"})])
 def test_resizing_a_server_reboots_it(kind: str, settings: dict[str, Any]) -> None:
-    causes = PLATFORMS[kind]().WORDS.reboots
+    causes = PLATFORMS[kind]().reboots
     assert reboot_causes(machine(kind, {}), machine(kind, settings), causes) == settings.keys()
 
 

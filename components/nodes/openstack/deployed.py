@@ -12,8 +12,9 @@ import pulumi
 from talos_stacks.machinery.values import get
 from talos_stacks.pulumi_state import Resource, resource_kind, resource_name, reveal
 from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.platforms.openstack import PROVIDER
 
-from .provider import PROVIDER_PACKAGE, server_of, settings_of
+from .provider import server_of, settings_of
 
 CREATE_ONLY_INPUTS = ("imageId", "blockDevices[0].uuid", "blockDevices[0].bootIndex", "schedulerHints")
 """The inputs that apply only to a new server. An import guesses the boot index from the order of Nova's volume list."""
@@ -29,7 +30,7 @@ class DeployedResources:
     def __init__(self, state: Sequence[Resource]) -> None:
         self._by_kind: dict[str, dict[str, Resource]] = {}
         for resource in state:
-            if resource["type"].startswith(f"{PROVIDER_PACKAGE}:") and not resource.get("delete"):
+            if resource["type"].startswith(f"{PROVIDER.package}:") and not resource.get("delete"):
                 self._by_kind.setdefault(resource_kind(resource), {})[resource_name(resource)] = resource
 
     def of_kind(self, kind: str) -> Mapping[str, Resource]:

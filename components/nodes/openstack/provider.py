@@ -8,13 +8,13 @@ import pulumi
 import pulumi_openstack as openstack
 
 from talos_stacks.topology import Node, OpenStackNode, OpenStackSettings, Topology
+from talos_stacks.topology.platforms.openstack import PROVIDER
 
 from ...providers import provider_of
 
 if TYPE_CHECKING:
     from talos_stacks.clients.openstack import Session
 
-PROVIDER_PACKAGE = "openstack"
 SECRET = "openstackSecret"  # noqa: S105 - the name of a config key
 
 _FORBIDDEN_VARIABLES = """
@@ -55,7 +55,7 @@ def provider(
     name: str, settings: OpenStackSettings, config: pulumi.Config, parent: pulumi.Resource
 ) -> pulumi.ProviderResource:
     """Return the provider that ``parent`` has inherited, or create one."""
-    if inherited := provider_of(parent, PROVIDER_PACKAGE):
+    if inherited := provider_of(parent, PROVIDER.package):
         return inherited
     secret = config.require_secret(SECRET)
     user, project, domain = _user_identity(settings)

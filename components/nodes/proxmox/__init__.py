@@ -1,19 +1,29 @@
 """Proxmox VE virtual machines that boot the Image Factory's nocloud image."""
 
-from ..base import PlatformMessages
+from typing import ClassVar
+
+from ..base import PlatformMessages, PlatformModule
 from .changes import check_changes
 from .deployed import replaced_nodes
 from .node import Node
 from .platform import Platform
-from .provider import PROVIDER_PACKAGE, environment, lifecycle_secrets
+from .provider import environment
 from .sizes import disks
 
-WORDS = PlatformMessages(
-    after_removal=", and its VM is deleted",
-    address_change="its cloud-init drive keeps the old address",
-    address_reuse="two VMs would have the address until the old one is deleted",
-    cluster_rename="the VMs get a tag with the new name, and move to a pool with that name unless platform.pool is set",
-    reboots={
+
+class Proxmox(PlatformModule):
+    """The Proxmox VE platform."""
+
+    Platform, Node = Platform, Node
+    messages = PlatformMessages(
+        after_removal=", and its VM is deleted",
+        address_change="its cloud-init drive keeps the old address",
+        address_reuse="two VMs would have the address until the old one is deleted",
+        cluster_rename=(
+            "the VMs get a tag with the new name, and move to a pool with that name unless platform.pool is set"
+        ),
+    )
+    reboots: ClassVar = {
         "agent": "images",
         "bios": "bios",
         "cpu.cores": "cores",
@@ -23,6 +33,14 @@ WORDS = PlatformMessages(
         "hostpcis": "pci",
         "memory": "memory",
         "tpmState": "tpm",
-    },
-    starts_stopped_machines=True,
-)
+    }
+    starts_stopped_machines = True
+    disks = staticmethod(disks)
+    environment = staticmethod(environment)
+    check_changes = staticmethod(check_changes)
+    replaced_nodes = staticmethod(replaced_nodes)
+    is_running = staticmethod(Platform.is_running)
+    obstacles = staticmethod(Platform.obstacles)
+
+
+MODULE = Proxmox()

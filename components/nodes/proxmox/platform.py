@@ -1,6 +1,6 @@
 """The Proxmox VE resources that all nodes share."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import pulumi
 import pulumi_proxmoxve as proxmoxve
@@ -29,8 +29,7 @@ class Platform(pulumi.ComponentResource):
         settings = settings_of(args.topology)
         self.provider = provider(name, settings, args.config, self)
         self.deployed = deployed_vms(args.state)
-        queries = Queries(settings, args.config, self.deployed, self.provider)
-        self.is_running, self.obstacles = queries.is_running, queries.obstacles
+        self._queries = queries = Queries(settings, args.config, self.deployed, self.provider)
         self.preflight = Preflight(args.topology, self.deployed, self.provider, queries)
         self.preflight.check()
         self.unread_tpms = run_blocking(find_unread_tpms(args.topology, self.deployed, queries))
@@ -46,6 +45,14 @@ class Platform(pulumi.ComponentResource):
         for line in describe_migrated_vms(args):
             pulumi.log.info(line)
         self.register_outputs({"images": [image.id for image in self._images.files.values()]})
+
+    async def is_running(self, name: str) -> bool | None:
+        """Return whether a node's VM runs, or None if Proxmox VE does not answer."""
+        return await self._queries.is_running(name)
+
+    async def obstacles(self, name: str, update: pulumi.ResourceHookArgs | None) -> Sequence[str]:
+        """Return why Proxmox VE would reject an update of a node's VM, or its deletion if ``update`` is None."""
+        return await self._queries.obstacles(name, update)
 
     def image(self, node: Node) -> download.File:
         """Return a node's boot image."""

@@ -1,15 +1,15 @@
 """Configure the Proxmox VE provider from the stack file, never from the environment."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 
 import pulumi
 import pulumi_proxmoxve as proxmoxve
 
 from talos_stacks.topology import Node, ProxmoxNode, ProxmoxSettings, Topology
+from talos_stacks.topology.platforms.proxmox import PROVIDER
 
 from ...providers import provider_of
 
-PROVIDER_PACKAGE = "proxmoxve"
 API_TOKEN = "proxmoxApiToken"  # noqa: S105 - the name of a config key
 
 
@@ -24,16 +24,11 @@ def environment(topology: Topology) -> Mapping[str, str | None]:
     }
 
 
-def lifecycle_secrets(topology: Topology) -> Collection[str]:
-    """Return no secrets: only the Proxmox VE provider uses the API token."""
-    return ()
-
-
 def provider(
     name: str, settings: ProxmoxSettings, config: pulumi.Config, parent: pulumi.Resource
 ) -> pulumi.ProviderResource:
     """Return the provider that ``parent`` has inherited, or create one."""
-    return provider_of(parent, PROVIDER_PACKAGE) or proxmoxve.Provider(
+    return provider_of(parent, PROVIDER.package) or proxmoxve.Provider(
         name,
         endpoint=settings.endpoint,
         insecure=settings.insecure,

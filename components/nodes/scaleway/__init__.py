@@ -1,16 +1,36 @@
 """Scaleway Instances in a private network that boot the Image Factory's scaleway image (ADR 46)."""
 
-from ..base import PlatformMessages
+from typing import ClassVar
+
+from ..base import PlatformMessages, PlatformModule
 from .changes import check_changes, replaced_nodes
 from .node import Node
 from .platform import Platform
-from .provider import PROVIDER_PACKAGE, environment, lifecycle_secrets
+from .provider import environment, lifecycle_secrets
 from .sizes import disks
 
-WORDS = PlatformMessages(
-    after_removal=", and its Instance is deleted with its volumes",
-    address_change="its Instance would lose its network interface while running",
-    address_reuse="the address is reserved until the old Instance is deleted",
-    cluster_rename="shared resources are renamed, and boot images are imported again from a bucket with the new name",
-    reboots={"type": "type"},
-)
+
+class Scaleway(PlatformModule):
+    """The Scaleway platform."""
+
+    Platform, Node = Platform, Node
+    messages = PlatformMessages(
+        after_removal=", and its Instance is deleted with its volumes",
+        address_change="its Instance would lose its network interface while running",
+        address_reuse="the address is reserved until the old Instance is deleted",
+        cluster_rename=(
+            "shared resources are renamed, and boot images are imported again from a bucket with the new name"
+        ),
+    )
+    reboots: ClassVar = {"type": "type"}
+    disks = staticmethod(disks)
+    environment = staticmethod(environment)
+    lifecycle_secrets = staticmethod(lifecycle_secrets)
+    check_changes = staticmethod(check_changes)
+    replaced_nodes = staticmethod(replaced_nodes)
+    kubernetes_secrets = staticmethod(Platform.kubernetes_secrets)
+    is_running = staticmethod(Platform.is_running)
+    obstacles = staticmethod(Platform.obstacles)
+
+
+MODULE = Scaleway()

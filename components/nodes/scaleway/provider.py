@@ -7,11 +7,11 @@ import pulumi
 import pulumiverse_scaleway as scaleway
 
 from talos_stacks.topology import Node, ScalewayNode, ScalewaySettings, Topology
+from talos_stacks.topology.platforms.scaleway import PROVIDER
 
 from ...providers import provider_of
 from ...resources.node import PACKAGE
 
-PROVIDER_PACKAGE = "scaleway"
 ACCESS_KEY, SECRET_KEY = "scalewayAccessKey", "scalewaySecretKey"
 LOOKUP_TIMEOUT = 5.0  # seconds; a preview must also work when the API is unreachable
 _API = "https://api.scaleway.com"
@@ -74,7 +74,7 @@ def provider(name: str, locality: Locality, config: pulumi.Config, parent: pulum
 
     The profile file of the Scaleway CLI only fills in arguments that are not set here.
     """
-    return provider_of(parent, PROVIDER_PACKAGE) or scaleway.Provider(
+    return provider_of(parent, PROVIDER.package) or scaleway.Provider(
         name,
         access_key=config.require_secret(ACCESS_KEY),
         secret_key=config.require_secret(SECRET_KEY),

@@ -12,3 +12,5 @@ PLATFORMS: dict[str, PlatformKind] = {
         scaleway.PLATFORM,
     )
 }
+PROVIDERS = {kind: platform.provider for kind, platform in PLATFORMS.items() if platform.provider}
+"""The Pulumi provider of each platform that creates machines."""

@@ -1,7 +1,7 @@
-"""The description that each platform package provides: its settings class, node class and rules."""
+"""The description that each platform package provides: its models, rules, provider and boot images."""
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Literal
 
 from talos_stacks.topology.node import Node, Platform
@@ -13,12 +13,22 @@ from talos_stacks.topology.topology import Topology
 class ApiLocation:
     """Where the URL is stored to which a platform's credential goes."""
 
-    package: str
-    """The package of the Pulumi provider."""
     url_key: str
     """The key in ``platform``, and in the provider's inputs."""
     url_field: str
     """The attribute of the platform's settings."""
+
+
+@dataclass(frozen=True)
+class PulumiProvider:
+    """The Pulumi provider that creates a platform's machines."""
+
+    package: str
+    """The name of its plugin, and the first part of its type tokens."""
+    distribution: str
+    """Its Python SDK on PyPI."""
+    machine_type: str
+    """The type token of a node's VM."""
 
 
 @dataclass(frozen=True)
@@ -41,3 +51,12 @@ class PlatformKind:
     """The user data limit in base64 bytes, or None if nodes get their config through the Talos API."""
     api: ApiLocation | None = None
     """None if the stack file cannot choose the URL of the platform's API."""
+    provider: PulumiProvider | None = None
+    """None if the stack creates no machines."""
+    image_formats: Mapping[str, str] = field(default_factory=dict)
+    """The Image Factory's disk image formats that the platform can import, with the content type it stores them as."""
+
+    @property
+    def module_name(self) -> str:
+        """The name of the platform's module in each package that has one per platform."""
+        return self.kind.replace("-", "_")

@@ -7,6 +7,7 @@ from typing import Any
 
 import pulumi
 import yaml
+from talos_stacks.components.nodes.bare_metal import BareMetal
 
 from components.changes.analysis import ERRORS, WARNINGS, analyze, describe
 from components.changes.change import StackChange
@@ -20,9 +21,20 @@ from talos_stacks.pulumi_state import SIGNATURE_KEY
 
 ROOT = Path(__file__).parents[3]
 PARENT = "urn:pulumi:lab::talos-stacks::talos-stacks:index:Cluster$talos-stacks:index:BringUp"
-PLATFORM = PlatformMessages(
-    after_removal="; it is yours", address_change="it keeps the old one", cluster_rename="its pool is another one"
-)
+
+
+class ExamplePlatform(BareMetal):
+    messages = PlatformMessages(
+        "; it is yours", "it keeps the old one", "two VMs would have it", "its pool is another one"
+    )
+    uses_cluster_name = True
+
+
+class VirtualPlatform(ExamplePlatform):
+    creates_machines = True
+
+
+PLATFORM = ExamplePlatform()
 
 Edit = Callable[[Any], Any]
 """Changes the ``cluster`` section of a stack file in place."""

@@ -8,6 +8,7 @@ from components.changes.change import StackChange
 from components.changes.node_removal import describe_replacement
 from tests.components.changes.support import (
     PLATFORM,
+    VirtualPlatform,
     change_of,
     combined,
     deployed_resources,
@@ -142,7 +143,7 @@ def test_renamed_worker_cannot_become_a_control_plane():
 
 def test_rename_is_rejected_if_it_would_create_a_second_vm():
     change = change_of(edit_node(4, name="lab-worker-2x"))
-    assert errors(replace(change, platform=replace(PLATFORM, address_reuse="two VMs would have it"))) == [
+    assert errors(replace(change, platform=VirtualPlatform())) == [
         "nodes[4].address: 127.0.10.22 of lab-worker-2x still belongs to lab-worker-02, which is being removed: two VMs"
         " would have it; restore lab-worker-02, or retire it first and add lab-worker-2x in the next update"
         " (docs/how-to/nodes.md#retire-a-node)"

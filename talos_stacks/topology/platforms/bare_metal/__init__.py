@@ -20,4 +20,5 @@ PLATFORM = PlatformKind(
         Rule(rules.check_shared_wwids, warning=True),
         Rule(rules.check_volume_disks, reads=(("platform", "volumes"), ("nodes", "*", "disks"))),
     ),
+    image_formats={"iso": "iso", "raw": "raw", "raw.zst": "raw", "raw.xz": "raw", "qcow2": "qcow2"},
 )

@@ -1,6 +1,6 @@
 """The OpenStack platform: settings, node model and rules."""
 
-from talos_stacks.topology.platforms.base import ApiLocation, PlatformKind
+from talos_stacks.topology.platforms.base import ApiLocation, PlatformKind, PulumiProvider
 from talos_stacks.topology.platforms.openstack import rules
 from talos_stacks.topology.platforms.openstack.node import OpenStackNode
 from talos_stacks.topology.platforms.openstack.settings import OpenStackSettings
@@ -9,6 +9,7 @@ from talos_stacks.topology.rules.rule import Rule
 _PLATFORM = ("platform", "*")
 _BALANCERS = ("apiServer", "loadBalancers")
 
+PROVIDER = PulumiProvider("openstack", "pulumi-openstack", "openstack:compute/instance:Instance")
 PLATFORM = PlatformKind(
     kind="openstack",
     settings=OpenStackSettings,
@@ -33,7 +34,9 @@ PLATFORM = PlatformKind(
         Rule(rules.check_unique_ports),
         Rule(rules.check_volume_sizes),
     ),
-    api=ApiLocation("openstack", "authUrl", "auth_url"),
+    api=ApiLocation("authUrl", "auth_url"),
+    provider=PROVIDER,
+    image_formats={"qcow2": "qcow2", "raw": "raw"},
     secrets=("openstackSecret",),
     claims=rules.exclusive_resources,
 )

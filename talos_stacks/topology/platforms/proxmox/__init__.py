@@ -1,11 +1,12 @@
 """The Proxmox VE platform: settings, node model and rules."""
 
-from talos_stacks.topology.platforms.base import ApiLocation, PlatformKind
+from talos_stacks.topology.platforms.base import ApiLocation, PlatformKind, PulumiProvider
 from talos_stacks.topology.platforms.proxmox import rules
 from talos_stacks.topology.platforms.proxmox.node import ProxmoxNode
 from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings
 from talos_stacks.topology.rules.rule import Rule
 
+PROVIDER = PulumiProvider("proxmoxve", "pulumi-proxmoxve", "proxmoxve:index/vmLegacy:VmLegacy")
 PLATFORM = PlatformKind(
     kind="proxmox",
     settings=ProxmoxSettings,
@@ -31,7 +32,9 @@ PLATFORM = PlatformKind(
         Rule(rules.check_secure_boot_keys, warning=True, reads=(("images", "*"),)),
         Rule(rules.check_volume_slots_and_serials),
     ),
-    api=ApiLocation("proxmoxve", "endpoint", "endpoint"),
+    api=ApiLocation("endpoint", "endpoint"),
+    provider=PROVIDER,
+    image_formats={"qcow2": "import", "raw": "import", "iso": "iso"},  # it cannot unpack the Image Factory's xz
     secrets=("proxmoxApiToken",),
     claims=rules.exclusive_resources,
 )

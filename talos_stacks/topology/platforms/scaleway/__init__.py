@@ -1,7 +1,7 @@
 """The Scaleway platform: settings, node model and rules."""
 
 from talos_stacks.topology import port_forwards
-from talos_stacks.topology.platforms.base import PlatformKind
+from talos_stacks.topology.platforms.base import PlatformKind, PulumiProvider
 from talos_stacks.topology.platforms.scaleway import rules
 from talos_stacks.topology.platforms.scaleway.node import ScalewayNode
 from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings
@@ -11,6 +11,7 @@ _PLATFORM = ("platform", "*")
 _BALANCERS = ("apiServer", "loadBalancers")
 _NODES = ("network", "nodes")
 
+PROVIDER = PulumiProvider("scaleway", "pulumiverse-scaleway", "scaleway:instance/server:Server")
 PLATFORM = PlatformKind(
     kind="scaleway",
     settings=ScalewaySettings,
@@ -33,6 +34,8 @@ PLATFORM = PlatformKind(
         Rule(rules.check_volume_count),
         Rule(rules.check_volume_names),
     ),
+    provider=PROVIDER,
+    image_formats={"qcow2": "qcow2"},
     secrets=("scalewayAccessKey", "scalewaySecretKey"),
     cluster_secrets=("scalewayClusterAccessKey", "scalewayClusterSecretKey"),
     claims=rules.exclusive_resources,
