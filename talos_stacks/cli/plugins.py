@@ -5,12 +5,9 @@ import shutil
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
-PACKAGES = {
-    "talos": "pulumiverse-talos",
-    "openstack": "pulumi-openstack",
-    "proxmoxve": "pulumi-proxmoxve",
-    "scaleway": "pulumiverse-scaleway",
-}
+from talos_stacks.topology.platforms import PROVIDERS
+
+PACKAGES = {"talos": "pulumiverse-talos", **{item.package: item.distribution for item in PROVIDERS.values()}}
 """The Python SDK of each provider. Its version determines the plugin's version."""
 
 

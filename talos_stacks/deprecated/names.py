@@ -27,6 +27,7 @@ MODULES = {
     "talos_stacks.components.rollout.extension_config": "talos_stacks.components.rollout.upgrade_config",
     "talos_stacks.components.rollout.first_configuration": "talos_stacks.components.rollout.apply_mode",
     "talos_stacks.components.state.endpoint_migration": "talos_stacks.components.state.address_mapping",
+    "talos_stacks.pulumi_cli.orphans": "talos_stacks.pulumi_cli.scaleway_orphans",
     "talos_stacks.simulator.machine.resources.volumes": "talos_stacks.simulator.machine.resources.block",
     "talosapi": "talos_stacks.clients.talos",
     "topology": "talos_stacks.topology",

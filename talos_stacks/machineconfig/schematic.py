@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.topology import image_source
+from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.settings import Image, Overlay
 
 ARCHITECTURE = "amd64"
@@ -15,16 +16,6 @@ _FACTORY_INSTALLER = re.compile(
     rf"(?P<host>[^/]+)/(?P<name>{image_source.INSTALLER_NAME})(?P<secure>-secureboot)?"
     rf"/(?P<id>{image_source.SCHEMATIC_ID})([:@].*)?"
 )
-
-# The image formats that each platform can import, with the content type that it stores them as. Compressed images are
-# omitted on purpose: Proxmox unpacks gz, lzo, zst and bz2 but not the factory's xz, and OpenStack and Scaleway store
-# an archive without unpacking it.
-_DISK_FORMATS = {
-    "nocloud": {"qcow2": "import", "raw": "import", "iso": "iso"},
-    "openstack": {"qcow2": "qcow2", "raw": "raw"},
-    "scaleway": {"qcow2": "qcow2"},
-    "metal": {"iso": "iso", "raw": "raw", "raw.zst": "raw", "raw.xz": "raw", "qcow2": "qcow2"},
-}
 
 
 class UnknownFormatError(ValueError):
@@ -155,7 +146,8 @@ def disk_image(
 
     Raises UnknownFormatError if the platform cannot import the format.
     """
-    formats = _DISK_FORMATS.get(platform, {})
+    kinds = (kind for kind in PLATFORMS.values() if kind.settings.image_platform == platform)
+    formats = {name: content_type for kind in kinds for name, content_type in kind.image_formats.items()}
     if image_format not in formats:
         raise UnknownFormatError(
             f"platform {platform} cannot import the disk image format {image_format};"

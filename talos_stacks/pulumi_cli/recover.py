@@ -4,6 +4,7 @@ import argparse
 import os
 import sys
 from collections.abc import Sequence
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -186,16 +187,13 @@ def clean_up_operation(stack: PulumiStack, operation: dict[str, Any]) -> list[st
 
 
 def _handle_orphan(stack: PulumiStack, resource: dict[str, Any]) -> str:
-    from talos_stacks.pulumi_cli import openstack_orphans, orphans, proxmox_orphans  # slow to import
+    from talos_stacks.topology.platforms import PLATFORMS  # slow to import, like the modules that delete orphans
 
-    deleters = {
-        "openstack": openstack_orphans.delete_orphan,
-        "proxmoxve": proxmox_orphans.delete_orphan,
-        "scaleway": orphans.delete_orphan,
-    }
-    delete = deleters.get(resource["type"].partition(":")[0])
-    if delete and (outcome := delete(stack, resource)):
-        return outcome
+    for kind in PLATFORMS.values():
+        if kind.provider and resource["type"].startswith(f"{kind.provider.package}:"):
+            module = import_module(f".{kind.module_name}_orphans", __package__)
+            if outcome := module.delete_orphan(stack, resource):
+                return str(outcome)
     return (
         "it may exist without being in the state, with no data on it yet; if the next update reports that it already"
         f" exists, delete only this {resource_kind(resource)} on the platform and run the update again"

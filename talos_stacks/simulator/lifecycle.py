@@ -23,6 +23,7 @@ from talos_stacks.simulator.settings import HOME, is_enabled, speed
 from talos_stacks.simulator.stackfile import StackFile
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, VERSITYGW
 from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, ensure_programs, nearest_minor, version_in
+from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.versions import read_version
 
 _START_TIMEOUT = 30.0  # seconds
@@ -187,10 +188,10 @@ def check_platform(stack: StackFile) -> None:
             f"LAB_PLUGINS=real: cannot find {join_names(missing)} on PATH or in {plugins.user_plugin_folder()}; "
             "install it, or unset LAB_PLUGINS to use the fake provider"
         )
-    if stack.platform not in plugins.PLATFORMS:
+    if stack.platform not in PLATFORMS:
         platform = f"the platform {stack.platform}" if stack.platform else "this stack's platform"
         raise LabError(
-            f"{stack.path.name}: the lab cannot simulate {platform}; it supports {join_names(plugins.PLATFORMS)}. "
+            f"{stack.path.name}: the lab cannot simulate {platform}; it supports {join_names(PLATFORMS)}. "
             f"`make preview STACK={stack.name}` does not need a lab."
         )
 

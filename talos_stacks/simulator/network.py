@@ -23,8 +23,8 @@ def should_isolate(stack: StackFile, log: Callable[[str], None]) -> bool:
             f"{stack.path.name} uses addresses outside 127.0.0.0/8 ({join_names(non_loopback, limit=3)}), "
             f"which need an isolated network, but {reason}"
         )
-    if stack.cluster and stack.platform in ("openstack", "scaleway"):
-        # The program calls their APIs itself, and only the namespace keeps those calls from the real cloud.
+    if stack.cluster and stack.platform not in ("bare-metal", "proxmox"):
+        # The program calls a cloud's API itself, and only the namespace keeps those calls from the real cloud.
         raise LabError(f"{stack.path.name} is on {stack.platform}, which needs an isolated network, but {reason}")
     unavailable = [str(address) for address in stack.addresses if not loopback.can_listen(str(address))]
     if unavailable:

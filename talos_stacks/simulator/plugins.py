@@ -10,13 +10,12 @@ from shlex import join, quote
 from talos_stacks.pulumi_cli.shims import write_language_host, write_script
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
+from talos_stacks.topology.platforms import PROVIDERS
 
-FAKE_PROVIDERS = ("talos", "openstack", "proxmoxve", "scaleway")
-"""The packages in ``fake_providers``."""
-PLATFORMS = {"bare-metal": (), "openstack": ("openstack",), "proxmox": ("proxmoxve",), "scaleway": ("scaleway",)}
-"""The simulated platforms, with the providers that create their machines."""
-PLATFORM_PROVIDERS = frozenset(provider for providers in PLATFORMS.values() for provider in providers)
+PLATFORM_PROVIDERS = frozenset(provider.package for provider in PROVIDERS.values())
 """Always fake, even with LAB_PLUGINS=real, because the real ones would contact real infrastructure."""
+FAKE_PROVIDERS = ("talos", *sorted(PLATFORM_PROVIDERS))
+"""The packages in ``fake_providers``."""
 _COMMANDS = {
     "talos-stacks": "talos_stacks.cli",
     "talos-stacks-lab": "talos_stacks.simulator",

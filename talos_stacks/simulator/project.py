@@ -30,14 +30,14 @@ from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.simulator.stackfile import StackError, StackFile, read
 from talos_stacks.simulator.tools.kubernetes import find_programs, version_in
+from talos_stacks.topology.platforms import PLATFORMS
 
-PLATFORM_SECRETS = {
-    "openstack": {"openstackSecret": "{value}"},
-    "proxmox": {"proxmoxApiToken": "lab@pve!talos={uuid}"},
+_SECRET_FORMATS = {
+    "proxmoxApiToken": "lab@pve!talos={uuid}",
+    "scalewayClusterAccessKey": "SCW{key}",
+    "scalewayClusterSecretKey": "{uuid}",
 }
-"""The secrets that each platform needs, with the template for their values."""
-_SECRET_FORMATS = {"scalewayClusterAccessKey": "SCW{key}", "scalewayClusterSecretKey": "{uuid}"}
-"""Templates for patch secrets whose values have a required format."""
+"""Templates for the secrets whose values have a required format."""
 _SECRET_CALL = re.compile(r"""\bsecret\(\s*(?:name\s*=\s*)?["']([A-Za-z][A-Za-z0-9_-]*)["']\s*\)""")
 _NOT_GENERATED = tuple(f"{PROJECT}:{name}" for name in ("snapshotIdentity", "machineSecrets", "bootstrapToken"))
 """Secrets that cannot be generated here. The copy has them only if they were set inside the lab."""
@@ -206,7 +206,9 @@ class LabSecrets:
 
 def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
     """Return the secrets that the platform, patches and charts need, with the template for each value."""
-    names = {**PLATFORM_SECRETS.get(stack.platform, {}), **dict.fromkeys(stack.passphrases, "{value}")}
+    platform_secrets = PLATFORMS[stack.platform].secrets if stack.platform in PLATFORMS else ()
+    names = {name: _SECRET_FORMATS.get(name, "{value}") for name in platform_secrets}
+    names |= dict.fromkeys(stack.passphrases, "{value}")
     if not stack.cluster:
         return names
     for template in (*Sources(root / "patches").templates, stack.path):  # chart values use secret() too

@@ -10,7 +10,7 @@ import httpx
 import pulumi
 import pytest
 
-from talos_stacks.pulumi_cli.orphans import delete_orphan
+from talos_stacks.pulumi_cli.scaleway_orphans import delete_orphan
 from talos_stacks.pulumi_state import resource_kind
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step

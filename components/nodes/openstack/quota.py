@@ -13,7 +13,6 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.project import is_simulated
 from talos_stacks.topology import Topology
 
 from .deployed import DeployedResources, DeployedServer
@@ -65,7 +64,7 @@ class QuotaCheck:
         from talos_stacks.clients.openstack import CloudError, quotas  # most previews do not need httpx
 
         session = await open_session(self._topology, self._config)
-        if not session or is_simulated():  # A lab has no such API.
+        if not session:
             return _Project({}, {})
         flavors: dict[str, Any] = {}
         limits: dict[str, int] = {}

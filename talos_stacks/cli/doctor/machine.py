@@ -11,9 +11,7 @@ from pathlib import Path
 from talos_stacks.cli.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.plugins import find, package_version
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool, format_version, version_of, version_problem
-
-_PLATFORM_PLUGINS = {"openstack": "openstack", "proxmox": "proxmoxve", "scaleway": "scaleway"}
-"""The Pulumi provider that creates each platform's machines."""
+from talos_stacks.topology.platforms import PROVIDERS
 
 
 def check_pulumi(_: CheckTarget) -> Iterator[Diagnosis]:
@@ -79,8 +77,8 @@ def _has_pip(python: Path) -> bool:
 def check_plugins(subject: CheckTarget) -> Iterator[Diagnosis]:
     """Check for the provider plugins that an update starts."""
     providers = ["talos"]
-    if subject.topology and subject.topology.platform.kind in _PLATFORM_PLUGINS:
-        providers.append(_PLATFORM_PLUGINS[subject.topology.platform.kind])
+    if subject.topology and (provider := PROVIDERS.get(subject.topology.platform.kind)):
+        providers.append(provider.package)
     for name in providers:
         if executable := find(name):
             yield Diagnosis(f"plugin {name}", "good", str(executable))

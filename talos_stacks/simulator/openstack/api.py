@@ -14,7 +14,7 @@ from talos_stacks.simulator.fake_providers.openstack import existing
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
-from talos_stacks.simulator.openstack.compute import Compute, Machine
+from talos_stacks.simulator.openstack.compute import Compute, Machine, handle_limits
 from talos_stacks.simulator.openstack.networking import Service, Transaction, handle_load_balancer, handle_network
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile
@@ -66,6 +66,7 @@ def build_services(
     """Return the handlers by service type. ``servers`` has the machines by server id, and ``stop`` powers one off."""
     return {
         "compute": Compute(servers, stop, change).answer,
+        "block-storage": handle_limits,
         "network": partial(handle_network, change),
         "load-balancer": partial(handle_load_balancer, change),
     }

@@ -12,6 +12,13 @@ from talos_stacks.simulator.openstack.networking import Transaction, mark_delete
 _GROUPS = "v2.1/os-server-groups/"
 
 
+def handle_limits(method: str, path: str, _: Any) -> Response:
+    """Show the limits of Nova or Cinder. There are none: only the fake provider enforces ``LAB_OPENSTACK_LIMITS``."""
+    if (method, path.rpartition("/")[2]) == ("GET", "limits"):
+        return Response.of({"limits": {"rate": [], "absolute": {}}})
+    return _error(HTTPStatus.FORBIDDEN, "forbidden", "Policy doesn't allow this to be performed.")
+
+
 class Machine(Protocol):
     """The simulated machine behind a server."""
 
@@ -40,6 +47,8 @@ class Compute:
         """Show a server, stop it, or detach its port. The lab knows no flavor's size, so it lists none."""
         if (method, path) == ("GET", "v2.1/flavors/detail"):
             return Response.of({"flavors": []})
+        if path == "v2.1/limits":
+            return handle_limits(method, path, body)
         if method == "GET" and path.startswith(_GROUPS):
             return self._show_group(path.removeprefix(_GROUPS))
         server_id, _, action = path.removeprefix("v2.1/servers/").partition("/")

@@ -54,7 +54,10 @@ class PlatformKind:
     provider: PulumiProvider | None = None
     """None if the stack creates no machines."""
     image_formats: Mapping[str, str] = field(default_factory=dict)
-    """The Image Factory's disk image formats that the platform can import, with the content type it stores them as."""
+    """The Image Factory's disk image formats that the platform can import, with the content type it stores them as.
+
+    List a compressed format only if the platform unpacks it.
+    """
 
     @property
     def module_name(self) -> str:

@@ -29,7 +29,6 @@ class Api:
             ("block-storage", "/limits"): recorded["8776/v3/limits"],
         }
         self.server = load("stop-locked")["calls"][0]["answer"]["server"] | {"flavor": {"id": "3"}, "image": ""}
-        self.calls = 0
 
     def set(self, **values: int) -> None:
         for service in ("compute", "block-storage"):
@@ -37,7 +36,6 @@ class Api:
             limits |= {key: value for key, value in values.items() if key in limits}
 
     async def call(self, service: str, method: str, path: str, headers: Any = None) -> httpx.Response:
-        self.calls += path.endswith("/limits")
         if path.startswith("/servers/"):
             assert headers == {"X-OpenStack-Nova-API-Version": "2.9"}
             return httpx.Response(200, json={"server": self.server | {"locked": False}})
@@ -69,7 +67,6 @@ def stack(deployed: Deployment, tmp_path: Path) -> Deployment:
 def api(monkeypatch: pytest.MonkeyPatch) -> Api:
     api = Api()
     monkeypatch.setattr(Session, "call", api.call)
-    monkeypatch.delenv("LAB_STACK", raising=False)
     return api
 
 
@@ -129,6 +126,8 @@ def test_unreadable_quota_does_not_block_a_change(stack: Deployment, api: Api) -
     assert REPLACE in stack.up(cluster(**LARGER))
 
 
-def test_lab_never_asks_the_cloud_for_its_quota(stack: Deployment, api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_quota_is_checked_in_a_lab_too(stack: Deployment, api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("LAB_STACK", "small")
-    assert REPLACE in stack.preview(cluster(**LARGER)) and api.calls == 0
+    api.set(totalCoresUsed=19)
+    with pytest.raises(pulumi.RunError, match="cannot be created again within the quota of cores"):
+        stack.preview(cluster(**LARGER))

@@ -97,3 +97,9 @@ async def test_simulator_responds_like_the_real_services(name: str) -> None:
         else:
             assert_subset(response.json() if response.body else "", call["answer"])
         assert is_login(call) == ("x-subject-token" in response.headers)
+
+
+@pytest.mark.parametrize(("service", "path"), [("compute", "v2.1/limits"), ("block-storage", "limits")])
+def test_simulator_answers_the_quota_check_without_a_limit(service: str, path: str) -> None:
+    services = build_services({}, OldMachine().stop, lambda: contextlib.nullcontext({}))
+    assert services[service]("GET", path, None).json()["limits"]["absolute"] == {}

@@ -10,7 +10,7 @@ from talos_stacks.clients.scaleway import Client, ScalewayError, instances
 from talos_stacks.clients.scaleway.gateway import Gateway, PatRule, PortForward, default_routes
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.foundation_guard.check import require_unused_network
-from talos_stacks.pulumi_cli.orphans import delete_orphan
+from talos_stacks.pulumi_cli.scaleway_orphans import delete_orphan
 from tests.contract.scaleway.recordings import (
     ADDRESSES,
     GATEWAY_IPS,

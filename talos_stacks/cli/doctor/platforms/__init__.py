@@ -5,6 +5,7 @@ import os
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
+from importlib import import_module
 
 from talos_stacks.cli import backend
 from talos_stacks.cli.doctor.platforms.base import Access
@@ -44,14 +45,14 @@ def check_platform(subject: CheckTarget) -> Iterator[Diagnosis]:
 
 
 def _platform_check(stack: StackFile, topology: Topology | None) -> _Check:
-    from talos_stacks.cli.doctor.platforms import openstack, proxmox, scaleway  # httpx is slow to import
-
+    """Import the ``check`` of the platform's module on demand, because httpx is slow to import."""
     if topology is None:
+        from talos_stacks.cli.doctor.platforms import scaleway
+
         foundation = read_foundation(stack)
         assert foundation is not None  # noqa: S101 - a stack file has a cluster or a foundation
         return partial(scaleway.check_foundation, foundation)
-    checks = {"openstack": openstack.check, "proxmox": proxmox.check, "scaleway": scaleway.check}
-    return partial(checks[topology.platform.kind], topology)
+    return partial(import_module(f".{PLATFORMS[topology.platform.kind].module_name}", __package__).check, topology)
 
 
 def _access(stack: StackFile, names: Iterable[str]) -> Access:

@@ -34,7 +34,7 @@ PLATFORM = PlatformKind(
     ),
     api=ApiLocation("endpoint", "endpoint"),
     provider=PROVIDER,
-    image_formats={"qcow2": "import", "raw": "import", "iso": "iso"},  # it cannot unpack the Image Factory's xz
+    image_formats={"qcow2": "import", "raw": "import", "iso": "iso"},
     secrets=("proxmoxApiToken",),
     claims=rules.exclusive_resources,
 )

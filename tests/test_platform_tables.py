@@ -1,0 +1,122 @@
+"""Every place that ``PlatformKind`` cannot fill has an entry for each platform. A failure names the place."""
+
+import re
+import tomllib
+from importlib import import_module
+
+import pytest
+import yaml
+from talos_stacks.components.nodes.base import PlatformModule
+
+from talos_stacks import topology
+from talos_stacks.cli import cost
+from talos_stacks.cli.import_ import tofu
+from talos_stacks.cli.new import questions
+from talos_stacks.simulator import images
+from talos_stacks.simulator.machine import hardware
+from talos_stacks.topology import inputs
+from talos_stacks.topology.platforms import PLATFORMS, PROVIDERS
+from talos_stacks.topology.platforms.base import PlatformKind, PulumiProvider
+from tests.checkout import ROOT
+from tests.components.platforms import sites
+from tests.e2e.support import small
+
+WITHOUT_PRICES = {"bare-metal", "openstack", "proxmox"}
+"""The platforms that have no public price list."""
+
+
+def text(path):
+    return (ROOT / path).read_text(encoding="utf-8")
+
+
+def member(module, name):
+    try:
+        return getattr(import_module(module), name, None)
+    except ModuleNotFoundError:
+        return None
+
+
+def has_sdk_contract(kind):
+    contracts = tomllib.loads(text("importlinter.toml"))["tool"]["importlinter"]["contracts"]
+    sdk = [kind.provider.distribution.replace("-", "_")]
+    importers = (item["allowed_importers"] for item in contracts if item.get("protected_modules") == sdk)
+    return f"components.nodes.{kind.module_name}" in next(importers, ())
+
+
+def every_platform(kind):
+    """Return whether each place that all platforms need has this one."""
+    name, models = kind.module_name, (kind.settings.__name__, kind.node.__name__)
+    return {
+        "image_formats in its PlatformKind": kind.image_formats,
+        f"MODULE in components/nodes/{name}": isinstance(
+            member(f"talos_stacks.components.nodes.{name}", "MODULE"), PlatformModule
+        ),
+        "talos_stacks/topology/exports.py": all(hasattr(topology, model) for model in models),
+        "talos_stacks/topology/inputs.py (make schema)": all(hasattr(inputs, f"{model}Args") for model in models),
+        "_BY_PLATFORM in talos_stacks/cli/new/questions.py": kind.kind in questions._BY_PLATFORM,
+        "PLATFORMS in talos_stacks/cli/cost/platforms, or WITHOUT_PRICES in this test": (
+            kind.kind in {*cost.PLATFORMS, *WITHOUT_PRICES}
+        ),
+        "PLATFORMS in talos_stacks/simulator/images.py": kind.settings.image_platform in images.PLATFORMS,
+        "PLATFORMS in the simulator's machine/hardware.py": kind.settings.image_platform in hardware.PLATFORMS,
+        f"docs/how-to/{kind.kind}.md, listed in mkdocs.yml": f"how-to/{kind.kind}.md" in text("mkdocs.yml"),
+        "_PLATFORMS in tests/e2e/support/small.py": kind.kind in small._PLATFORMS,
+        "platforms in tests/components/every_key.yaml": (
+            kind.kind in yaml.safe_load(text("tests/components/every_key.yaml"))["platforms"]
+        ),
+        f"tests/topology/valid/{kind.kind}.yaml": (ROOT / f"tests/topology/valid/{kind.kind}.yaml").exists(),
+    }
+
+
+def platforms_with_provider(kind):
+    """Return whether each place that the platforms with a Pulumi provider need has this one."""
+    name, package, distribution = kind.module_name, kind.provider.package, kind.provider.distribution
+    return {
+        f"check in talos_stacks/cli/doctor/platforms/{name}.py": member(
+            f"talos_stacks.cli.doctor.platforms.{name}", "check"
+        ),
+        f"delete_orphan in talos_stacks/pulumi_cli/{name}_orphans.py": member(
+            f"talos_stacks.pulumi_cli.{name}_orphans", "delete_orphan"
+        ),
+        "_PLATFORMS in the import command's tofu.py": any(
+            module.__name__.endswith(f".{name}") for module in tofu._PLATFORMS
+        ),
+        f"{package.capitalize()} in talos_stacks/simulator/fake_providers/{package}/provider.py": member(
+            f"talos_stacks.simulator.fake_providers.{package}.provider", package.capitalize()
+        ),
+        "dependencies in pyproject.toml": f'"{distribution}==' in text("pyproject.toml"),
+        "requirements.txt (make lock)": re.search(f"^{distribution}==", text("requirements.txt"), re.M),
+        "the SDK's contract in importlinter.toml": has_sdk_contract(kind),
+        "tools/release/Dockerfile": f"plugin {package} {distribution} " in text("tools/release/Dockerfile"),
+        "KINDS and _PROVIDERS in tests/components/platforms/sites.py": (
+            kind.kind in sites.KINDS and kind.kind in sites._PROVIDERS
+        ),
+        f"tests/contract/providers/recorded/{name}/": (ROOT / "tests/contract/providers/recorded" / name).is_dir(),
+    }
+
+
+def missing_places(kind):
+    places = every_platform(kind) | (platforms_with_provider(kind) if kind.provider else {})
+    return [place for place, has_platform in places.items() if not has_platform]
+
+
+@pytest.mark.parametrize("kind", PLATFORMS)
+def test_every_table_has_the_platform(kind):
+    missing = missing_places(PLATFORMS[kind])
+    assert not missing, "\n- ".join([f"add {kind} to:", *missing])
+
+
+def test_unlisted_platform_is_missing_everywhere():
+    settings = type("NewSettings", (), {"image_platform": "new"})
+    provider = PulumiProvider("new", "pulumi-new", "new:index/droplet:Droplet")
+    kind = PlatformKind("new", settings, type("NewNode", (), {}), "cloud", provider=provider)
+    assert missing_places(kind) == [*every_platform(kind), *platforms_with_provider(kind)]
+
+
+@pytest.mark.parametrize("provider", PROVIDERS.values(), ids=PROVIDERS)
+def test_machine_type_is_a_resource_of_the_sdk(provider):
+    _, module, name = provider.machine_type.split(":")
+    sdk = import_module(provider.distribution.replace("-", "_"))
+    folder = module.partition("/")[0]
+    resource = getattr(sdk if folder == "index" else import_module(f"{sdk.__name__}.{folder}"), name)
+    assert resource.pulumi_resource_type == provider.machine_type
