@@ -11,7 +11,7 @@ from talos_stacks.components.nodes.base import PlatformModule
 from talos_stacks import topology
 from talos_stacks.cli import cost
 from talos_stacks.cli.import_ import tofu
-from talos_stacks.cli.new import questions
+from talos_stacks.cli.new.questions import _BY_PLATFORM
 from talos_stacks.simulator import images
 from talos_stacks.simulator.machine import hardware
 from talos_stacks.topology import inputs
@@ -53,7 +53,7 @@ def every_platform(kind):
         ),
         "talos_stacks/topology/exports.py": all(hasattr(topology, model) for model in models),
         "talos_stacks/topology/inputs.py (make schema)": all(hasattr(inputs, f"{model}Args") for model in models),
-        "_BY_PLATFORM in talos_stacks/cli/new/questions.py": kind.kind in questions._BY_PLATFORM,
+        "_BY_PLATFORM in talos_stacks/cli/new/questions.py": kind.kind in _BY_PLATFORM,
         "PLATFORMS in talos_stacks/cli/cost/platforms, or WITHOUT_PRICES in this test": (
             kind.kind in {*cost.PLATFORMS, *WITHOUT_PRICES}
         ),
@@ -119,4 +119,4 @@ def test_machine_type_is_a_resource_of_the_sdk(provider):
     sdk = import_module(provider.distribution.replace("-", "_"))
     folder = module.partition("/")[0]
     resource = getattr(sdk if folder == "index" else import_module(f"{sdk.__name__}.{folder}"), name)
-    assert resource.pulumi_resource_type == provider.machine_type
+    assert resource.pulumi_type == provider.machine_type

@@ -76,6 +76,26 @@ NAMES = {
     "stackfile.Written": "talos_stacks.topology.stackfile.StackFileContents",
     "stackfile.without_cluster": "talos_stacks.topology.stackfile.missing_cluster_error",
     "talos_stacks.components.bootstrap_relay.BootstrapRelay": "talos_stacks.components.deprecated.BootstrapRelay",
+    "talos_stacks.components.nodes.bare_metal.WORDS": "talos_stacks.components.nodes.bare_metal.MODULE.messages",
+    "talos_stacks.components.nodes.bare_metal.disks": "talos_stacks.components.nodes.bare_metal.MODULE.disks",
+    "talos_stacks.components.nodes.bare_metal.environment": (
+        "talos_stacks.components.nodes.bare_metal.MODULE.environment"
+    ),
+    "talos_stacks.components.nodes.openstack.PROVIDER_PACKAGE": (
+        "talos_stacks.topology.platforms.openstack.PROVIDER.package"
+    ),
+    "talos_stacks.components.nodes.openstack.WORDS": "talos_stacks.components.nodes.openstack.MODULE.messages",
+    "talos_stacks.components.nodes.proxmox.PROVIDER_PACKAGE": (
+        "talos_stacks.topology.platforms.proxmox.PROVIDER.package"
+    ),
+    "talos_stacks.components.nodes.proxmox.WORDS": "talos_stacks.components.nodes.proxmox.MODULE.messages",
+    "talos_stacks.components.nodes.proxmox.lifecycle_secrets": (
+        "talos_stacks.components.nodes.proxmox.MODULE.lifecycle_secrets"
+    ),
+    "talos_stacks.components.nodes.scaleway.PROVIDER_PACKAGE": (
+        "talos_stacks.topology.platforms.scaleway.PROVIDER.package"
+    ),
+    "talos_stacks.components.nodes.scaleway.WORDS": "talos_stacks.components.nodes.scaleway.MODULE.messages",
     "talos_stacks.components.rollout.dry_run.check_configuration": (
         "talos_stacks.components.deprecated.check_configuration"
     ),
