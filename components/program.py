@@ -6,6 +6,8 @@ import gc
 import io
 import signal
 
+from talos_stacks.process import tune_garbage_collector
+
 _WRITABLE_FILES = frozenset((io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom))
 
 
@@ -22,11 +24,8 @@ def main() -> None:
 
 def tune_process() -> None:
     """Tune the garbage collector and patch the Pulumi SDK."""
-    # Modules and outputs are numerous and long-lived, and form few cycles. With its default settings the garbage
-    # collector takes a third of the program's time, and a fifth of the time of the imports.
-    gc.freeze()
-    gc.set_threshold(1_000_000)
-    atexit.register(_skip_final_collection)
+    tune_garbage_collector()
+    atexit.register(_flush_files)  # runs before the objects are frozen, which hides them
 
     from .sdk_patches import disable_debug_data, hide_interrupt_traceback
 
@@ -34,12 +33,11 @@ def tune_process() -> None:
     disable_debug_data()
 
 
-def _skip_final_collection() -> None:
-    """Keep Python from freeing every output while Pulumi waits. Freeing would also have flushed open files."""
+def _flush_files() -> None:
+    """Flush open files, as the garbage collection at exit would have done."""
     # After a failed update, the language host interrupts a program that is already exiting.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     for value in gc.get_objects():
         if type(value) in _WRITABLE_FILES:
             with contextlib.suppress(OSError, ValueError):
                 value.flush()
-    gc.freeze()

@@ -11,14 +11,14 @@ from pulumi.runtime import mocks, resource, settings
 from pulumi.runtime.proto.source_pb2 import StackTrace
 from pulumi.runtime.sync_await import _sync_await
 
+from talos_stacks.process import DEBUG_VARIABLE
+
 T = TypeVar("T")
 
 REQUIRED_VERSION = ">=3.274.1"
 """The oldest tested Pulumi CLI. Every cluster registers state migrations, which versions up to 3.259 lack.
 
 Pulumi.yaml has the same range, but versions from 2025 and earlier ignore that key."""
-DEBUG_VARIABLE = "TALOS_STACKS_DEBUG"
-"""Any non-empty value keeps the SDK's stack traces and its debug logs, which ``pulumi up --debug`` shows."""
 
 
 def require_pulumi_version() -> None:

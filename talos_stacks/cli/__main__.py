@@ -1,6 +1,5 @@
 """Entry point of `talos-stacks` and `python -m talos_stacks.cli`."""
 
-import gc
 import sys
 
 from talos_stacks.pulumi_cli import entrypoint
@@ -12,9 +11,6 @@ def main() -> int:
 
 
 def _load() -> entrypoint.Command:
-    # Node data is long-lived and has no cycles, so searching for cycles would waste a tenth of the run time.
-    gc.freeze()
-    gc.set_threshold(1_000_000)
     from talos_stacks.cli import main
 
     main.import_commands(sys.argv[1:])

@@ -4,16 +4,15 @@ import argparse
 import importlib
 import shlex
 import sys
-import traceback
 from collections.abc import Sequence
 from keyword import iskeyword
-from pathlib import Path
 from types import ModuleType
 from typing import Any, NoReturn
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.terminal import colorize, print_result
 from talos_stacks.findings import FindingsError
+from talos_stacks.pulumi_cli.entrypoint import describe_internal_error
 
 COMMAND_GROUPS = {
     "Project": ("new", "update", "doctor", "check", "manifests", "take", "comment", "schema", "completion"),
@@ -137,6 +136,4 @@ def _report_error(error: Exception) -> int:
 def _describe_unexpected(error: Exception) -> str:
     if isinstance(error, OSError) and error.strerror:
         return f"{error.filename}: {error.strerror}" if error.filename else error.strerror
-    # The exception's text may quote a secret, so only its type and location are shown.
-    frame = traceback.extract_tb(error.__traceback__)[-1]
-    return f"internal error: {type(error).__name__} in {Path(frame.filename).name} line {frame.lineno}"
+    return describe_internal_error(error)

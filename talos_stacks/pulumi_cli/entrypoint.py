@@ -1,13 +1,14 @@
-"""Start and stop this project's commands without a traceback on Ctrl-C, a closed pipe or an OS error."""
+"""Start and stop this project's commands without a traceback on Ctrl-C, a closed pipe or an unexpected error."""
 
-import atexit
 import contextlib
-import gc
 import os
 import signal
 import sys
+import traceback
 from collections.abc import Callable, Iterator
 from typing import TypeAlias
+
+from talos_stacks.process import DEBUG_VARIABLE, tune_garbage_collector
 
 Command: TypeAlias = Callable[[], int]
 INTERRUPTED = 130
@@ -18,9 +19,9 @@ def run(load: Callable[[], Command]) -> int:
     """Import a command with ``load``, run it, and return its exit code.
 
     SIGINT during the imports kills the process, as it does during interpreter start-up. A broken pipe returns 1
-    silently. Any other OS error, such as a full disk, returns 1 with a one-line message.
+    silently. Any other error, such as a full disk, returns 1 with a short message.
     """
-    atexit.register(gc.freeze)  # skip the garbage collections that Python runs at exit
+    tune_garbage_collector()
     if sys.stderr is None:
         sys.stderr = open(os.devnull, "w")  # noqa: SIM115, PTH123 - stays open until the process exits
     if sys.stdout is None:
@@ -40,7 +41,27 @@ def run(load: Callable[[], Command]) -> int:
     except OSError as error:
         _discard_stdout()
         sys.stderr.write(f"{f'{error.filename}: ' if error.filename else ''}{error.strerror or error}\n")
+    except Exception as error:
+        sys.stderr.write(describe_internal_error(error).replace("\n", "\n  ") + "\n")
     return 1
+
+
+def describe_internal_error(error: Exception) -> str:
+    """Return the type and location of an unexpected error, but never its text, which may quote a secret.
+
+    The location is the innermost frame of this package. With ``DEBUG_VARIABLE``, all frames follow, for each cause too.
+    """
+    frames = [(frame.f_globals.get("__spec__"), line) for frame, line in traceback.walk_tb(error.__traceback__)]
+    own = [(spec.name, line) for spec, line in frames if spec and spec.name.startswith("talos_stacks.")]
+    lines = [f"internal error: {type(error).__name__} in {own[-1][0]} line {own[-1][1]}"]
+    if not os.environ.get(DEBUG_VARIABLE):
+        return f"{lines[0]}; set {DEBUG_VARIABLE}=1 to see the traceback"
+    cause: traceback.TracebackException | None = traceback.TracebackException.from_exception(error)
+    while cause:
+        lines += "".join(cause.stack.format()).splitlines()
+        if cause := cause.__cause__ or cause.__context__:
+            lines.append(f"caused by {cause.exc_type.__name__}:")
+    return "\n".join(lines)
 
 
 @contextlib.contextmanager

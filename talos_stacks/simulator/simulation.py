@@ -8,7 +8,6 @@ Most imports are deferred: the namespaces must be created while the process has 
 
 import asyncio
 import contextlib
-import gc
 import os
 import signal
 import socket
@@ -19,6 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
 from urllib.parse import urlsplit
 
+from talos_stacks.process import tune_garbage_collector
 from talos_stacks.simulator import external_network, namespace
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import Details, JournalEvent
@@ -154,7 +154,7 @@ def main(arguments: list[str]) -> int:
     run = Run(arguments[0])
     settings = run.settings()
     os.umask(0o077)
-    gc.set_threshold(50_000)  # a garbage collection pauses all machines
+    tune_garbage_collector(50_000)  # a garbage collection pauses all machines
     try:
         stack = read(run.stack, Path(settings["root"]))
         upcoming = read(run.stack, Path(settings["upcoming"])) if settings.get("upcoming") else stack

@@ -77,7 +77,7 @@ def test_unexpected_error_shows_type_and_location_but_not_its_text(
     monkeypatch.setattr("talos_stacks.cli.render.prepare", fail)
     code, out, err = run("render")
     assert (code, out) == (1, "")
-    assert err.startswith("error: internal error: ValueError in test_main.py line ") and "hunter2" not in err
+    assert err.startswith("error: internal error: ValueError in talos_stacks.cli.render line ") and "hunter2" not in err
 
 
 def test_piped_output_has_no_color(checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:

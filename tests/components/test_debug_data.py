@@ -2,7 +2,8 @@ import pulumi
 import pytest
 from pulumi.runtime import resource
 
-from components.sdk_patches import DEBUG_VARIABLE, disable_debug_data
+from components.sdk_patches import disable_debug_data
+from talos_stacks.process import DEBUG_VARIABLE
 from tests.components.mocked import requests
 from tests.components.test_options import cluster
 

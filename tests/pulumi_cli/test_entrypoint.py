@@ -1,6 +1,7 @@
 """Interrupts and I/O errors stop every command with at most one line, and no traceback."""
 
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -8,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.process import DEBUG_VARIABLE
 from talos_stacks.pulumi_cli import entrypoint
 from tests.checkout import ROOT
 
@@ -18,6 +20,11 @@ COMMANDS = {
 }
 IMPORTED_MODULE = {"talos-stacks": "jinja2", "engine": "mmap", "lab": "ruamel"}
 """For each command, a module that it imports at start-up."""
+
+
+@pytest.fixture(autouse=True)
+def untuned_garbage_collector(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(entrypoint, "tune_garbage_collector", lambda: None)
 
 
 def run_python(*arguments: str, redirection: str = "") -> "subprocess.CompletedProcess[str]":
@@ -56,6 +63,23 @@ def test_full_output_device_is_reported(name: str) -> None:
     result = run_python(*COMMANDS[name], redirection="> /dev/full")
     assert result.returncode == 1
     assert result.stderr.removeprefix("error: ") == "No space left on device\n"
+
+
+@pytest.mark.parametrize("debug", ["", "1"])
+@pytest.mark.parametrize("name", COMMANDS)
+def test_internal_error_names_its_module_and_never_its_text(
+    name: str, debug: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    source = "secret = 'hunter2'\ntry:\n    {}[secret]\nexcept KeyError:\n    raise ValueError(secret)\n"
+    (tmp_path / f"{IMPORTED_MODULE[name]}.py").write_text(source)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.setenv(DEBUG_VARIABLE, debug)
+    result = run_python(*COMMANDS[name])
+    first, _, frames = result.stderr.partition("\n")
+    hint = "" if debug else "; set TALOS_STACKS_DEBUG=1 to see the traceback"
+    assert result.returncode == 1 and "hunter2" not in result.stderr
+    assert re.fullmatch(rf"internal error: ValueError in talos_stacks(\.\w+)+ line \d+{hint}", first)
+    assert ("raise ValueError(secret)\n  caused by KeyError:" in frames) if debug else not frames
 
 
 def test_command_works_with_closed_stderr() -> None:

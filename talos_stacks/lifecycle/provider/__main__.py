@@ -1,15 +1,11 @@
 """The plugin process that Pulumi starts: ``python -m talos_stacks.lifecycle.provider ENGINE_ADDRESS``."""
 
-import atexit
-import gc
 import sys
 
-# Imported modules are never freed, and scanning them for cycles would take 5 % of the start-up time.
-gc.freeze()
-gc.set_threshold(100_000)
-atexit.register(gc.freeze)  # Pulumi waits for the exit
+from talos_stacks.process import tune_garbage_collector
 
 if __name__ == "__main__":
+    tune_garbage_collector(100_000)
     from talos_stacks.lifecycle.provider.server import main
 
     main(sys.argv[1:])

@@ -1,14 +1,12 @@
 """Run a fake provider plugin: ``python -m talos_stacks.simulator.fake_providers PACKAGE ENGINE_ADDRESS``."""
 
-import atexit
-import gc
 import sys
 from importlib import import_module
 from types import ModuleType
 
-gc.freeze()
-gc.set_threshold(1_000_000)
-atexit.register(gc.freeze)
+from talos_stacks.process import tune_garbage_collector
+
+tune_garbage_collector()
 # The SDK imports these, but a plugin uses neither. Skipping them and the garbage collection saves 10% of the start-up.
 for unused in ("pulumi.automation", "pulumi.dynamic"):
     sys.modules[unused] = ModuleType(unused)

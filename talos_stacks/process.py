@@ -1,0 +1,18 @@
+"""Settings that apply to a whole process: a command, the Pulumi program, a plugin or the simulator."""
+
+import atexit
+import gc
+
+DEBUG_VARIABLE = "TALOS_STACKS_DEBUG"
+"""Any non-empty value shows the frames of an internal error, and keeps the Pulumi SDK's stack traces and debug logs."""
+
+
+def tune_garbage_collector(threshold: int = 1_000_000) -> None:
+    """Search for cycles only after ``threshold`` allocations, and not at exit. Call this before the slow imports.
+
+    Modules, node data and outputs are numerous and long-lived, and form few cycles. The default settings cost a tenth
+    of a command's time and a third of the program's. A process that runs for long needs a lower threshold.
+    """
+    gc.freeze()
+    gc.set_threshold(threshold)
+    atexit.register(gc.freeze)

@@ -1,0 +1,31 @@
+"""Each entry point imports only the slow libraries that it needs. A failure means that an import must be deferred."""
+
+import subprocess
+import sys
+
+import pytest
+
+from tests.checkout import ROOT
+
+SLOW = {"cryptography", "grpc", "grpclib", "httpx", "jinja2", "obstore", "pulumi", "pydantic", "ruamel", "yaml"}
+SLOW |= {"pulumi_openstack", "pulumi_proxmoxve", "pulumiverse_scaleway", "pulumiverse_talos"}
+RENDERING = {"cryptography", "jinja2", "pydantic", "yaml"}
+COMMAND = "from talos_stacks.cli.main import import_commands; import_commands([{!r}])"
+ENTRY_POINTS = {
+    "library": ("import talos_stacks", set()),
+    "talos-stacks --version": (COMMAND.format("--version"), set()),
+    "talos-stacks check": (COMMAND.format("check"), RENDERING),
+    "talos-stacks render": (COMMAND.format("render"), RENDERING),
+    "talos-stacks status": (COMMAND.format("status"), set()),
+    "talos-stacks-pulumi": ("import talos_stacks.pulumi_cli.command", set()),
+    "talos-stacks-lab": ("import talos_stacks.simulator.cli", {*RENDERING, "grpclib", "ruamel"}),
+    "provider": ("import talos_stacks.lifecycle.provider.server", {"grpc", "pulumi", "yaml"}),
+    "program": ("import talos_stacks.components.stack", {*RENDERING, "grpc", "grpclib", "pulumi", "pulumiverse_talos"}),
+}
+
+
+@pytest.mark.parametrize(("code", "expected"), ENTRY_POINTS.values(), ids=ENTRY_POINTS)
+def test_entry_point_imports_no_other_slow_library(code: str, expected: set[str]) -> None:
+    command = [sys.executable, "-c", f"{code}; import sys; print(*sys.modules)"]
+    modules = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout.split()
+    assert SLOW.intersection(modules) == expected
