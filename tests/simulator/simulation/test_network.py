@@ -9,7 +9,7 @@ from talos_stacks.simulator.network import should_isolate
 from talos_stacks.simulator.stackfile import StackFile
 
 
-@pytest.mark.parametrize("kind", ["openstack", "scaleway"])
+@pytest.mark.parametrize("kind", ["openstack", "scaleway", "another-cloud"])
 def test_cloud_stack_never_runs_on_the_host_network(kind, monkeypatch):
     monkeypatch.setenv("LAB_NETWORK", "loopback")
     cluster = {"platform": {"kind": kind}, "nodes": [{"name": "cp", "address": "127.0.10.11"}]}
