@@ -7,59 +7,62 @@ from talos_stacks.versions import Contract, Version, read_version
 
 @dataclass(frozen=True)
 class Support:
-    """The versions that one Talos minor version supports."""
+    """The facts about one Talos minor version. Its behavior is in ``talos_features``."""
 
     kubernetes_from: Contract
     kubernetes_to: Contract
     upgrade_from: Contract
     """The oldest Talos minor version that can be upgraded directly to this one."""
+    etcd: Contract
+    flannel: Contract
+    library: Version | None = None
+    """The release of Talos's Go library that ``machinery`` is compared with."""
+
+    @property
+    def kubernetes_range(self) -> str:
+        """The supported Kubernetes versions for a message: ``v1.31 to v1.36``."""
+        return f"{self.kubernetes_from} to {self.kubernetes_to}"
+
+    def can_run(self, kubernetes: Version) -> bool:
+        """Return whether this Talos version supports a Kubernetes version."""
+        return self.kubernetes_from <= kubernetes.contract <= self.kubernetes_to
 
 
 def _v1(minor: int) -> Contract:
     return Contract(1, minor)
 
 
-# Source: Talos's pkg/machinery/compatibility.
+# Source: Talos's pkg/machinery/compatibility, and pkg/machinery/constants for etcd and Flannel.
 SUPPORT: dict[Contract, Support] = {
-    _v1(10): Support(_v1(28), _v1(33), _v1(8)),
-    _v1(11): Support(_v1(29), _v1(34), _v1(9)),
-    _v1(12): Support(_v1(30), _v1(35), _v1(10)),
-    _v1(13): Support(_v1(31), _v1(36), _v1(11)),
-    _v1(14): Support(_v1(32), _v1(37), _v1(12)),
+    _v1(10): Support(_v1(28), _v1(33), _v1(8), Contract(3, 5), Contract(0, 26)),
+    _v1(11): Support(_v1(29), _v1(34), _v1(9), Contract(3, 6), Contract(0, 27)),
+    _v1(12): Support(_v1(30), _v1(35), _v1(10), Contract(3, 6), Contract(0, 27), Version(1, 12, 4)),
+    _v1(13): Support(_v1(31), _v1(36), _v1(11), Contract(3, 6), Contract(0, 28), Version(1, 13, 9)),
+    _v1(14): Support(_v1(32), _v1(37), _v1(12), Contract(3, 7), Contract(0, 28), Version(1, 14, 1)),
 }
-# Source: the etcd that each release of Talos pins (pkg/machinery/constants).
-ETCD: dict[Contract, Contract] = {
-    _v1(10): Contract(3, 5),
-    _v1(11): Contract(3, 6),
-    _v1(12): Contract(3, 6),
-    _v1(13): Contract(3, 6),
-    _v1(14): Contract(3, 7),
-}
+"""One record for each supported Talos minor version, oldest first."""
+OLDEST_TALOS, NEWEST_TALOS = min(SUPPORT), max(SUPPORT)
+ETCD = {talos: support.etcd for talos, support in SUPPORT.items()}
+FLANNEL = {talos: support.flannel for talos, support in SUPPORT.items()}
+LIBRARIES = {talos: support.library for talos, support in SUPPORT.items() if support.library}
+DEFAULT_TALOS = Version(1, 13, 9)
+"""The release of a new stack, a migration and a simulated machine."""
+OLDEST_GENERATOR = _v1(13)
+"""The Talos version whose library generates the configs of all older contracts."""
+OLDEST_CONTRACT = _v1(0)
+ENCRYPTION_IN_STEPS = _v1(14)
+
 # Source: etcd's upgrade guides, and the etcd of each Talos patch release.
 ETCD_UPGRADE_FROM: dict[Contract, tuple[Version, Version]] = {
     Contract(3, 5): (Version(3, 5, 26), Version(1, 10, 9)),
     Contract(3, 6): (Version(3, 6, 11), Version(1, 13, 1)),
 }
 """The oldest etcd release to upgrade to the next minor version from, and the Talos release that is safe to leave."""
-# Source: the Flannel that each release of Talos pins (pkg/machinery/constants).
-FLANNEL: dict[Contract, Contract] = {
-    _v1(10): Contract(0, 26),
-    _v1(11): Contract(0, 27),
-    _v1(12): Contract(0, 27),
-    _v1(13): Contract(0, 28),
-    _v1(14): Contract(0, 28),
-}
 # Source: kubeadm's default etcd for each Kubernetes version (its constants package).
 KUBEADM_ETCD: dict[Contract, Contract] = {
     **dict.fromkeys(map(_v1, range(28, 34)), Contract(3, 5)),
     **dict.fromkeys(map(_v1, range(34, 37)), Contract(3, 6)),
 }
-ENCRYPTION_IN_STEPS = _v1(14)
-"""The first Talos version whose API servers can read Secrets with a key before they write with it."""
-OLDEST_TALOS = min(SUPPORT)
-NEWEST_TALOS = max(SUPPORT)
-
-OLDEST_CONTRACT = _v1(0)
 
 
 def upgrade_path_error(running: str, target: str) -> str:

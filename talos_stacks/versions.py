@@ -1,9 +1,13 @@
-"""Comparable version numbers."""
+"""Comparable version numbers, and the image references that name them."""
 
 from __future__ import annotations
 
 import re
 from dataclasses import dataclass
+from typing import TypeAlias
+
+Release: TypeAlias = tuple[int, int, int]
+"""A Talos release as the port of its library compares it."""
 
 _CONTRACT = re.compile(r"v(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]{0,3})")
 _VERSION = re.compile(r"v(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]{0,5})")
@@ -56,9 +60,37 @@ def parse_tag(tag: str) -> Version | None:
     return Version(*map(int, match.groups())) if match else None
 
 
+@dataclass(frozen=True)
+class ImageRef:
+    """A container image reference, ``host:5000/path/name:tag@sha256:digest``. A part that it lacks is empty."""
+
+    repository: str
+    """Everything before the tag and the digest, including the registry."""
+    tag: str
+    digest: str
+
+    @classmethod
+    def parse(cls, image: str) -> ImageRef:
+        """Split a reference into its parts, without validating them."""
+        tagged, _, digest = image.partition("@")
+        repository, colon, tag = tagged.rpartition(":")
+        return cls(repository, tag, digest) if colon and "/" not in tag else cls(tagged, "", digest)
+
+    @property
+    def registry(self) -> str:
+        """The registry's host and port. A reference without them is on Docker Hub."""
+        host, slash, _ = self.repository.partition("/")
+        return host if slash and (host == "localhost" or "." in host or ":" in host) else "docker.io"
+
+    @property
+    def name(self) -> str:
+        """The last part of the repository."""
+        return self.repository.rpartition("/")[2]
+
+
 def image_version(image: str) -> Version | None:
     """Return the release that an image's tag names, or None."""
-    return parse_tag(image.partition("@")[0].rpartition("/")[2].partition(":")[2])
+    return parse_tag(ImageRef.parse(image).tag)
 
 
 def read_contract(raw: object) -> Contract | None:

@@ -7,10 +7,9 @@ import pulumi
 
 from talos_stacks.clients.talos.manifests import objects_of
 from talos_stacks.lifecycle.manifests.spec import REMOVED, changes
+from talos_stacks.talos_features import has_manifest_inventory
 from talos_stacks.versions import read_version
 
-_LAST_MINOR_WITHOUT_INVENTORY = 12
-"""Later Talos versions record which objects they created."""
 _FIRST_SYNC = (
     "the bootstrap manifests are synced to this cluster for the first time: changes that Talos never applied are"
     " applied now, and manual changes to objects that Talos created may be reverted"
@@ -37,7 +36,7 @@ async def _report(args: pulumi.ResourceHookArgs) -> None:
         return
     # An object never enters the inventory if it is removed from the manifests before Talos starts keeping one.
     versions = [read_version(inputs.get("talos")) for inputs in (old, new)]
-    has_inventory = all(version and version.contract.after(_LAST_MINOR_WITHOUT_INVENTORY) for version in versions)
+    has_inventory = all(version and has_manifest_inventory(version) for version in versions)
     outcome = _PRUNED if has_inventory else _ORPHANED
     old_secrets, secrets = (set(inputs.get("secrets") or ()) for inputs in (old, new))
     hidden = "its objects other than the stack's Secrets" if secrets else "its objects"

@@ -7,13 +7,13 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.machineconfig.impact import NO_KEXEC
 from talos_stacks.machinery import Configuration, parse_configuration
+from talos_stacks.talos_features import uses_uki_cmdline
 from talos_stacks.topology import Node
 
 from .amendment import Amendment
 
 _KINDS = ("ExtensionServiceConfig", "KernelModuleConfig")
 _ARGUMENTS, _USES_IMAGE = "extraKernelArgs", "grubUseUKICmdline"
-_USES_IMAGE_SINCE = (1, 12, 0)
 _KEYWORDS = (*_KINDS, "modules:", _ARGUMENTS, NO_KEXEC[-1])
 
 
@@ -51,7 +51,7 @@ def with_installer_settings(current: Configuration, desired: Configuration, argu
     documents = {document.id: document.copy() for document in current.documents}
     machine = documents["v1alpha1", ""].values["machine"]
     install = machine.setdefault("install", {})
-    uses_image = bool(wanted.get(_USES_IMAGE)) and current.release >= _USES_IMAGE_SINCE
+    uses_image = bool(wanted.get(_USES_IMAGE)) and uses_uki_cmdline(current.release)
     if uses_image != bool(install.get(_USES_IMAGE)):
         install[_USES_IMAGE] = uses_image
     own = wanted.get(_ARGUMENTS) or ()

@@ -1,4 +1,4 @@
-"""Predict what each changed config field will do to a running node."""
+"""Predict what each changed config field will do to a running node. Covers Talos 1.10 to 1.14."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -12,9 +12,9 @@ from talos_stacks.machineconfig.paths import MAIN, Documents, format_config_path
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.values import get
+from talos_stacks.talos_features import never_reboots_to_apply, restarts_containerd_for_credentials
+from talos_stacks.versions import Contract, ImageRef
 
-_NO_AUTO_REBOOT_SINCE = 14
-"""The first Talos minor version that never reboots automatically to apply a config."""
 _INSTALLER = ("machine", "install", "image")
 NO_KEXEC = ("machine", "sysctls", "kernel.kexec_load_disabled")
 """The sysctl that disables kexec. The kernel rejects every attempt to reset it, and Talos keeps trying."""
@@ -128,7 +128,7 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
     Pass ``upgrades`` if the node is also upgraded to its installer image. A config change alone does not upgrade it.
     """
     immutable = immutable_changes(old, new)
-    table = {**_MAIN, **(_SINCE_1_14 if minor >= _NO_AUTO_REBOOT_SINCE else _BEFORE_1_14)}
+    table = {**_MAIN, **(_SINCE_1_14 if never_reboots_to_apply(Contract(1, minor)) else _BEFORE_1_14)}
     # Talos loads added modules at once, but never unloads one or changes its parameters.
     modules = Impact.LIVE if all(module in _modules(new) for module in _modules(old)) else Impact.REBOOT
     table["machine.kernel"] = modules
@@ -180,9 +180,10 @@ def effects_of_texts(old_text: str, new_text: str, minor: int) -> tuple[Effect, 
     return effects(*sides, minor) if sides else ()
 
 
-def _release(installer: object) -> str:
+def _release(installer: object) -> tuple[str, str, str]:
     """Return an installer's schematic and version, ignoring its registry."""
-    return str(installer).rpartition("/")[2]
+    image = ImageRef.parse(str(installer))
+    return image.name, image.tag, image.digest
 
 
 def _lookup(table: _Table, path: Path) -> Impact:
@@ -206,8 +207,8 @@ def _modules(side: Documents) -> list[tuple[object, object]]:
 def _restart_for(change: Change, field_path: Path | None, minor: int) -> Impact | None:
     """Return what must restart for a change that Talos accepts live but does not apply, or None."""
     if _is_registry_credential(change):
-        # containerd reads them at its start. Talos restarts it for them from 1.14 on (controllers/cri/service.go).
-        return Impact.SERVICE if minor >= _NO_AUTO_REBOOT_SINCE else Impact.REBOOT
+        # containerd reads them at its start.
+        return Impact.SERVICE if restarts_containerd_for_credentials(Contract(1, minor)) else Impact.REBOOT
     if change.document.startswith("VolumeConfig/") and change.path[0] == "mount":
         return Impact.REBOOT  # only the boot sequence mounts system volumes (v1alpha1_sequencer_tasks.go)
     return Impact.REBOOT if field_path == NO_KEXEC and str(change.old) == "1" else None

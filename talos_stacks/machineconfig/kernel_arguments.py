@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.checks.machine import KERNEL_ARGUMENTS, USE_UKI_
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.templates.context import DOCUMENTS_CONTRACT, HOSTNAME_DOCUMENT_CONTRACT
+from talos_stacks.talos_features import uses_documents, uses_uki_cmdline
 from talos_stacks.topology import Node, Topology
 
 ARGUMENTS_SOURCE = "generated/kernel-arguments.yaml"
@@ -22,7 +22,7 @@ ARGUMENTS_SOURCE = "generated/kernel-arguments.yaml"
 def grub_arguments(topology: Topology, node: Node) -> tuple[str, ...]:
     """Return the arguments of the node's image that GRUB may need. Secure Boot never uses GRUB."""
     image = topology.image_of(node)
-    is_exempt = image.secure_boot or topology.versions.contract >= DOCUMENTS_CONTRACT or not topology.installs(node)
+    is_exempt = image.secure_boot or uses_documents(topology.versions.contract) or not topology.installs(node)
     return () if is_exempt else image.extra_kernel_args
 
 
@@ -38,7 +38,7 @@ def _missing(patches: NodePatches) -> list[str]:
     lists = [entry for _, entry in patches.fields(*KERNEL_ARGUMENTS)]
     if any(entry.get(PATCH) is not None for entry in lists):
         return [*arguments]  # an import deletes them to keep the node's config, which fails unless they exist
-    default = patches.topology.versions.contract >= HOSTNAME_DOCUMENT_CONTRACT
+    default = uses_uki_cmdline(patches.topology.versions.contract)
     *_, uses_image = default, *(entry.text.lower() == "true" for _, entry in patches.fields(*USE_UKI_CMDLINE))
     own = {item.text for entry in lists for item in entry.items}
     return [] if uses_image else [argument for argument in arguments if argument not in own]

@@ -1,6 +1,7 @@
 """Command-line arguments that Talos manages. A component does not start if extraArgs overrides one of them."""
 
 from talos_stacks.machinery.structure import Release
+from talos_stacks.talos_features import manages_etcd_feature_gates
 
 _KUBECONFIGS = frozenset({"authentication-kubeconfig", "authorization-kubeconfig"})
 MANAGED_ARGUMENTS = {
@@ -30,7 +31,6 @@ MANAGED_ARGUMENTS = {
     ),
 }
 """The managed arguments of each component in Talos 1.10 to 1.14, from Talos's MergeDenied and deny lists."""
-_TALOS_1_14: Release = (1, 14, 0)
 _ADDED_IN_1_14 = {
     "apiServer": {"tls-min-version"},
     "etcd": {"feature-gates", "listen-client-http-urls", "tls-min-version", "watch-progress-notify-interval"},
@@ -39,11 +39,12 @@ _ADDED_IN_1_14 = {
 
 def required_etcd_arguments(release: Release) -> tuple[str, ...]:
     """Return the arguments that a Talos release always passes to etcd, and that only some etcd versions have."""
-    if release < _TALOS_1_14:
+    if not manages_etcd_feature_gates(release):
         return "experimental-initial-corrupt-check", "experimental-watch-progress-notify-interval"
     return "feature-gates", "watch-progress-notify-interval"
 
 
 def managed_arguments(component: str, release: Release) -> frozenset[str]:
     """Return the arguments that a Talos release manages for a component."""
-    return MANAGED_ARGUMENTS[component] - (_ADDED_IN_1_14.get(component, set()) if release < _TALOS_1_14 else set())
+    added = _ADDED_IN_1_14.get(component, set())
+    return MANAGED_ARGUMENTS[component] - (set() if manages_etcd_feature_gates(release) else added)

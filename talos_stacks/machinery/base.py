@@ -18,6 +18,15 @@ from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, document
 from talos_stacks.machinery.secrets import Bundle, KeyPair, encode_pem
 from talos_stacks.machinery.structure import V1ALPHA1
 from talos_stacks.machinery.urls import parse_go_url
+from talos_stacks.talos_features import (
+    adds_endpoint_san,
+    always_uses_rbac,
+    ignores_pod_security_policy,
+    omits_empty_network,
+    uses_documents,
+    uses_hostname_document,
+    uses_uki_cmdline,
+)
 
 INSTALLER = "ghcr.io/siderolabs/installer:v1.13.0"
 _DISK = "/dev/sda"
@@ -28,7 +37,7 @@ def base_documents(
 ) -> list[Document]:
     """Return the base documents for a machine type. ``kubernetes`` is a version without "v", or "" to omit images."""
     controlplane = machine_type == "controlplane"
-    if contract.after(13):
+    if uses_documents(contract):
         machine = {**_identity(machine_type, bundle), "features": {"diskQuotaSupport": True}}
         cluster = {
             "token": bundle.bootstrap_token,
@@ -47,7 +56,7 @@ def base_documents(
         cluster |= _control_plane(endpoint, kubernetes, bundle, contract)
     return [
         _v1alpha1_document(machine, cluster),
-        *([document("HostnameConfig", auto="stable")] if contract.after(11) else ()),
+        *([document("HostnameConfig", auto="stable")] if uses_hostname_document(contract) else ()),
     ]
 
 
@@ -68,9 +77,9 @@ def _machine(machine_type: str, kubernetes: str, bundle: Bundle, contract: Contr
         "hostDNS": {"enabled": True, "forwardKubeDNSToHost": True},
     }
     install: dict[str, Any] = {"disk": _DISK, "image": INSTALLER, "wipe": False}
-    if contract.after(11):
+    if uses_uki_cmdline(contract):
         install["grubUseUKICmdline"] = True
-    else:
+    if not always_uses_rbac(contract):
         features |= {"rbac": True, "stableHostname": True, "apidCheckExtKeyUsage": True}
     return {
         **_identity(machine_type, bundle),
@@ -81,7 +90,7 @@ def _machine(machine_type: str, kubernetes: str, bundle: Bundle, contract: Contr
         },
         "install": install,
         "features": features,
-        **({} if contract.after(12) else {"network": {}}),
+        **({} if omits_empty_network(contract) else {"network": {}}),
     }
 
 
@@ -104,8 +113,10 @@ def _control_plane(endpoint: str, kubernetes: str, bundle: Bundle, contract: Con
         "admissionControl": [{"name": "PodSecurity", "configuration": POD_SECURITY}],
         "auditPolicy": AUDIT_POLICY,
     }
-    if not contract.after(11):
-        api_server |= {"certSANs": [parse_go_url(endpoint).hostname], "disablePodSecurityPolicy": True}
+    if not adds_endpoint_san(contract):
+        api_server["certSANs"] = [parse_go_url(endpoint).hostname]
+    if not ignores_pod_security_policy(contract):
+        api_server["disablePodSecurityPolicy"] = True
     secretbox = bundle.secretbox_encryption_secret
     return {
         **({"secretboxEncryptionSecret": secretbox} if secretbox else {}),

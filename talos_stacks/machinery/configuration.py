@@ -7,7 +7,7 @@ from functools import cached_property
 from types import MappingProxyType
 from typing import Any
 
-from talos_stacks.machinery.contract import NEWEST, release_of
+from talos_stacks.machinery.contract import DEFAULT_RELEASE, release_of
 from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, check_compatible, read_documents, write_documents
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.fields import to_v1alpha1_fields
@@ -101,7 +101,7 @@ def parse_configuration(text: str, talos_version: str = "", *, lenient: bool = F
     Raises ConfigError for invalid YAML, unknown kinds and keys, wrong types, duplicate keys or documents, and empty
     input. With ``lenient``, unknown keys and values of the wrong type are dropped instead.
     """
-    release = release_of(talos_version) if talos_version else NEWEST
+    release = release_of(talos_version) if talos_version else DEFAULT_RELEASE
     documents = read_documents(compose(text), release, lenient=lenient)
     if not documents:
         raise ConfigError("the machine config is empty")

@@ -3,13 +3,9 @@
 import re
 from functools import lru_cache
 
+from talos_stacks.compatibility import LIBRARIES, NEWEST_TALOS, OLDEST_GENERATOR
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.structure.notation import Release
-from talos_stacks.versions import Contract
-
-# The newest release whose rules are implemented. It is the default when a node's Talos version is not given.
-NEWEST: Release = (1, 14, 1)
-_OLDEST: Release = (1, 0, 0)
+from talos_stacks.versions import Contract, Release
 
 
 @lru_cache(maxsize=64)
@@ -29,10 +25,15 @@ def release_of(version: str) -> Release:
     return contract.major, contract.minor, int(patch[1]) if patch else 999
 
 
+DEFAULT_RELEASE = release_of(str(LIBRARIES[NEWEST_TALOS]))
+"""The newest release whose rules are implemented. It applies when a node's Talos version is not given."""
+
+
 def generator_release(contract: Contract, runs: str) -> Release:
     """Return the Talos library release whose rules apply when reading patches and writing the config.
 
     This is the release that the node runs, but no older than the contract or than 1.13. The generated config therefore
     does not change when a node is upgraded from 1.12 to 1.13.
     """
-    return max(NEWEST if contract.after(13) else (1, 13, 9), release_of(runs) if runs else _OLDEST)
+    library = LIBRARIES.get(max(contract, OLDEST_GENERATOR), LIBRARIES[NEWEST_TALOS])
+    return max(release_of(str(library)), release_of(runs or str(library)))

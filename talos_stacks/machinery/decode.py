@@ -12,10 +12,6 @@ from talos_stacks.findings import Path, format_path
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import Problem
 from talos_stacks.machinery.strictness import (
-    ARG_LISTS_SINCE,
-    MERGE_KEYS_REJECTED_SINCE,
-    NULL_ITEMS_REJECTED_SINCE,
-    allows_aliased_text,
     expected_by_release,
 )
 from talos_stacks.machinery.structure import AnyMap, ListOf, MapOf, Release, Scalar, Struct, Type
@@ -32,6 +28,12 @@ from talos_stacks.machinery.yaml.load import (
     line,
     map_of,
     text_of,
+)
+from talos_stacks.talos_features import (
+    accepts_argument_lists,
+    allows_aliased_text,
+    rejects_merge_keys,
+    rejects_null_items,
 )
 
 UNSET: Any = None
@@ -185,7 +187,7 @@ def _record_error(error: ConfigError, path: Path, reading: DecodeState) -> Any:
 
 
 def _decode_arg_list(node: SequenceNode, path: Path, reading: DecodeState) -> Any:
-    if reading.release < ARG_LISTS_SINCE:
+    if not accepts_argument_lists(reading.release):
         return _type_error(node, path, "a string", reading)
     return _decode_list(ListOf(Scalar("string")), node, path, reading)
 
@@ -202,12 +204,7 @@ def _decode_list(kind: ListOf, node: Node, path: Path, reading: DecodeState) -> 
 
 
 def _decode_item(kind: ListOf | MapOf, node: Node, path: Path, reading: DecodeState) -> Any:
-    if (
-        kind.item_optional
-        and reading.release >= NULL_ITEMS_REJECTED_SINCE
-        and isinstance(node, ScalarNode)
-        and is_null(node)
-    ):
+    if kind.item_optional and rejects_null_items(reading.release) and isinstance(node, ScalarNode) and is_null(node):
         return reading.record_error(node, path, f"{format_path(path)} is empty")
     return decode(kind.item, node, path, reading)
 
@@ -241,7 +238,7 @@ def _decode_merge_key(kind: MapOf, key: Node, item: Node, path: Path, reading: D
     if item.value and not alias_of(item):
         reading.record_error(key, path, f"{format_path(path)}.<< must be an alias such as *name, not an inline map")
         return {}
-    if reading.release >= MERGE_KEYS_REJECTED_SINCE:
+    if rejects_merge_keys(reading.release):
         reading.record_error(key, path, f"{format_path(path)}.<< is not supported; list the entries explicitly")
     return decode(kind, item, path, reading) or {}
 

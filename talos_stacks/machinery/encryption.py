@@ -3,13 +3,12 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from talos_stacks.compatibility import ENCRYPTION_IN_STEPS
 from talos_stacks.machinery.configuration import Configuration
 from talos_stacks.machinery.documents import Document, document
 from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.machinery.secrets import Bundle
 from talos_stacks.machinery.structure import Release
-from talos_stacks.versions import Contract
+from talos_stacks.talos_features import encrypts_in_steps
 
 ENCRYPTION_KIND = "KubeEtcdEncryptionConfig"
 IDENTITY = "identity"
@@ -48,7 +47,7 @@ def apply_encryption_mode(documents: list[Document], mode: str, bundle: Bundle, 
         return documents
     cluster.pop("secretboxEncryptionSecret", None)
     others = [base for base in documents if base.kind != ENCRYPTION_KIND]
-    if Contract(*release[:2]) < ENCRYPTION_IN_STEPS:  # no such document yet; without a key, Talos uses identity
+    if not encrypts_in_steps(release):  # no such document yet; without a key, Talos uses identity
         return others
     keys = providers_of(bundle)
     plain: dict[str, Any] = {IDENTITY: {}}

@@ -14,6 +14,7 @@ from talos_stacks.machinery.secrets import Bundle
 from talos_stacks.machinery.sections import SectionedConfig, write_sections
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.urls import parse_go_url
+from talos_stacks.talos_features import can_generate
 
 MACHINE_TYPES = ("controlplane", "worker")
 
@@ -69,8 +70,10 @@ def generate_sections(args: GenerateArgs) -> SectionedConfig:
         raise ConfigError(f'machine_type "{args.machine_type}" must be controlplane or worker')
     if not args.cluster_name:
         raise ConfigError("cluster_name must not be empty")
-    if not args.contract.after(7):
-        raise ConfigError(f"contract {args.contract} is older than v1.8, the oldest supported contract")
+    if not can_generate(args.contract):
+        raise ConfigError(
+            f"contract {args.contract} is older than {can_generate.contract}, the oldest supported contract"
+        )
     check_cluster_endpoint(args.cluster_endpoint)
     patches = read_patches(args.patches, args.release, lenient=args.lenient)
     try:

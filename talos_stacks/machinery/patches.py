@@ -24,9 +24,7 @@ from talos_stacks.machinery.structure import Release, Struct, is_named
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.machinery.yaml.load import Node, compose, value_of
 from talos_stacks.sharing import once_per_object
-
-_SEQUENTIAL_MERGE_SINCE: Release = (1, 14, 0)
-"""From this release, a patch's documents are merged one at a time, and deleting an absent document is a no-op."""
+from talos_stacks.talos_features import merges_sequentially
 
 
 @dataclass(frozen=True)
@@ -69,7 +67,7 @@ def _parse_strategic_patch(text: str, release: Release, lenient: bool) -> Patch:
         deletions.extend((len(remaining), deletion) for deletion in node_deletions)
         if not (emptied or is_empty_document(node)):
             remaining.append(node)
-    is_sequential = release >= _SEQUENTIAL_MERGE_SINCE
+    is_sequential = merges_sequentially(release)
     documents = read_documents(remaining, release, lenient=lenient, repeated=is_sequential)
     if not is_sequential:
         check_compatible(documents)
@@ -134,11 +132,11 @@ def _apply_strategic_patch(documents: list[Document], patch: Patch, release: Rel
     documents = list(documents)
     visible = len(documents)  # before Talos 1.14, a step cannot target a document that the same patch added
     for step in patch.steps:
-        count = len(documents) if release >= _SEQUENTIAL_MERGE_SINCE else visible
+        count = len(documents) if merges_sequentially(release) else visible
         index = next((index for index in reversed(range(count)) if _is_target(step, documents[index])), None)
         if isinstance(step, Deletion):
             if index is None:
-                documents += [_deletion_placeholder(step)] if release < _SEQUENTIAL_MERGE_SINCE and not tolerant else []
+                documents += [] if merges_sequentially(release) or tolerant else [_deletion_placeholder(step)]
             elif remaining := _apply_deletion(step, documents[index], release=release, tolerant=tolerant):
                 documents[index] = remaining
             else:

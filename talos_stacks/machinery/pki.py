@@ -16,6 +16,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from talos_stacks.machinery.contract import contract_of
 from talos_stacks.machinery.pem import PrivateKey, read_key, write_key
 from talos_stacks.machinery.secrets import Bundle, KeyPair
+from talos_stacks.talos_features import uses_rsa_service_account_key
 
 SERVER_AUTH, CLIENT_AUTH = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
 CA_LIFETIME = timedelta(hours=87600)
@@ -27,7 +28,7 @@ _RSA_BITS = 4096
 def generate_secrets(talos_version: str = "v1.13", now: datetime | None = None) -> Bundle:
     """Generate new secrets for a version contract. The service account's RSA key can take a few seconds."""
     moment = now or datetime.now(UTC)
-    is_legacy = not contract_of(talos_version).after(6)
+    is_legacy = not uses_rsa_service_account_key(contract_of(talos_version))
     service_account: PrivateKey = (
         ec.generate_private_key(ec.SECP256R1()) if is_legacy else rsa.generate_private_key(65537, _RSA_BITS)
     )

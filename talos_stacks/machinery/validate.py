@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 
+from talos_stacks.compatibility import SUPPORT
 from talos_stacks.machinery.checks import (
     containers,
     host,
@@ -25,11 +26,11 @@ from talos_stacks.machinery.configuration import Configuration
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import Problem
 from talos_stacks.machinery.values import get
+from talos_stacks.talos_features import checks_kubernetes_version, uses_documents
+from talos_stacks.versions import Contract
 
 _CHECK_MODULES = (volumes, storage, network, links, routing, system, host, containers, kubernetes, trust)
 _CHECKS = {kind: check for module in _CHECK_MODULES for kind, check in module.CHECKS.items()}
-# The oldest and newest Kubernetes minor version that each Talos minor version supports.
-KUBERNETES = {10: (28, 33), 11: (29, 34), 12: (30, 35), 13: (31, 36), 14: (32, 37)}
 _WITH_IMAGES = (
     "KubeAPIServerConfig",
     "KubeControllerManagerConfig",
@@ -54,9 +55,9 @@ def validate(configuration: Configuration, mode: str = "metal", *, at_runtime: b
     if configuration.complete:
         for document in configuration.documents:
             check_conflicts(document.kind, document.values, configuration.v1alpha1, problems.nested(document.title, ()))
-    if configuration.release >= (1, 14, 0):
+    if uses_documents(configuration.release):
         check_cross_document(configuration, mode, problems)
-    if at_runtime and configuration.release >= (1, 12, 0):
+    if at_runtime and checks_kubernetes_version(configuration.release):
         _check_images(configuration, problems)
     if problems.errors:
         raise ConfigError(*problems.errors)
@@ -73,7 +74,7 @@ def _check_v1alpha1(configuration: Configuration, mode: str, problems: Problems)
     check_cluster(cluster, control_plane, problems)
     check_machine(machine, mode, configuration.release, problems)
     dns = get(machine, "features", "hostDNS") or {}
-    needs_dns = mode == "container" and configuration.release < (1, 14, 0)
+    needs_dns = mode == "container" and not uses_documents(configuration.release)
     if needs_dns and not (dns.get("enabled") and dns.get("forwardKubeDNSToHost")):
         problems.error("machine.features.hostDNS.enabled", "and forwardKubeDNSToHost are required in container mode")
     if control_plane:
@@ -106,7 +107,8 @@ def _check_image(location: str, image: str, problems: Problems) -> None:
         problems.error(f"{location}:", f"cannot determine the Kubernetes version of {image}")
         return
     talos = f"{problems.release[0]}.{problems.release[1]}"
-    low, high = KUBERNETES.get(problems.release[1], (0, 999))
+    support = SUPPORT.get(Contract(*problems.release[:2]))
+    low, high = (support.kubernetes_from.minor, support.kubernetes_to.minor) if support else (0, 999)
     if not (match[1] == "1" and low <= int(match[2]) <= high):
         problems.error(
             f"{location}:", f"Talos {talos} supports Kubernetes 1.{low} to 1.{high}, not {match[1]}.{match[2]}"

@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 
 from talos_stacks.simulator.images import build_image
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.registry import NEWEST, OLDEST, Registry, served_minor_version
+from talos_stacks.simulator.registry import SERVED, Registry, served_minor_version
 from talos_stacks.simulator.schematic import OFFICIAL_EXTENSIONS, SchematicError, canonicalize, schematic_id
 
 _MAX_SCHEMATIC_SIZE = 1 << 20
@@ -62,7 +62,7 @@ class Factory:
             case ["v2", installer, schematic, "manifests", version]:
                 return self._manifest(f"factory/{installer}/{schematic}:{version}")
             case ["versions"]:
-                return _json([f"v1.{minor}.0" for minor in range(OLDEST[1], NEWEST[1] + 1)])
+                return _json([f"v{major}.{minor}.0" for major, minor in SERVED])
             case ["version", version, "extensions", "official"] if served_minor_version(version):
                 return _json(
                     [{"name": name, "ref": f"ghcr.io/{name}:{version}"} for name in sorted(OFFICIAL_EXTENSIONS)]

@@ -4,11 +4,13 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from talos_stacks.compatibility import NEWEST_TALOS, OLDEST_TALOS, SUPPORT
 from talos_stacks.simulator.images import PLATFORMS
 from talos_stacks.simulator.schematic import canonicalize, schematic_id
+from talos_stacks.versions import ImageRef
 
-OLDEST, NEWEST = (1, 8), (1, 14)
-"""The range of Talos minor versions that the factory serves."""
+SERVED = tuple((1, minor) for minor in range(SUPPORT[OLDEST_TALOS].upgrade_from.minor, NEWEST_TALOS.minor + 1))
+"""The Talos minor versions that the factory serves: the supported ones, and those that can be upgraded to them."""
 VERSION = re.compile(r"v?(\d+)\.(\d+)\.(\d+)(-(?:alpha|beta|rc)\.\d+)?")
 _LAST_OFFICIAL = (1, 13)  # later versions publish installers only through the Image Factory
 _OFFICIAL = re.compile(r"[^/]+/siderolabs/installer")
@@ -23,7 +25,7 @@ def served_minor_version(text: str) -> tuple[int, int] | None:
     """Return the minor version of a Talos release that the factory serves, or None for any other text."""
     match = VERSION.fullmatch(text)
     version = (int(match[1]), int(match[2])) if match else None
-    return version if version and OLDEST <= version <= NEWEST else None
+    return version if version in SERVED else None
 
 
 def _default_schematics() -> dict[str, str]:
@@ -52,9 +54,10 @@ class Registry:
 
     def pull_error(self, image: str) -> str:
         """Return the error for pulling an image, or "" if it exists."""
-        name, _, tag = image.partition("@")[0].rpartition(":")
-        if not name or "/" in tag:
-            return f"{image}: not found" if "@" not in image else ""
+        reference = ImageRef.parse(image)
+        name, tag = reference.repository, reference.tag
+        if not name or not tag:
+            return "" if reference.digest else f"{image}: not found"
         if factory := _FACTORY.fullmatch(name):
             return self._missing_installer(image, factory["platform"], factory["schematic"], tag)
         if _OFFICIAL.fullmatch(name):

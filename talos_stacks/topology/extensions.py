@@ -1,7 +1,7 @@
 """The official Talos system extensions, each with the Talos 1.x minor version that introduced it.
 
 The Image Factory reports an unknown extension only when the image is downloaded, in the middle of an update. This list
-catches it earlier. It comes from the build lists of siderolabs/extensions, release branches 1.10 to 1.14. Add new
+catches it earlier. It comes from the build lists of siderolabs/extensions, for Talos 1.10 to 1.14. Add new
 extensions here as they are published.
 """
 

@@ -91,6 +91,6 @@ def missing_key_hint(loc: Path, siblings: object, hint: str) -> str:
         talos = read_version(siblings.get("talos"))
         support = SUPPORT.get(talos.contract) if talos else None
         if support:
-            versions = f"{support.kubernetes_from} to {support.kubernetes_to}"
+            versions = support.kubernetes_range
             return f"set a version that Talos {talos} supports: {versions}"
     return hint

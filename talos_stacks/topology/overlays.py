@@ -1,7 +1,7 @@
 """The official overlays for single-board computers, with the Talos 1.x minor version that introduced each board.
 
 The Image Factory reports an unknown overlay only when the image is downloaded. This list comes from the build lists of
-siderolabs/overlays, release branches 1.10 to 1.13 and the 1.14 pre-release. Add new boards here as they are published.
+siderolabs/overlays, for Talos 1.10 to 1.14 (its pre-release). Add new boards here as they are published.
 An unknown board is only a warning, because a private Image Factory can have others.
 """
 

@@ -4,7 +4,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field, StrictStr, ValidationInfo, field_validator
 
-from talos_stacks.compatibility import ENCRYPTION_IN_STEPS
+from talos_stacks.talos_features import encrypts_in_steps
 from talos_stacks.topology.extensions import ALIASES
 from talos_stacks.topology.image_source import Customization, InstallerName, Repository, SchematicId
 from talos_stacks.topology.model import Model, reject
@@ -44,7 +44,7 @@ class Versions(Model):
     @property
     def encryption_in_steps(self) -> bool:
         """Whether API servers can have a key for reading Secrets before they use it for writing."""
-        return self.talos.contract >= ENCRYPTION_IN_STEPS
+        return encrypts_in_steps(self.talos)
 
     @property
     def plain(self) -> str:

@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from textwrap import dedent
 
+from talos_stacks.compatibility import NEWEST_TALOS
 from talos_stacks.machineconfig.generation import generate_args as arguments_of
 from talos_stacks.machinery import ConfigError, GenerateArgs, generate_configuration
 from talos_stacks.machinery.pki import generate_secrets
@@ -89,7 +90,7 @@ def deletion_cases() -> list[GenerateCase | ParseCase]:
             f"{patch} without it",
             texts.arguments(patch, patch.replace("}]", ", $patch: delete}]"), talos_version=version),
         )
-        for version, release in (("v1.13", PATCH_RELEASE), ("v1.14", NEWEST))
+        for version, release in (("v1.13", PATCH_RELEASE), (str(NEWEST_TALOS), NEWEST))
         for patch in single_item_lists(release)
     ]
 

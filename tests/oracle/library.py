@@ -13,6 +13,7 @@ from typing import Any, TypeAlias
 
 import pytest
 
+from talos_stacks.compatibility import LIBRARIES
 from talos_stacks.pulumi_cli.tools import ToolError
 from talos_stacks.pulumi_cli.tools import cache_folder as built_programs
 from talos_stacks.pulumi_cli.tools.build import BuildPlan, build
@@ -20,7 +21,7 @@ from tests.refused_modules import REASON, is_refused
 
 FOLDER = Path(__file__).parent
 RELEASES = tuple(sorted(path.name for path in (FOLDER / "releases").iterdir()))
-COMPARED_RELEASES = ("1.12.4", "1.13.9", "1.14.1")
+COMPARED_RELEASES = tuple(str(library).removeprefix("v") for library in LIBRARIES.values())
 """The releases to compare with. All of them parse and validate configs, and the newest two also generate them."""
 
 Request: TypeAlias = dict[str, Any]

@@ -14,7 +14,7 @@ from talos_stacks.machinery.contract import release_of
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, AnyMap, Field, ListOf, Release, Scalar, Struct, Type
 from tests.oracle.library import COMPARED_RELEASES
 
-PATCH_RELEASE, NEWEST = map(release_of, COMPARED_RELEASES[-2:])
+PATCH_RELEASE, NEWEST = map(release_of, (COMPARED_RELEASES[1], COMPARED_RELEASES[-1]))
 WORDS: dict[str, Any] = yaml.safe_load((Path(__file__).parent / "words.yaml").read_text(encoding="utf-8"))
 LINES = {name: text.splitlines() for name, text in WORDS.items() if name != "kinds"}
 KINDS = {name: text.split("|") for name, text in WORDS["kinds"].items()}

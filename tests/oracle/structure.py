@@ -12,11 +12,11 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
-from tests.oracle.library import program, query_library
+from tests.oracle.library import COMPARED_RELEASES, program, query_library
 
 FOLDER = Path(__file__).parents[2] / "talos_stacks" / "machinery" / "structure" / "releases"
 # The release from which each minor release's table is generated.
-TABLES = {"1.12": "1.12.4", "1.13": "1.13.9", "1.14": "1.14.1"}
+TABLES = {release.rpartition(".")[0]: release for release in COMPARED_RELEASES}
 MODULE = "github.com/siderolabs/talos/pkg/machinery"
 # Fields added in a patch release, found by comparing that module with the previous one. 1.12.9 has no module.
 ADDED_IN_PATCH_RELEASE = {

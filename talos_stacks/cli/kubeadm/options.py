@@ -8,13 +8,11 @@ from typing import Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.kubeadm.reading import STDIN, from_files
+from talos_stacks.compatibility import DEFAULT_TALOS
 from talos_stacks.findings import Finding, Location, format_path
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.topology.types import LABEL
 from talos_stacks.versions import Version, read_version
-
-DEFAULT_TALOS = "v1.13.9"
-"""The default Talos version for a migration. Talos 1.14 has etcd 3.7, which cannot join an older kubeadm's etcd."""
 
 
 def add_shared_options(parser: argparse.ArgumentParser, *, waiver: str, waiver_help: str) -> None:
@@ -28,7 +26,7 @@ def add_shared_options(parser: argparse.ArgumentParser, *, waiver: str, waiver_h
     parser.add_argument(
         "--talos",
         type=_parse_version,
-        default=DEFAULT_TALOS,
+        default=str(DEFAULT_TALOS),
         metavar="VERSION",
         help=f"the Talos version to migrate to (default: {DEFAULT_TALOS})",
     )

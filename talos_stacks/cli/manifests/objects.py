@@ -10,11 +10,11 @@ from typing import Any
 from talos_stacks.machineconfig.paths import MAIN, format_config_path, leaves
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
+from talos_stacks.versions import ImageRef
 
 _SEPARATOR = re.compile(r"^---(?:[ \t].*)?$\n?", re.MULTILINE)
 _HOOK = "helm.sh/hook"
 _CONTAINERS = re.compile(r"(?:^|\.)(?:initContainers|containers|ephemeralContainers)\[[0-9]+\]\.image$")
-_PINNED = re.compile(r"@sha256:[0-9a-f]{64}$|:(?!latest$)[\w.-]+$")
 
 
 @dataclass(frozen=True)
@@ -49,8 +49,12 @@ class ManifestObject:
     def floating_images(self) -> Iterator[str]:
         """The container images that are not pinned by a tag or digest."""
         for path, value in self.leaves.items():
-            if _CONTAINERS.search(path) and not _PINNED.search(str(value).rpartition("/")[2]):
+            if _CONTAINERS.search(path) and not _is_pinned(ImageRef.parse(str(value))):
                 yield str(value)
+
+
+def _is_pinned(image: ImageRef) -> bool:
+    return bool(image.digest) or image.tag not in ("", "latest")
 
 
 def parse_documents(rendering: str) -> list[ManifestObject]:

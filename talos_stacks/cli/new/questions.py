@@ -6,10 +6,11 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any, TypeAlias
 
+from talos_stacks.compatibility import DEFAULT_TALOS
 from talos_stacks.topology.platforms import PLATFORMS
 
 Answers: TypeAlias = Mapping[str, str]
-VERSIONS = {"talos": "v1.13.9", "kubernetes": "v1.36.2", "contract": "v1.13"}
+VERSIONS = {"talos": str(DEFAULT_TALOS), "kubernetes": "v1.36.2", "contract": str(DEFAULT_TALOS.contract)}
 """The versions of a new cluster."""
 
 

@@ -24,7 +24,7 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
-from talos_stacks.machinery.contract import NEWEST
+from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.topology import Node, Topology
 
 _QUICK_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)
@@ -102,7 +102,9 @@ async def _inspect(
         return found
 
     try:
-        config = parse_configuration(report.active, lenient=True) if report.active else Configuration((), NEWEST)
+        config = (
+            parse_configuration(report.active, lenient=True) if report.active else Configuration((), DEFAULT_RELEASE)
+        )
     except ConfigError:
         return Inspection({}, {"machine config": "it cannot be parsed"})
     client = await client_pool.client(node)

@@ -7,6 +7,7 @@ from typing import Any
 import yaml
 
 from talos_stacks.component_arguments import Setting, settings_of
+from talos_stacks.versions import ImageRef
 
 
 @dataclass(frozen=True)
@@ -81,7 +82,7 @@ def arguments(configuration: str) -> Iterator[Argument]:
 
 def tag(image: str) -> str:
     """Return the tag of an image, with or without a digest."""
-    return image.partition("@")[0].rpartition(":")[2]
+    return ImageRef.parse(image).tag
 
 
 def _arguments(document: Mapping[str, Any], component: Component) -> Iterator[Argument]:

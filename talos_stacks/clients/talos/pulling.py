@@ -3,6 +3,7 @@
 from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, TalosError
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.versions import ImageRef
 
 
 async def explain_failed_pull(client_pool: ClientPool, machine: Machine, image: str, error: TalosError) -> str:
@@ -28,8 +29,7 @@ async def explain_failed_pull(client_pool: ClientPool, machine: Machine, image: 
 
 def registry_hint(machine: Machine, image: str) -> str:
     """Return how to find out why a node's pull does not finish."""
-    host, slash, _ = image.partition("/")
-    registry = host if slash and (host == "localhost" or "." in host or ":" in host) else "docker.io"
+    registry = ImageRef.parse(image).registry
     return (
         f"check that the node can reach {registry} or its mirror (DNS, firewall, TLS, credentials);"
         f" `talosctl -n {machine.address} dmesg` shows why each attempt failed"

@@ -13,10 +13,9 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.versions import Version, read_version
+from talos_stacks.talos_features import restarts_scheduler_alone
+from talos_stacks.versions import read_version
 
-_SCHEDULER_APART = Version(1, 14, 0)
-"""Earlier Talos releases, and prereleases of this one, restart the API server for a new scheduler image."""
 _VARIANTS = ("-fat", "-slim")
 """Suffixes of kubelet image variants, which run the same version."""
 
@@ -66,7 +65,7 @@ class Gates:
         if component is not SCHEDULER:
             return component is API_SERVER
         release = read_version((await (await self._client_pool.client(member.machine)).version()).tag)
-        return release is None or release < _SCHEDULER_APART
+        return release is None or not restarts_scheduler_alone(release)  # None for a prerelease
 
     def _peers(self, member: NodeImages) -> list[Machine]:
         return [machine for machine in self._machines if machine != member.machine]

@@ -59,8 +59,8 @@ class Preflight:
         talos, target = read_version(running), read_version(self._version)
         support = SUPPORT.get(talos.contract) if talos else None
         problems = []
-        if support and target and not support.kubernetes_from <= target.contract <= support.kubernetes_to:
-            supported = f"Kubernetes {support.kubernetes_from} to {support.kubernetes_to}"
+        if support and target and not support.can_run(target):
+            supported = f"Kubernetes {support.kubernetes_range}"
             problems.append(f"{label(machine)}: Talos {running} only supports {supported}; upgrade Talos first")
         if texts.get("persistent", texts.get("v1alpha1")) != texts.get("v1alpha1"):
             problems.append(f"{label(machine)}: a machine config is staged for the next reboot; reboot the node first")

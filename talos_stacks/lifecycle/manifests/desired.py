@@ -13,10 +13,8 @@ from talos_stacks.clients.talos.polling import WaitOptions, all_of, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.talos_features import has_manifest_inventory
 from talos_stacks.versions import read_version
-
-_LAST_MINOR_WITHOUT_INVENTORY = 12
-"""The last minor version of Talos that keeps no inventory of its objects."""
 
 
 @dataclass(frozen=True)
@@ -97,7 +95,7 @@ async def _query(
             return Unmet(f"missing {absent}", hint, "the node to list its manifests")
         release = read_version(version.tag)
         staged = (node.name,) if declared(texts.get("persistent", "")) not in (active, declared("")) else ()
-        prunes = release is not None and release.contract.after(_LAST_MINOR_WITHOUT_INVENTORY)
+        prunes = release is not None and has_manifest_inventory(release)
         return DesiredManifests(listed, prunes, staged, shown=manifests.names | (names - active.manifests.keys()))
 
     return await poll_until(node, probe, wait_options)

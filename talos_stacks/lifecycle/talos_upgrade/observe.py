@@ -14,10 +14,9 @@ from talos_stacks.lifecycle.node.annotations import Marker
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, marker_and_cordon
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation
-from talos_stacks.versions import Contract, read_version
+from talos_stacks.talos_features import has_lifecycle_service
+from talos_stacks.versions import read_version
 
-_LIFECYCLE = Contract(1, 13)
-"""The first release with LifecycleService."""
 _QUICK_PROBE = WaitOptions(timeout=5)
 
 
@@ -92,7 +91,7 @@ class Observer:
         is_target = self._release.is_met_by(tag, schematic)
         marker, cordoned = await self._read_annotations(fail_fast=self._adopt and is_target)
         version = read_version(tag)
-        lifecycle = version is None or version.contract >= _LIFECYCLE
+        lifecycle = version is None or has_lifecycle_service(version)
         if lifecycle and not is_target:
             lifecycle = not await client.passes_kernel_arguments()
         can_stage = is_target or not self._release.staged or _can_stage(await client.machine_configuration())

@@ -8,7 +8,7 @@ from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.contract_format import REPLACEMENT_ADVICE
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import deletes_document
-from talos_stacks.machineconfig.templates.context import DOCUMENTS_CONTRACT
+from talos_stacks.talos_features import uses_documents
 
 # Kinds in one group cannot share a name (ConflictsWithKinds in Talos's machinery; volumes mount at /var/mnt/NAME).
 _CONFLICTING_KINDS = (
@@ -76,7 +76,7 @@ def check_conflicting_fields(node_patches: NodePatches) -> Iterator[Finding]:
         for part in node_patches.of_kind(kind):
             for other, entry in node_patches.fields(*path):
                 if not entry.is_empty and not (
-                    path in REPLACEMENT_ADVICE and contract >= DOCUMENTS_CONTRACT
+                    path in REPLACEMENT_ADVICE and uses_documents(contract)
                 ):  # see form-of-contract
                     message = f"{kind} conflicts with {format_path(path)} at {other.location_of(entry)}"
                     finding = node_patches.finding(part, None, message, "set it in only one of them")

@@ -21,7 +21,7 @@ from talos_stacks.machinery import (
     read_patches,
     validate,
 )
-from talos_stacks.machinery.contract import NEWEST
+from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.generate import generate_sections
 from talos_stacks.machinery.problems import Problem
 from talos_stacks.topology import Node, Topology
@@ -183,7 +183,7 @@ def build_shared_config(
     try:
         parsed = generated.parse(str(topology.talos_of(node)), lenient=lenient)
     except ConfigError as error:
-        final = FinalConfig(topology, node, patches, generated.text, Configuration((), NEWEST), lenient)
+        final = FinalConfig(topology, node, patches, generated.text, Configuration((), DEFAULT_RELEASE), lenient)
         return final.from_problem(error.problems[0])
     return FinalConfig(topology, node, patches, generated.text, parsed, lenient)
 
@@ -249,7 +249,7 @@ def _is_sample_value(value: str, row: str) -> bool:
 def _decoding_progress(text: str) -> tuple[float, int]:
     """Return a score that rises as Talos decodes more of a patch: the line of the first error, then fewer errors."""
     try:
-        read_patches([text], NEWEST)
+        read_patches([text], DEFAULT_RELEASE)
     except ConfigError as error:
         return min(problem.line or 0 for problem in error.problems), -len(error.problems)
     return _DECODED

@@ -8,10 +8,10 @@ from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import Entry
-from talos_stacks.machineconfig.templates.context import DOCUMENTS_CONTRACT
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, FieldMapping, v1alpha1_field_of
 from talos_stacks.machinery.values import get
+from talos_stacks.talos_features import uses_documents
 
 MOVED = tuple(
     move
@@ -60,7 +60,7 @@ def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
     # If the node's Talos release does not know these documents either, unknown-kind reports them.
     for part in (
         node_patches.parts
-        if contract < DOCUMENTS_CONTRACT <= node_patches.topology.talos_of(node_patches.node).contract
+        if not uses_documents(contract) and uses_documents(node_patches.topology.talos_of(node_patches.node))
         else ()
     ):
         kind = part.document.kind
@@ -68,11 +68,11 @@ def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
             if field := v1alpha1_field_of(kind, entry.path):
                 message = f"{kind} cannot be used with contract {contract}"
                 yield node_patches.finding(part, entry, message, f"use {format_path(field)}")
-    for field, replacement in _REPLACEMENTS.items() if contract >= DOCUMENTS_CONTRACT else ():
+    for field, replacement in _REPLACEMENTS.items() if uses_documents(contract) else ():
         for part, entry in _entries_at(node_patches, field):
             message = f"{format_path(field)} is replaced by a document in contract {contract}"
             yield node_patches.finding(part, entry, message, f"use {replacement}")
-    for field, hint in _REMOVED_FIELDS.items() if contract >= DOCUMENTS_CONTRACT else ():
+    for field, hint in _REMOVED_FIELDS.items() if uses_documents(contract) else ():
         for part, entry in _entries_at(node_patches, field):
             yield node_patches.finding(part, entry, f"{format_path(field)} does not exist in contract {contract}", hint)
 
@@ -80,7 +80,7 @@ def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
 def check_ineffective_deletes(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a patch deletes a v1alpha1 section whose settings are in a separate document from contract v1.14."""
     contract = final.topology.versions.contract
-    if contract < DOCUMENTS_CONTRACT:
+    if not uses_documents(contract):
         return
     node_patches = NodePatches(final.topology, final.node, final.patches)
     for part in node_patches.v1alpha1_parts:

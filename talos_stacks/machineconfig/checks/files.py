@@ -11,8 +11,8 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.components import COMPONENTS
 from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves
-from talos_stacks.machineconfig.templates.context import DOCUMENTS_CONTRACT
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
+from talos_stacks.talos_features import uses_documents
 
 _FILES = ("machine", "files")
 _ALLOWED_OUTSIDE_VAR = ("/etc/cri/conf.d/20-customization.part", "/etc/kubernetes/manifests")
@@ -119,7 +119,7 @@ def check_authentication_config(final: FinalConfig) -> Iterator[Finding]:
 
 
 def _mount_hint(final: FinalConfig, reference: _FileReference) -> str:
-    if final.topology.versions.contract >= DOCUMENTS_CONTRACT:
+    if uses_documents(final.topology.versions.contract):
         return "remove it: contract v1.14 and later do not support extra volumes"
     return f"mount it with cluster.{reference.component}.extraVolumes"
 

@@ -9,6 +9,7 @@ from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.paths import all_at, format_config_path, leaves
 from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.talos_features import adds_endpoint_san
 from talos_stacks.topology.addresses import is_unassignable
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.types import is_domain
@@ -28,8 +29,6 @@ _ADDRESSES = (
 _Address = IPv4Address | IPv6Address
 _MAX_MESSAGE_SIZE = 4 * 2**20
 """The gRPC default in bytes, which the maintenance mode API keeps. A configured node accepts 32 MiB."""
-_ENDPOINT_SAN_SINCE = (1, 12, 0)
-"""The first release in which Talos adds the endpoint's host to the API server certificate."""
 
 
 def check_talos_errors(final: FinalConfig) -> Iterator[Finding]:
@@ -47,7 +46,7 @@ def check_api_server_sans(final: FinalConfig) -> Iterator[Finding]:
     if not final.node.is_controlplane:
         return
     topology, sans = final.topology, _normalize_sans(final.find(*_SANS))
-    if final.configuration.release >= _ENDPOINT_SAN_SINCE:
+    if adds_endpoint_san(final.configuration.release):
         sans.add(_normalize_san(topology.endpoint.host))
     balancers, entrances = topology.api_server.load_balancers, topology.platform.entrances
     clients = [topology.endpoint.host, *topology.network.vips, *balancers, *entrances]

@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.documents import Entry, parse
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves, value_at
 from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery.contract import NEWEST
+from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.decode import DecodeState, decode
 from talos_stacks.machinery.merge import is_same_item
 from talos_stacks.machinery.structure import STRUCTS, AnyMap, ListOf, MapOf, Scalar, Struct, Type
@@ -133,7 +133,7 @@ def _walk(kind: Type, entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _Ste
         yield from _in_map(kind, entry, steps)
     elif isinstance(kind, ListOf) and kind.key and not kind.replaces:
         for child in entry.items:
-            item = decode(kind.item, child.node, (), DecodeState(NEWEST))
+            item = decode(kind.item, child.node, (), DecodeState(DEFAULT_RELEASE))
             if isinstance(item, dict):
                 yield from _walk(kind.item, child, (*steps, _KeyedItem(tuple(kind.key.split("|")), item)))
     elif isinstance(kind, AnyMap):
@@ -149,14 +149,14 @@ def _in_map(kind: MapOf, entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _
 
 
 def _in_struct(kind: Struct, entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _Steps]]:
-    reading = DecodeState(NEWEST)
+    reading = DecodeState(DEFAULT_RELEASE)
     decoded = decode(kind, entry.node, (), reading)
     invalid = {
         problem.path[0]
         for problem in (*reading.duplicates, *reading.type_errors, *reading.unknown_keys)
         if problem.path
     }
-    fields = kind.at(NEWEST)
+    fields = kind.at(DEFAULT_RELEASE)
     for child in entry.keys:
         field = fields.get(_key(child))
         if field is None or field.name in invalid or field.replaces:

@@ -7,8 +7,9 @@ from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPar
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.layers import layer_folders
-from talos_stacks.machineconfig.templates.context import HOSTNAME_DOCUMENT_CONTRACT, NodeFacts
+from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.sharing import once_per_object
+from talos_stacks.talos_features import registers_worker_taints, uses_hostname_document, uses_uki_cmdline
 from talos_stacks.topology import Topology
 from talos_stacks.topology.labels import worker_may_set
 
@@ -29,20 +30,18 @@ CONTROL_PLANE_FIELDS = (
 )
 """Settings that a worker ignores."""
 
-_WORKER_TAINTS_SINCE = 14
-"""The first Talos minor version in which workers register with the taints in their config."""
 _LABEL_HINT = "set it through the Kubernetes API after the node joins, or use another prefix"
 
 
 def check_hostname(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a hostname that differs from the node's name, or that is set in the wrong place for the contract."""
     contract, name = node_patches.topology.versions.contract, node_patches.node.name
-    uses_document = contract >= HOSTNAME_DOCUMENT_CONTRACT
+    uses_document = uses_hostname_document(contract)
     for part, entry in node_patches.fields(*_HOSTNAME):
         if uses_document and not entry.is_empty:
             message = (
                 f"{format_path(_HOSTNAME)} is not allowed from contract"
-                f" {HOSTNAME_DOCUMENT_CONTRACT} on (using {contract})"
+                f" {uses_hostname_document.contract} on (using {contract})"
             )
             yield node_patches.finding(
                 part, entry, message, "remove it: the built-in patch 10-hostname sets HostnameConfig"
@@ -52,7 +51,7 @@ def check_hostname(node_patches: NodePatches) -> Iterator[Finding]:
     for part in node_patches.of_kind("HostnameConfig"):
         hostname = part.document.root.get("hostname")
         if not uses_document:
-            message = f"HostnameConfig requires contract {HOSTNAME_DOCUMENT_CONTRACT} or later (using {contract})"
+            message = f"HostnameConfig requires contract {uses_hostname_document.contract} or later (using {contract})"
             hint = f"remove it: the built-in patch 10-hostname sets {format_path(_HOSTNAME)}"
             yield node_patches.finding(part, None, message, hint)
         elif hostname is not None and hostname.text != name:
@@ -98,7 +97,7 @@ def check_kernel_arguments(node_patches: NodePatches) -> Iterator[Finding]:
     if [entry.text for _, entry in node_patches.fields(*USE_UKI_CMDLINE)][-1:] == ["false"]:
         return
     for part, entry in node_patches.fields(*KERNEL_ARGUMENTS):
-        if contract >= HOSTNAME_DOCUMENT_CONTRACT and entry.items and not part.patch.is_built_in:
+        if uses_uki_cmdline(contract) and entry.items and not part.patch.is_built_in:
             message = f"{format_path(KERNEL_ARGUMENTS)} is not allowed from contract v1.12 on (using {contract})"
             hint = f"move the arguments to images.{node_patches.node.image}.extraKernelArgs in the stack file"
             yield node_patches.finding(part, entry, message, hint)
@@ -129,7 +128,7 @@ def check_worker_taints(node_patches: NodePatches) -> Iterator[Finding]:
 
     A worker can register with taints, and Talos 1.14 and later does this automatically.
     """
-    if node_patches.topology.talos_of(node_patches.node).minor >= _WORKER_TAINTS_SINCE:
+    if registers_worker_taints(node_patches.topology.talos_of(node_patches.node)):
         return
     for part, entry in _worker_map_entries(node_patches, "nodeTaints"):
         message = f"a worker may not set the taint {part.format_key(entry)} on itself"

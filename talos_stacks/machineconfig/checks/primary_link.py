@@ -10,7 +10,7 @@ from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.ports import check_link_members
 from talos_stacks.machineconfig.documents import Entry
-from talos_stacks.machineconfig.templates.context import DOCUMENTS_CONTRACT
+from talos_stacks.talos_features import uses_documents
 from talos_stacks.topology import Link
 from talos_stacks.topology.link import DEFAULT_MTU, vlan_name
 
@@ -77,9 +77,7 @@ def check_primary_link(node_patches: NodePatches) -> Iterator[Finding]:
 def _named_links(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, Entry]]:
     """Yield each named link with its name: machine.network.interfaces entries first, then documents."""
     yield from named_interfaces(node_patches)
-    for part in (
-        node_patches.of_kind(*_LINK_KINDS) if node_patches.topology.versions.contract >= DOCUMENTS_CONTRACT else ()
-    ):
+    for part in node_patches.of_kind(*_LINK_KINDS) if uses_documents(node_patches.topology.versions.contract) else ():
         name = part.document.root.get("name")
         if name is not None:
             yield part, part.document.root, name

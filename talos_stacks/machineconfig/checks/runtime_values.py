@@ -8,6 +8,7 @@ from talos_stacks.findings import Finding, Path, join_names, show
 from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machinery.values import get
+from talos_stacks.talos_features import ignores_pod_security_policy
 
 _VOLUMES = ("VolumeConfig", "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
 _NO_VOLUME = "Talos cannot open the volume"
@@ -73,7 +74,7 @@ _CHOICES = (
         ("cluster.apiServer.disablePodSecurityPolicy",),
         "true",
         "Talos enables PodSecurityPolicy, which Kubernetes no longer has",
-        applies=lambda final: final.configuration.release < (1, 12, 0),
+        applies=lambda final: not ignores_pod_security_policy(final.configuration.release),
     ),
     # Talos passes the rest on unchecked. The sets are those of each component's own validation.
     _Choice(

@@ -13,6 +13,7 @@ from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.fields import document_paths_of
+from talos_stacks.talos_features import uses_documents
 
 _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
 """Decrypts data from before secretbox was used. No secrets.yaml has both keys, so a patch may set it as a secret."""
@@ -47,7 +48,7 @@ def check_kubernetes_secrets(final: FinalConfig) -> Iterator[Finding]:
             kind = document_paths_of(("cluster", name, "key"))[0][0]
             message = f"the config has neither cluster.{name} nor a {kind}, so Kubernetes cannot run on the node"
             hint = "remove the deletion from the patch; if an import wrote it, import the cluster again"
-            title, path = (kind, ()) if final.topology.versions.contract.after(13) else (MAIN, ("cluster", name))
+            title, path = (kind, ()) if uses_documents(final.topology.versions.contract) else (MAIN, ("cluster", name))
             yield final.finding(message, hint, title=title, path=path)
 
 

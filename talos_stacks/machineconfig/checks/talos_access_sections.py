@@ -6,8 +6,8 @@ from typing import Any
 
 from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN
-from talos_stacks.machineconfig.templates.context import DOCUMENTS_CONTRACT
 from talos_stacks.machinery.values import get
+from talos_stacks.talos_features import uses_documents
 from talos_stacks.topology.talos_access import NAMESPACE
 
 ACCESS_SOURCE, AUDIT_SOURCE = "generated/talos-access.yaml", "generated/talos-access-audit.yaml"
@@ -32,9 +32,7 @@ class Section:
         """Return the title and path at which a config has the map, or else at which its contract expects it."""
         config = final.configuration
         has_field = get(config.v1alpha1, *self.field) is not None
-        is_document = config.of_kind(self.kind) or (
-            not has_field and final.topology.versions.contract >= DOCUMENTS_CONTRACT
-        )
+        is_document = config.of_kind(self.kind) or (not has_field and uses_documents(final.topology.versions.contract))
         return (self.kind, self.key) if is_document else (MAIN, self.field)
 
     def values(self, final: FinalConfig) -> Mapping[str, Any]:

@@ -9,8 +9,8 @@ from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPar
 from talos_stacks.machineconfig.documents import parse
 from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.templates.context import HOSTNAME_DOCUMENT_CONTRACT
 from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.talos_features import uses_hostname_document
 
 _FRAGMENT_HINT = "write it as a strategic merge patch, such as machine: {install: {disk: /dev/vda}}"
 _TEMPLATE = re.compile(r"\{\{[-+]?\s*(?:(?:secret|include)\s*\(|(?:node|cluster|facts)\.)|\{%[-+]?\s*(?:if|for|set)\b")
@@ -65,10 +65,10 @@ def check_json_patch(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a JSON patch from contract v1.12 on, because Talos cannot apply one to a multi-document config."""
     contract = node_patches.topology.versions.contract
     for part in node_patches.parts:
-        if _is_json_patch(part) and contract >= HOSTNAME_DOCUMENT_CONTRACT:
+        if _is_json_patch(part) and uses_hostname_document(contract):
             message = (
                 f"is a JSON patch, which Talos cannot apply to the multi-document configs of contract"
-                f" {HOSTNAME_DOCUMENT_CONTRACT} and later (using {contract})"
+                f" {uses_hostname_document.contract} and later (using {contract})"
             )
             yield node_patches.finding(part, None, message, _FRAGMENT_HINT)
 

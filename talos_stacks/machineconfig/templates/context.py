@@ -12,14 +12,10 @@ from talos_stacks.machineconfig.ingress import Ingress
 from talos_stacks.machineconfig.links import as_documents, as_interfaces, bond_members, bond_settings
 from talos_stacks.machineconfig.schematic import installer_of
 from talos_stacks.machinery.base_multidoc import ANONYMOUS_AUTH
-from talos_stacks.topology import Contract, Disk, Link, LocalVolume, Node, Site, SizedDisk, Topology
+from talos_stacks.talos_features import uses_documents, uses_hostname_document
+from talos_stacks.topology import Disk, Link, LocalVolume, Node, Site, SizedDisk, Topology
 from talos_stacks.topology.ip_families import is_on_link
 from talos_stacks.topology.link import vlan_name
-
-HOSTNAME_DOCUMENT_CONTRACT = Contract(1, 12)
-"""The first contract with a multi-document config, in which the hostname has its own document."""
-DOCUMENTS_CONTRACT = Contract(1, 14)
-"""The first contract in which most settings are documents rather than fields of ``machine`` or ``cluster``."""
 
 _DEFAULT_DESTINATION = {4: "0.0.0.0/0", 6: "::/0"}
 """The destination of a default route, by IP version."""
@@ -42,12 +38,12 @@ class NodeFacts:
     @property
     def hostname_is_a_document(self) -> bool:
         """Whether the hostname is set in a HostnameConfig document rather than in machine.network."""
-        return self.topology.versions.contract >= HOSTNAME_DOCUMENT_CONTRACT
+        return uses_hostname_document(self.topology.versions.contract)
 
     @cached_property
     def in_documents(self) -> bool:
         """Whether the contract uses documents, such as KubeletConfig, in place of v1alpha1 fields."""
-        return self.topology.versions.contract >= DOCUMENTS_CONTRACT
+        return uses_documents(self.topology.versions.contract)
 
     @cached_property
     def site(self) -> Site:

@@ -9,7 +9,8 @@ from functools import lru_cache
 from talos_stacks.machinery.cel.declarations import DISK, LINK, MEMBER, OOM_RANKING, OOM_TRIGGER, VOLUME, Context
 from talos_stacks.machinery.cel.lexer import CelError, tokenize
 from talos_stacks.machinery.cel.types import BOOL, DYN, NULL, Type, TypeInference, format_type, variables_of
-from talos_stacks.machinery.structure.notation import NEWEST, Release
+from talos_stacks.machinery.contract import DEFAULT_RELEASE
+from talos_stacks.versions import Release
 
 __all__ = ["DISK", "LINK", "MEMBER", "OOM_RANKING", "OOM_TRIGGER", "VOLUME", "Context", "expression_problem"]
 
@@ -30,7 +31,7 @@ _MAX_DEPTH = 100
 
 
 @lru_cache(maxsize=256)
-def expression_problem(text: str, context: Context, release: Release = NEWEST) -> str:
+def expression_problem(text: str, context: Context, release: Release = DEFAULT_RELEASE) -> str:
     """Return why Talos would reject an expression, or an empty string."""
     try:
         result = _Parser(text, context, release).parse()

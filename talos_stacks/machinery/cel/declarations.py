@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from talos_stacks.machinery.structure.notation import Release
+from talos_stacks.talos_features import has_firmware_version_field, has_veth_field, has_vrf_master_field
 
 # The protobuf messages of Talos resources. Each maps a type to the names of the fields that have it.
 MESSAGES = {
@@ -56,11 +56,11 @@ MESSAGES = {
     },
     "address": {},
 }
-# The release that added a field.
-FIELD_SINCE: dict[tuple[str, str], Release] = {
-    ("link", "vrf_master"): (1, 13, 0),
-    ("link", "veth"): (1, 14, 0),
-    ("disk", "firmware_version"): (1, 14, 0),
+# The fields that only some releases have.
+OPTIONAL_FIELDS = {
+    ("link", "vrf_master"): has_vrf_master_field,
+    ("link", "veth"): has_veth_field,
+    ("disk", "firmware_version"): has_firmware_version_field,
 }
 
 # The overloads of each operator and function. A leading dot marks a method, whose receiver is the first argument.

@@ -10,8 +10,8 @@ from functools import cache, lru_cache
 from itertools import count
 from typing import TypeAlias, Union
 
-from talos_stacks.machinery.cel.declarations import FIELD_SINCE, MESSAGES, Context
-from talos_stacks.machinery.structure.notation import OLDEST, Release
+from talos_stacks.machinery.cel.declarations import MESSAGES, OPTIONAL_FIELDS, Context
+from talos_stacks.versions import Release
 
 Type: TypeAlias = tuple[Union[str, "Type"], ...]
 Overload: TypeAlias = tuple[tuple[Type, ...], Type]
@@ -163,7 +163,8 @@ class TypeInference:
             inner = self.field_type(next(_parameters(target)), name)
             return inner if inner[0] == "optional" else ("optional", inner)
         if isinstance(target[0], str) and target[0] in MESSAGES:
-            if name not in fields_of(target[0]) or self._release < FIELD_SINCE.get((target[0], name), OLDEST):
+            is_present = OPTIONAL_FIELDS.get((target[0], name))
+            if name not in fields_of(target[0]) or (is_present and not is_present(self._release)):
                 raise ValueError(f"{target[0]} has no field {name}")
             return fields_of(target[0])[name]
         if target[0] == "map":

@@ -5,6 +5,7 @@ from talos_stacks.machinery.checks.problems import Problems, Values, is_subnet_f
 from talos_stacks.machinery.generate import host_problem
 from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.values import get
+from talos_stacks.talos_features import uses_documents
 
 _ETCD = ("cluster", "etcd")
 AUTHORIZERS = ("Node", "RBAC", "Webhook")
@@ -19,7 +20,7 @@ def check_cluster(cluster: Values | None, control_plane: bool, problems: Problem
     if endpoint is not None:
         if problem := host_problem(endpoint):
             problems.error("cluster.controlPlane.endpoint", f"is invalid: {problem}")
-    elif problems.release < (1, 14, 0) or "controlPlane" in cluster or "serviceAccount" in cluster:
+    elif not uses_documents(problems.release) or "controlPlane" in cluster or "serviceAccount" in cluster:
         problems.error("cluster.controlPlane.endpoint", "is missing")
         return
     domain = get(cluster, "network", "dnsDomain")

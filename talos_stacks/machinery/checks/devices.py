@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from talos_stacks.findings import Path
 from talos_stacks.machinery.checks.problems import Problems, Values, has_port, is_address, is_prefix, is_subnet_filter
 from talos_stacks.machinery.values import get
+from talos_stacks.talos_features import uses_documents
 
 _INTERFACES = ("machine", "network", "interfaces")
 _LOAD_BALANCING = ("balance-alb", "balance-tlb")
@@ -166,7 +167,7 @@ def check_kubespan(machine: Values, cluster: Values, problems: Problems) -> None
     kubespan = get(machine, "network", "kubespan") or {}
     if not kubespan.get("enabled"):
         return
-    if problems.release < (1, 14, 0):  # from 1.14, other documents can provide these and check_whole checks them
+    if not uses_documents(problems.release):  # otherwise, other documents can provide these and check_whole checks them
         for key in ("discovery.enabled", "id", "secret"):
             if not get(cluster, *key.split(".")):
                 problems.error("machine.network.kubespan", f"requires cluster.{key}")

@@ -7,11 +7,9 @@ from ipaddress import ip_address
 from talos_stacks.machinery.cel.checker import LINK
 from talos_stacks.machinery.checks.devices import is_wireguard_key
 from talos_stacks.machinery.checks.problems import Problems, Values, check_match, check_not_negative
-from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.values import get
+from talos_stacks.talos_features import has_alias_patterns
 
-# The first release in which an alias name can be a pattern.
-_ALIAS_PATTERNS_SINCE: Release = (1, 13, 0)
 _LINK_NAME_LENGTH = 15
 _RESERVED_TABLES = ("unspec", "default", "main", "local")
 
@@ -92,7 +90,7 @@ def check_alias(values: Values, problems: Problems) -> None:
     prefix, percent, suffix = name.partition("%")
     if not name:
         problems.error("name", "is missing")
-    elif problems.release >= _ALIAS_PATTERNS_SINCE and percent and (suffix != "d" or not prefix):
+    elif has_alias_patterns(problems.release) and percent and (suffix != "d" or not prefix):
         problems.error("", "a name pattern must be a prefix followed by %d", "name")
     check_match(get(values, "selector", "match"), "selector.match", LINK, problems)
 

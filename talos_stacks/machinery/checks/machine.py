@@ -9,6 +9,7 @@ from talos_stacks.machinery.checks.trust import check_roles
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.values import get
+from talos_stacks.talos_features import always_uses_rbac, checks_host_dns_forwarding, uses_documents, uses_uki_cmdline
 
 _TYPES = {"init": "init", "controlplane": "controlplane", "worker": "worker", "join": "worker", "": "worker"}
 _MANAGED_KUBELET_FIELDS = (
@@ -47,7 +48,7 @@ def check_machine(machine: Values, mode: str, release: Release, problems: Proble
     names.check_taints("machine.nodeTaints", machine.get("nodeTaints", {}), problems)
     _check_features(machine.get("features") or {}, kind, release, problems)
     _check_registries(machine, problems)
-    if release >= (1, 14, 0):
+    if uses_documents(release):
         _check_deprecated(machine, problems)
 
 
@@ -71,7 +72,7 @@ def _check_deprecated(machine: Values, problems: Problems) -> None:
 
 def _check_install(install: Values | None, release: Release, problems: Problems) -> None:
     if install is None:
-        if release < (1, 14, 0):  # from 1.14, an UnattendedInstallConfig document can replace it
+        if not uses_documents(release):  # otherwise, an UnattendedInstallConfig document can replace it
             problems.error("machine.install", "is required in metal mode")
         return
     selector = install.get("diskSelector")
@@ -84,7 +85,7 @@ def _check_install(install: Values | None, release: Release, problems: Problems)
             )
     elif not install.get("disk"):
         problems.error("machine.install", "requires disk or diskSelector")
-    if release >= (1, 12, 0) and install.get("extraKernelArgs") and install.get("grubUseUKICmdline"):
+    if uses_uki_cmdline(release) and install.get("extraKernelArgs") and install.get("grubUseUKICmdline"):
         problems.error(
             "machine.install.extraKernelArgs", "has no effect while grubUseUKICmdline is true; set only one of them"
         )
@@ -178,7 +179,7 @@ def _check_extensions(machine: Values, problems: Problems) -> None:
 
 def _check_features(features: Values, kind: str, release: Release, problems: Problems) -> None:
     dns = features.get("hostDNS") or {}
-    if release >= (1, 13, 0) and dns.get("forwardKubeDNSToHost") and not dns.get("enabled"):
+    if checks_host_dns_forwarding(release) and dns.get("forwardKubeDNSToHost") and not dns.get("enabled"):
         problems.error("machine.features.hostDNS.forwardKubeDNSToHost", "requires hostDNS.enabled")
     access = features.get("kubernetesTalosAPIAccess") or {}
     if access.get("enabled"):
@@ -186,7 +187,7 @@ def _check_features(features: Values, kind: str, release: Release, problems: Pro
             problems.error("machine.features.kubernetesTalosAPIAccess", "is allowed only on control plane nodes")
         roles = access.get("allowedRoles", [])
         check_roles("machine.features.kubernetesTalosAPIAccess.allowedRoles", roles, problems)
-        if release < (1, 12, 0) and features.get("rbac") is False:
+        if not always_uses_rbac(release) and features.get("rbac") is False:
             problems.error("machine.features.kubernetesTalosAPIAccess", "requires rbac")
     if (algorithm := features.get("nodeAddressSortAlgorithm", "").lower()) not in ("", "v1", "v2"):
         problems.error("machine.features.nodeAddressSortAlgorithm", "must be v1 or v2", value=algorithm)

@@ -10,22 +10,18 @@ from talos_stacks.machinery.checks.problems import (
     is_prefix,
     is_subnet_filter,
 )
-from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.values import get
+from talos_stacks.talos_features import allows_only_auto_off, checks_resolvers
 
 _KUBESPAN_MINIMUM_MTU = 1280
-# Earlier releases do not validate ResolverConfig.
-_RESOLVERS_VALIDATED_SINCE: Release = (1, 14, 0)
 _RESERVED_PRIORITIES = (0, 32500, 32766, 32767)
 
 
 def check_hostname(values: Values, problems: Problems) -> None:
     """Check a HostnameConfig."""
     auto, name = values.get("auto"), values.get("hostname", "")
-    # Some releases treat `auto: off` without a hostname as an empty document, and reject it.
-    off_is_enough = problems.release >= (1, 13, 3) or (1, 12, 9) <= problems.release < (1, 13, 0)
-    if not name and (auto is None or (auto == "off" and not off_is_enough)):
+    if not name and (auto is None or (auto == "off" and not allows_only_auto_off(problems.release))):
         problems.error("", "set auto or hostname", "auto")
     if auto not in (None, "off") and name:
         problems.error("auto", "and hostname are mutually exclusive; set auto: off to use a hostname")
@@ -74,7 +70,7 @@ def check_time_sync(values: Values, problems: Problems) -> None:
 
 def check_resolver(values: Values, problems: Problems) -> None:
     """Check a ResolverConfig."""
-    if problems.release < _RESOLVERS_VALIDATED_SINCE:
+    if not checks_resolvers(problems.release):
         return
     host = values.get("hostDNS") or {}
     for key in ("forwardKubeDNSToHost", "resolveMemberNames"):

@@ -6,13 +6,13 @@ from collections.abc import Callable
 from talos_stacks.machinery.cel.checker import OOM_RANKING, OOM_TRIGGER, expression_problem
 from talos_stacks.machinery.checks.problems import Problems, Values, check_at_least, check_not_negative, has_port
 from talos_stacks.machinery.pem import blocks_problem, certificate_problem, key_problem
-from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.urls import parse_go_url
+from talos_stacks.talos_features import (
+    checks_only_pem_encoding,
+    warns_about_image_patterns,
+    warns_about_pattern_registries,
+)
 
-_PATTERN_WARNINGS_SINCE: Release = (1, 13, 4)
-# From this release, Talos checks only the PEM encoding of a client certificate and key, and does not parse them.
-_PEM_ONLY_CHECK_SINCE: Release = (1, 14, 0)
-_REGISTRY_WARNING_SINCE: Release = (1, 14, 0)
 _WATCHDOG_MINIMUM = 10
 
 
@@ -46,7 +46,7 @@ def check_registry_tls(values: Values, problems: Problems) -> None:
         problems.error("ca", problem)
     identity = values.get("clientIdentity")
     if identity is not None:
-        is_pem_only = problems.release >= _PEM_ONLY_CHECK_SINCE
+        is_pem_only = checks_only_pem_encoding(problems.release)
         cert, key = identity.get("cert", ""), identity.get("key", "")
         if problem := blocks_problem(cert, "CERTIFICATE") if is_pem_only else certificate_problem(cert):
             problems.error("clientIdentity.cert", problem)
@@ -125,7 +125,7 @@ def _check_image_rule(rule: Values, problems: Problems) -> None:
     image = rule.get("image", "")
     if not image:
         problems.error("image", "is missing")
-    if problems.release >= _PATTERN_WARNINGS_SINCE:
+    if warns_about_image_patterns(problems.release):
         _check_image_pattern(image, problems)
     verifiers = [key for key in ("keyless", "publicKey") if key in rule]
     actions = [key for key in ("skip", "deny") if rule.get(key)]
@@ -145,7 +145,7 @@ def _check_image_pattern(image: str, problems: Problems) -> None:
         problems.warn("image", "contains @, but patterns match only the registry and repository, not a digest")
     if ":" in image.partition("/")[2]:
         problems.warn("image", "contains :, but patterns match only the registry and repository, not a tag")
-    if problems.release >= _REGISTRY_WARNING_SINCE:
+    if warns_about_pattern_registries(problems.release):
         if image and _matches_nothing(image):
             problems.warn("image", "matches no image; images are matched by full name, such as docker.io/library/nginx")
     elif "/" not in image and image not in ("*", ""):

@@ -7,14 +7,15 @@ from talos_stacks.machinery.checks.devices import is_wireguard_key
 from talos_stacks.machinery.checks.problems import Problems, Values, require_fields
 from talos_stacks.machinery.pem import blocks_problem, certificate_problem, key_problem
 from talos_stacks.machinery.values import get
+from talos_stacks.talos_features import has_verifier_and_meta_roles
 
 _ROLES = ("os:admin", "os:reader", "os:operator", "os:etcd:backup", "os:impersonator")
-_ROLES_SINCE_1_13 = ("os:image:verifier", "os:meta:writer")
+_NEWER_ROLES = ("os:image:verifier", "os:meta:writer")
 
 
 def check_roles(location: str, roles: list[str], problems: Problems) -> None:
     """Check Talos API roles."""
-    valid = (*_ROLES, *(_ROLES_SINCE_1_13 if problems.release >= (1, 13, 0) else ()))
+    valid = (*_ROLES, *(_NEWER_ROLES if has_verifier_and_meta_roles(problems.release) else ()))
     for role in roles:
         if role not in valid:
             problems.error(f"{location}:", "is not a Talos API role", value=role)

@@ -7,15 +7,14 @@ from talos_stacks.machinery.cel.checker import DISK, VOLUME
 from talos_stacks.machinery.checks.machine import check_keys
 from talos_stacks.machinery.checks.problems import Problems, Values, check_at_least, check_match, check_not_negative
 from talos_stacks.machinery.go_formats import parse_byte_size
-from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.values import get
+from talos_stacks.talos_features import has_movable_volumes
 
 _LABEL_LENGTH = 36
 _PREFIX_LENGTH = 2
 _SYSTEM_VOLUMES = ("STATE", "EPHEMERAL", "IMAGECACHE")
 # Directories in EPHEMERAL that can have their own partitions from Talos 1.14. That release also validates mounts.
 _MOVABLE_VOLUMES = ("ETCD", "CRI", "KUBELET", "LOG")
-_MOVABLE_SINCE: Release = (1, 14, 0)
 _FILESYSTEMS = ("none", "xfs", "ext4", "btrfs")
 _SCRUB_MINIMUM = 10
 
@@ -119,7 +118,7 @@ def _check_directory(values: Values, problems: Problems) -> None:
         "provisioning": values.get("provisioning"),
         "encryption": _is_encrypted(values.get("encryption") or {}),
         "filesystem": values.get("filesystem"),
-        "mount": "disableAccessTime" in mount if problems.release >= _MOVABLE_SINCE else mount,
+        "mount": "disableAccessTime" in mount if has_movable_volumes(problems.release) else mount,
     }
     for part, is_set in sections.items():
         if is_set:
@@ -136,7 +135,7 @@ def check_raw_volume(values: Values, problems: Problems) -> None:
 def check_system_volume(values: Values, problems: Problems) -> None:
     """Check a VolumeConfig."""
     name = values.get("name", "")
-    valid = _SYSTEM_VOLUMES + (_MOVABLE_VOLUMES if problems.release >= _MOVABLE_SINCE else ())
+    valid = _SYSTEM_VOLUMES + (_MOVABLE_VOLUMES if has_movable_volumes(problems.release) else ())
     if name not in valid:
         problems.error("name", f"must be one of {', '.join(valid)}")
         return
@@ -145,7 +144,7 @@ def check_system_volume(values: Values, problems: Problems) -> None:
             problems.error("provisioning", "cannot be set for STATE")
         if any(key.get("lockToState") for key in (values.get("encryption") or {}).get("keys", ())):
             problems.error("encryption:", "STATE cannot lock a key to itself")
-    if problems.release >= _MOVABLE_SINCE and values.get("mount"):
+    if has_movable_volumes(problems.release) and values.get("mount"):
         if name in ("STATE", "IMAGECACHE"):
             problems.error("mount", f"cannot be set for {name}")
         elif name in _MOVABLE_VOLUMES and not values.get("provisioning"):

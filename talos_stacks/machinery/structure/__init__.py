@@ -9,19 +9,20 @@ from functools import cache
 from pkgutil import get_data
 from typing import Any
 
+from talos_stacks.compatibility import SUPPORT
 from talos_stacks.machinery.structure.notation import (
     AnyMap,
     Field,
     ListOf,
     MapOf,
-    Release,
     Scalar,
     Struct,
     Type,
     read_tables,
 )
+from talos_stacks.versions import Release
 
-MINORS = ((1, 10), (1, 11), (1, 12), (1, 13), (1, 14))
+MINORS = tuple((talos.major, talos.minor) for talos in SUPPORT)
 
 
 def _load_table(minor: tuple[int, int]) -> dict[str, Any]:

@@ -22,10 +22,11 @@ from functools import cached_property
 from typing import TypeAlias
 
 from talos_stacks.machinery.scalars import Kind, is_scalar, kind_of
+from talos_stacks.versions import Release
 
-Release: TypeAlias = tuple[int, int, int]
-NEWEST: Release = (1, 99, 0)
-OLDEST: Release = (1, 0, 0)
+# The bounds of a field that every release has.
+_START: Release = (1, 0, 0)
+_END: Release = (1, 99, 0)
 
 
 @dataclass(frozen=True)
@@ -70,7 +71,7 @@ class Struct:
 
     name: str
     document: bool = False
-    since: Release = OLDEST
+    since: Release = _START
     fields: list["Field"] = field(default_factory=list)
 
     @cached_property
@@ -101,8 +102,8 @@ class Field:
     optional: bool = False
     always_written: bool = False
     replaces: bool = False
-    since: Release = OLDEST
-    until: Release = NEWEST
+    since: Release = _START
+    until: Release = _END
 
 
 _LIST = re.compile(r"\[(?P<item>[\w.]+|\(.+\))(?P<optional>\??)\](?:@(?P<key>[\w|]+)(?P<replaces>=?))?$")
@@ -121,7 +122,7 @@ def read_tables(tables: Mapping[Minor, Table]) -> dict[str, Struct]:
     for minor, table in tables.items():
         for name in table:
             if name not in structs:
-                since = OLDEST if minor == next(iter(tables)) else (*minor, 0)
+                since = _START if minor == next(iter(tables)) else (*minor, 0)
                 structs[name] = Struct(name.removeprefix(_DOCUMENT), name.startswith(_DOCUMENT), since)
     for name, struct in structs.items():
         if struct.document:
@@ -142,8 +143,8 @@ def _combine_fields(tables: Mapping[Minor, Mapping[str, str]], structs: dict[str
             if notation is None or (index and notations[index - 1] == notation):
                 continue
             last = next((end for end in range(index, len(notations)) if notations[end] != notation), len(notations)) - 1
-            since = OLDEST if index == 0 else (*minors[index], 0)
-            until = NEWEST if last == len(notations) - 1 else (*minors[last], 999)
+            since = _START if index == 0 else (*minors[index], 0)
+            until = _END if last == len(notations) - 1 else (*minors[last], 999)
             yield _parse_field(name, notation, since, until, structs)
 
 

@@ -10,11 +10,10 @@ from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.spellings import normalize_host, normalize_subnet, parse_version
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
 from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.talos_features import LAST_V1ALPHA1_CONTRACT
 from talos_stacks.topology.addresses import is_unassignable
-from talos_stacks.versions import Contract, Version
+from talos_stacks.versions import ImageRef, Version
 
-_NEWEST_CONTRACT = Contract(1, 13)
-"""The newest contract that accepts the v1alpha1 fields that the generated patches use."""
 _PORT = str(KUBERNETES_API_PORT)
 _LOCAL = ("127.0.0.1", "localhost")
 _REGISTRY = "registry.k8s.io"
@@ -37,7 +36,7 @@ def convert_cluster(existing: SourceCluster, talos: Version, out: ConversionBuil
     out.stack["versions"] = {
         "talos": str(talos),
         "kubernetes": "",
-        "contract": str(min(talos.contract, _NEWEST_CONTRACT)),
+        "contract": str(min(talos.contract, LAST_V1ALPHA1_CONTRACT)),
     }
     _convert_version(existing, talos, out)
     convert_endpoint(existing, out)
@@ -60,7 +59,7 @@ def convert_cluster(existing: SourceCluster, talos: Version, out: ConversionBuil
 
 def api_servers_by_tag(existing: SourceCluster) -> dict[str, StaticPod]:
     """Return one API server pod per image tag, keyed by tag."""
-    return {pod.image.partition("@")[0].rpartition(":")[2]: pod for pod in existing.pods if pod.section == "apiServer"}
+    return {ImageRef.parse(pod.image).tag: pod for pod in existing.pods if pod.section == "apiServer"}
 
 
 def _convert_version(existing: SourceCluster, talos: Version, out: ConversionBuilder) -> None:
@@ -80,8 +79,8 @@ def _convert_version(existing: SourceCluster, talos: Version, out: ConversionBui
         out.reject(location, text or NOTHING, "is not a version", hint)
         return
     support = SUPPORT.get(talos.contract)
-    if support and not support.kubernetes_from <= version.contract <= support.kubernetes_to:
-        supported = f"{support.kubernetes_from} to {support.kubernetes_to}"
+    if support and not support.can_run(version):
+        supported = support.kubernetes_range
         message = f"is not supported by Talos {talos}, which runs {supported}"
         out.reject(location, version, message, "upgrade with kubeadm first, or choose another version with --talos")
     out.stack["versions"]["kubernetes"] = str(version)

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
 from talos_stacks.machinery.contract import release_of
-from talos_stacks.machinery.strictness import ARG_LISTS_SINCE
 from talos_stacks.migration.kubeadm.configuration import SECTIONS, Argument, Variable, Volume
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
 from talos_stacks.migration.kubeadm.effective_args import EffectiveSettings
+from talos_stacks.talos_features import accepts_argument_lists
 
 FlagHandlers = Mapping[str, Callable[[tuple[Argument, ...]], object]]
 """Handlers for the flags that cannot simply be copied, by flag name."""
@@ -107,7 +107,7 @@ def convert_argument(section: str, arguments: tuple[Argument, ...], out: Convers
     value: str | list[str] = ",".join(values)
     if len(values) > 1 and first.name not in _COMMA_SEPARATED:
         value = values
-        if release_of(out.stack["versions"]["talos"]) < ARG_LISTS_SINCE:
+        if not accepts_argument_lists(release_of(out.stack["versions"]["talos"])):
             message = f"are multiple values for --{first.name}, but this Talos version accepts only one"
             hint = "choose Talos v1.13.6 or newer with --talos, or waive this to keep only the first value"
             out.reject(first.location, ", ".join(values), message, hint, f"{section}.{first.name}")

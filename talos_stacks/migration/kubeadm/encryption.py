@@ -3,11 +3,11 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from talos_stacks.compatibility import ENCRYPTION_IN_STEPS
 from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, OVERLAP, ConversionBuilder
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.yaml_writer import Commented, SecretReference
+from talos_stacks.talos_features import encrypts_in_steps
 from talos_stacks.versions import Version
 
 _KEYS = {"secretbox": ("key2", "secretboxEncryptionSecret"), "aescbc": ("key1", "aescbcEncryptionSecret")}
@@ -22,7 +22,7 @@ def disable(existing: SourceCluster, talos: Version, out: ConversionBuilder) -> 
         "The kubeadm API servers could not read Secrets that Talos encrypts. After the last one is gone, see",
         "docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest.",
     )
-    mode = "reads" if talos.contract >= ENCRYPTION_IN_STEPS else "none"
+    mode = "reads" if encrypts_in_steps(talos) else "none"
     out.stack.setdefault("apiServer", {})["encryption"] = Commented(mode, why)
     location = existing.configuration.location("apiServer", "extraArgs", "encryption-provider-config")
     out.change(location, "", "Secrets stay unencrypted in etcd until the last kubeadm control plane is gone")

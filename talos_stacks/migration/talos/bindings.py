@@ -10,9 +10,9 @@ from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.paths import MAIN, Documents
 from talos_stacks.machineconfig.redaction import kind_of
 from talos_stacks.machinery.fields import v1alpha1_field_of
-from talos_stacks.migration.talos.images import repository_of
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.yaml_writer import Expression, literal
+from talos_stacks.versions import ImageRef
 
 _INSTALLER = ("machine", "install", "image")
 _ENDPOINT = ("cluster", "controlPlane", "endpoint")
@@ -71,8 +71,8 @@ class Bindings:
             return self._until_changed(value, "cluster.endpoint.url", topology.endpoint.url, "cluster.endpoint.url")
         if field not in _KUBERNETES_IMAGES:
             return None
-        version, repository = str(topology.versions.kubernetes), repository_of(value)
-        variant = value.partition("@")[0].removeprefix(repository).partition("-")[2]
+        version, reference = str(topology.versions.kubernetes), ImageRef.parse(value)
+        repository, variant = reference.repository, reference.tag.partition("-")[2]
         suffix = f"-{variant}" if variant else ""
         image = Expression.joining(literal(f"{repository}:"), _KUBERNETES, *([literal(suffix)] if suffix else []))
         if value == f"{repository}:{version}{suffix}":

@@ -13,7 +13,7 @@ from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.topology import IMAGE_FACTORY, Image
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
 from talos_stacks.topology.topology import DEFAULT_IMAGE
-from talos_stacks.versions import Version
+from talos_stacks.versions import ImageRef, Version
 
 _CONTENT_KEYS = ("keepExtensionOrder", "extensions", "extraKernelArgs", "overlay", "customization")
 _PUBLIC_HOST = IMAGE_FACTORY.removeprefix("https://")
@@ -77,12 +77,6 @@ def by_schematic_id(image: Mapping[str, Any]) -> dict[str, Any]:
     return {"schematicId": Schematic.of(Image.model_validate(image)).id, **others}
 
 
-def repository_of(image: str) -> str:
-    """Return an image reference without its tag and digest."""
-    registry, slash, name = image.partition("@")[0].rpartition("/")
-    return f"{registry}{slash}{name.partition(':')[0]}"
-
-
 def _image_settings(schematic: Mapping[str, Any]) -> dict[str, Any]:
     customization = _without_empty(schematic.get("customization"))
     extensions = _without_empty(customization.pop("systemExtensions", None)).get("officialExtensions")
@@ -103,7 +97,7 @@ def _without_empty(values: object) -> dict[str, Any]:
 def _image(machine: Machine, host: str, platform: str, known: KnownSecrets) -> dict[str, Any]:
     """Return a node's image. What a node reports wins, because `talosctl upgrade` does not update its config."""
     installer, running = FactoryInstaller.parse(machine.installer), machine.running_schematic
-    repository = repository_of(machine.installer) or OFFICIAL_INSTALLER
+    repository = ImageRef.parse(machine.installer).repository or OFFICIAL_INSTALLER
     if installer and installer.host == host and running != "":
         name = {} if installer.name == f"{platform}-installer" else {"installerName": installer.name}
         image, is_secure = _contents(machine, running or installer.schematic_id, known) | name, installer.secure_boot

@@ -8,6 +8,7 @@ from pydantic.alias_generators import to_camel
 
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.yaml_writer import Blank
+from talos_stacks.talos_features import uses_documents
 from talos_stacks.topology import Disk
 from talos_stacks.versions import Contract
 
@@ -41,7 +42,7 @@ def _selectors(machine: Machine, contract: Contract) -> Iterator[dict[str, Any]]
             yield {"path": match[2], "ambiguous": True} if match[1] == "dev_path" else {to_camel(match[1]): match[2]}
         elif match := _SYMLINK.fullmatch(expression):
             yield {"path": match[1]}
-        if expression and contract.after(13):
+        if expression and uses_documents(contract):
             yield {"match": expression}
     install = machine.configuration.v1alpha1.get("machine", {}).get("install") or {}
     if selector := install.get("diskSelector"):

@@ -10,7 +10,7 @@ from typing import Any
 from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.link_settings import LinkSettings, link_settings
 from talos_stacks.machinery import Configuration
-from talos_stacks.versions import Version, image_version, read_version
+from talos_stacks.versions import ImageRef, Version, image_version, read_version
 
 _IPV4 = re.compile(r"([0-9]{1,3}\.){3}[0-9]{1,3}")
 _IPV4_SUBNET = re.compile(rf"{_IPV4.pattern}/[0-9]{{1,2}}")
@@ -124,7 +124,7 @@ class Machine:
     @property
     def talos(self) -> Version | None:
         """The Talos version that the node reports, or else the installer's tag."""
-        return self.running_talos or tag_of(self.installer)
+        return self.running_talos or read_version(ImageRef.parse(self.installer).tag)
 
     @property
     def kubernetes(self) -> Version | None:
@@ -157,8 +157,3 @@ def node_name(host: str) -> str:
 def current_installer_name(installer: str) -> str:
     """Convert a legacy Image Factory installer name to the current, per-platform one."""
     return installer.replace("/installer/", "/metal-installer/")
-
-
-def tag_of(image: str) -> Version | None:
-    """Return the version in an image's tag."""
-    return read_version(image.partition("@")[0].rpartition(":")[2])

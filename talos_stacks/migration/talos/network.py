@@ -9,16 +9,16 @@ from talos_stacks.machineconfig.link_settings import LinkSettings
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.talos_features import LAST_V1ALPHA1_CONTRACT, uses_documents
 from talos_stacks.topology.addresses import overlap, unroutable_range
 from talos_stacks.topology.network import DEFAULT_SUBNETS
 from talos_stacks.versions import Contract
 
 _ASSUMED_PREFIX = 24
-_LAST_V1ALPHA1_CONTRACT = Contract(1, 13)
 
 
 def network_of(
-    machines: Sequence[Machine], cluster: Mapping[str, Any], contract: Contract = _LAST_V1ALPHA1_CONTRACT
+    machines: Sequence[Machine], cluster: Mapping[str, Any], contract: Contract = LAST_V1ALPHA1_CONTRACT
 ) -> dict[str, Any]:
     """Return the ``network`` section. ``cluster`` is the ``cluster`` section of a control plane node's config."""
     network = cluster.get("network") or {}
@@ -85,7 +85,7 @@ def _gateway(machines: Sequence[Machine], subnets: Iterable[IPv4Network]) -> str
 
 def _servers(config: Configuration, contract: Contract) -> dict[str, Any]:
     """Return the DNS and NTP servers that are in the form that the built-in patches write for the contract."""
-    if not contract.after(13):
+    if not uses_documents(contract):
         return {
             "nameservers": config.find("machine", "network", "nameservers"),
             "timeServers": config.find("machine", "time", "servers"),

@@ -5,8 +5,8 @@ from typing import Any
 
 from talos_stacks.machineconfig.checks.machine import CONTROL_PLANE_FIELDS
 from talos_stacks.machineconfig.paths import MAIN, Documents
-from talos_stacks.machineconfig.templates.context import HOSTNAME_DOCUMENT_CONTRACT
 from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.talos_features import uses_hostname_document
 from talos_stacks.versions import Contract
 
 _HOSTNAME_KIND = "HostnameConfig"
@@ -37,7 +37,7 @@ def normalize_config(documents: Documents, machine: Machine, contract: Contract)
     if isinstance(image, str):
         main = _with(main, ("machine", "install", "image"), image.replace("/installer/", "/metal-installer/"))
     others = {title: values for title, values in documents.items() if title not in (MAIN, _HOSTNAME_KIND)}
-    if contract < HOSTNAME_DOCUMENT_CONTRACT:
+    if not uses_hostname_document(contract):
         return {MAIN: _with(main, ("machine", "network", "hostname"), name), **others}
     document = {"apiVersion": "v1alpha1", "kind": _HOSTNAME_KIND, "auto": "off", "hostname": name}
     return {MAIN: main, **others, _HOSTNAME_KIND: document}

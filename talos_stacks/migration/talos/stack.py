@@ -16,6 +16,7 @@ from talos_stacks.migration.talos.install_disk import UNKNOWN_DISK, install_disk
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.network import network_of
+from talos_stacks.talos_features import can_generate
 from talos_stacks.topology import Disk
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import DEFAULT_IMAGE
@@ -23,8 +24,6 @@ from talos_stacks.versions import Contract, Version
 
 DISK = UNKNOWN_DISK
 """The blank for an install disk that the config does not identify."""
-_OLDEST = Contract(1, 8)
-"""The oldest contract that configs can be generated for."""
 
 
 def stack_of(machines: Sequence[Machine], bundle: Bundle, known: KnownSecrets | None = None) -> dict[str, Any]:
@@ -118,7 +117,7 @@ def _closest_contract(machine: Machine, talos: Version, kubernetes: Version, bun
         return ours != theirs, len(compare(*sides))
 
     newest = min(talos.contract, NEWEST_TALOS)
-    return min((Contract(1, minor) for minor in range(newest.minor, _OLDEST.minor - 1, -1)), key=distance)
+    return min((Contract(1, minor) for minor in range(newest.minor, can_generate.minor - 1, -1)), key=distance)
 
 
 def _node(machine: Machine, image: str, network: Mapping[str, Any], contract: Contract) -> dict[str, Any]:

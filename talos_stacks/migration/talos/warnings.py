@@ -4,9 +4,9 @@ from collections.abc import Iterator, Sequence
 
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig import NodeFacts
-from talos_stacks.migration.talos.images import repository_of
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.topology import Topology
+from talos_stacks.versions import ImageRef
 
 
 def import_warnings(topology: Topology, machines: Sequence[Machine]) -> Iterator[Finding]:
@@ -23,7 +23,10 @@ def import_warnings(topology: Topology, machines: Sequence[Machine]) -> Iterator
             selector = ", ".join(f"{key}: {value}" for key, value in machine.disk.items())
             hint = "set it after the first update, which must not change the config"
             yield Finding.at((*path, "installDisk"), NOTHING, f"is {{ {selector} }} on the running {node.name}", hint)
-        if repository_of(machine.installer) != repository_of(NodeFacts(topology, node).installer):
+        if (
+            ImageRef.parse(machine.installer).repository
+            != ImageRef.parse(NodeFacts(topology, node).installer).repository
+        ):
             message = f"describes what {node.name} runs, which is not the installer in its config"
             hint = "verify secureBoot with `talosctl get securitystate` before you upgrade"
             yield Finding.at(("images", node.image), NOTHING, message, hint)

@@ -7,9 +7,9 @@ from dataclasses import dataclass, fields, replace
 from itertools import count
 from typing import Any
 
+from talos_stacks.compatibility import DEFAULT_TALOS
 from talos_stacks.simulator.machine.devices import CD_ROM, LOOP_DEVICE, Disk, Port
 
-DEFAULT_TALOS = "v1.13.9"
 PLATFORMS = ("metal", "nocloud", "openstack", "scaleway")
 INSTALL_DISK, DATA_DISKS, PORTS = ANY_DEVICE = ("install-disk", "data-disks", "ports")
 
@@ -42,7 +42,7 @@ class Hardware:
     mac: str = ""
     ports: tuple[Port, ...] = (Port(),)
     assumes: tuple[str, ...] = ()
-    talos_version: str = DEFAULT_TALOS
+    talos_version: str = str(DEFAULT_TALOS)
     schematic: str = ""
     memory: int = 4096
     architecture: str = "amd64"

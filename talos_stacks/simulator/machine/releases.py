@@ -1,4 +1,4 @@
-"""Behavior that differs between Talos releases, by minor version."""
+"""Behavior that differs between Talos releases, by minor version. Covers Talos 1.10 to 1.14."""
 
 LIFECYCLE_SERVICE = 13
 """First minor version with LifecycleService and ImageService."""

@@ -11,6 +11,7 @@ from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.simulator.machine import links
 from talos_stacks.simulator.machine.documents import Document, decode_ca, find_secrets, section
 from talos_stacks.simulator.machine.pki import CertificateAuthority
+from talos_stacks.versions import ImageRef
 
 
 @dataclass(frozen=True, repr=False)
@@ -123,7 +124,7 @@ class Settings:
     def kubernetes_version(self) -> str:
         """The kubelet's version, from its image."""
         image = str(section(self.machine.get("kubelet")).get("image", ""))
-        return image.rpartition(":")[2].partition("@")[0] or "v1.36.2"
+        return ImageRef.parse(image).tag or "v1.36.2"
 
     def image(self, component: str) -> str:
         """Return the image of a Kubernetes component by its configuration key, such as ``apiServer``."""

@@ -2,6 +2,8 @@
 
 from dataclasses import dataclass, field
 
+from talos_stacks.versions import ImageRef
+
 
 @dataclass(frozen=True)
 class BootEntry:
@@ -59,12 +61,11 @@ class SystemDisk:
 
 def image_version(image: str, default: str) -> str:
     """Return the Talos version from an installer image's tag, or ``default``."""
-    tag = image.partition("@")[0].rpartition("/")[2].partition(":")[2]
+    tag = ImageRef.parse(image).tag
     return tag if tag.startswith("v") else default
 
 
 def image_schematic(image: str) -> str:
     """Return the schematic ID of an Image Factory installer, or an empty string for any other image."""
-    parts = image.partition("@")[0].split("/")
-    name = parts[-1].partition(":")[0]
-    return name if len(name) == 64 and len(parts) > 2 else ""
+    reference = ImageRef.parse(image)
+    return reference.name if len(reference.name) == 64 and reference.repository.count("/") > 1 else ""

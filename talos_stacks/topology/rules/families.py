@@ -3,14 +3,11 @@
 from collections.abc import Iterable, Iterator
 
 from talos_stacks.findings import Finding
+from talos_stacks.talos_features import has_vip_documents
 from talos_stacks.topology.kubeadm import machine_address_path
 from talos_stacks.topology.rules.network import node_addresses
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import AnyAddress, AnyNetwork
-from talos_stacks.versions import Contract
-
-_VIP_DOCUMENTS = Contract(1, 12)
-"""The first Talos version with VIP documents. Before it, an interface can have only one VIP."""
 
 
 def check_primary_family(topology: Topology) -> Iterator[Finding]:
@@ -76,7 +73,7 @@ def _ipv4_hint(values: Iterable[AnyAddress | AnyNetwork]) -> str:
 def check_second_vip(topology: Topology) -> Iterator[Finding]:
     """Reject a second VIP on Talos versions that support only one per interface."""
     talos = topology.versions.talos
-    if len(topology.network.vips) > 1 and talos.contract < _VIP_DOCUMENTS:
+    if len(topology.network.vips) > 1 and not has_vip_documents(talos):
         message = f"is a second VIP, but Talos {talos} supports only one per interface"
-        hint = f"remove it, or upgrade to Talos {_VIP_DOCUMENTS}"
+        hint = f"remove it, or upgrade to Talos {has_vip_documents.contract}"
         yield Finding.at(("network", "vip"), topology.network.vips[1], message, hint)

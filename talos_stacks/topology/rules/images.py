@@ -4,14 +4,11 @@ from collections.abc import Iterator
 
 from talos_stacks.compatibility import SUPPORT
 from talos_stacks.findings import NOTHING, Finding, did_you_mean
+from talos_stacks.talos_features import lacks_official_installer
 from talos_stacks.topology.extensions import ALIASES, EXTENSIONS
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
 from talos_stacks.topology.overlays import OVERLAYS
 from talos_stacks.topology.topology import DEFAULT_IMAGE, Topology
-from talos_stacks.versions import Contract
-
-_LAST_OFFICIAL = Contract(1, 13)
-"""Later releases publish their installer only through the Image Factory."""
 
 
 def check_images_declared(topology: Topology) -> Iterator[Finding]:
@@ -52,7 +49,7 @@ def check_official_installer(topology: Topology) -> Iterator[Finding]:
     """Reject ghcr.io/siderolabs/installer for a Talos version that is not published there."""
     for name, image in topology.images.items():
         talos = topology.talos_in(image)
-        if image.installer == OFFICIAL_INSTALLER and talos.contract > _LAST_OFFICIAL:
+        if image.installer == OFFICIAL_INSTALLER and lacks_official_installer(talos):
             hint = "remove this key to use the same plain Talos from the Image Factory"
             yield Finding.at(("images", name, "installer"), image.installer, f"does not have Talos {talos}", hint)
 

@@ -2,8 +2,9 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.compatibility import ENCRYPTION_IN_STEPS, NEWEST_TALOS, OLDEST_CONTRACT, OLDEST_TALOS, SUPPORT
+from talos_stacks.compatibility import NEWEST_TALOS, OLDEST_CONTRACT, OLDEST_TALOS, SUPPORT
 from talos_stacks.findings import Finding, Path
+from talos_stacks.talos_features import encrypts_in_steps
 from talos_stacks.topology.topology import Topology
 from talos_stacks.versions import Version
 
@@ -21,10 +22,11 @@ def check_kubernetes_version(topology: Topology) -> Iterator[Finding]:
     kubernetes = topology.versions.kubernetes
     for talos in sorted({talos for _, talos in _releases(topology)}):
         support = SUPPORT.get(talos.contract)
-        if support and not support.kubernetes_from <= kubernetes.contract <= support.kubernetes_to:
-            allowed = f"{support.kubernetes_from} to {support.kubernetes_to}"
+        if support and not support.can_run(kubernetes):
             message = f"is not supported by Talos {talos}"
-            yield Finding.at(("versions", "kubernetes"), kubernetes, message, f"use a version from {allowed}")
+            yield Finding.at(
+                ("versions", "kubernetes"), kubernetes, message, f"use a version from {support.kubernetes_range}"
+            )
 
 
 def check_image_versions(topology: Topology) -> Iterator[Finding]:
@@ -60,7 +62,8 @@ def check_encryption_mode(topology: Topology) -> Iterator[Finding]:
     """Reject read-only encryption before Talos 1.14, where an API server always encrypts with a key that it has."""
     mode, talos = topology.api_server.encryption, topology.versions.talos
     if mode == "reads" and not topology.versions.encryption_in_steps:
-        message = f"requires Talos {ENCRYPTION_IN_STEPS}; on {talos}, an API server with a key always encrypts with it"
+        since = encrypts_in_steps.contract
+        message = f"requires Talos {since}; on {talos}, an API server with a key always encrypts with it"
         hint = (
             "use none, or switch to writes during a quiet period"
             " (docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest)"

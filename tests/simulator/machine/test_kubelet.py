@@ -63,3 +63,10 @@ def test_forbidden_change_blocks_all_labels_of_a_worker(role: str, change: dict[
     machine.settings.machine.update({"nodeLabels": {"new": ""}} | change)
     patch = node_patch(registered, machine.settings)
     assert (patch and patch["metadata"]["labels"]) == ({"old": None, "new": ""} if is_applied else None)
+
+
+@pytest.mark.parametrize("repository", ["ghcr.io/siderolabs/kubelet", "registry.example.com:5000/kubelet"])
+@pytest.mark.parametrize("digest", ["", f"@sha256:{'a' * 64}"])
+def test_kubelet_version_is_the_tag_of_its_image(repository: str, digest: str) -> None:
+    settings = Settings(({"machine": {"kubelet": {"image": f"{repository}:v1.35.4{digest}"}}},))
+    assert settings.kubernetes_version == "v1.35.4"

@@ -9,6 +9,7 @@ from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown
 from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.talos_features import lacks_kubelet_plugin_folder
 
 _AVAILABLE = (
     *("/dev", "/proc", "/run", "/sys", "/tmp", "/var", "/opt", "/etc/cni", "/etc/kubernetes"),  # noqa: S108 - not opened
@@ -36,7 +37,7 @@ def check_host_paths(cluster: PreflightCluster) -> Iterator[Problem]:
     if not cluster.has_kind(_WORKLOADS):
         hint = "pass the output of `kubectl get daemonset,deployment,statefulset,cronjob -A -o yaml`, or --kubeconfig"
         yield unknown(INPUT, "no workloads were provided", hint)
-    available = _AVAILABLE if cluster.plan.talos.contract.after(13) else (*_AVAILABLE, _PLUGINS)
+    available = _AVAILABLE if lacks_kubelet_plugin_folder(cluster.plan.talos) else (*_AVAILABLE, _PLUGINS)
     for workload in cluster.workloads:
         for volume in workload.pod.get("volumes") or ():
             path = str((volume.get("hostPath") or {}).get("path", ""))

@@ -1,6 +1,5 @@
 """Check that a Talos control plane node can join the running etcd cluster."""
 
-import re
 from collections.abc import Iterator
 
 from talos_stacks.compatibility import ETCD, etcd_join_error
@@ -11,12 +10,11 @@ from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, Severity, blocker, unknown
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
-from talos_stacks.versions import Contract, Version
+from talos_stacks.talos_features import SAFE_LEARNERS, can_lose_learner_promotion
+from talos_stacks.versions import Contract, Version, image_version
 
-_TAG = re.compile(r":v?([0-9]+)\.([0-9]+)\.([0-9]+)(?:[-@]|$)")
 _PORT = "2379"
 _LAST_WITH_V2 = Contract(3, 5)
-_FIRST_SAFE_TALOS = Version(1, 10, 9)
 _UPGRADE_HINT = (
     "upgrade one member at a time to the latest patch release, by changing its image in"
     " /etc/kubernetes/manifests/etcd.yaml and etcd.local.imageTag"
@@ -53,13 +51,13 @@ def check_versions(cluster: PreflightCluster) -> Iterator[Problem]:
         message = f"the etcd version of Talos {talos} is unknown"
         yield unknown(cluster.configuration.location(), message, "choose another version with --talos")
         return
-    if talos.contract == _FIRST_SAFE_TALOS.contract and talos < _FIRST_SAFE_TALOS:
+    if can_lose_learner_promotion(talos):
         message = f"Talos {talos} has an etcd version that can lose a learner's promotion"
-        yield blocker(INPUT, message, f"use {_FIRST_SAFE_TALOS} or newer")
+        yield blocker(INPUT, message, f"use {SAFE_LEARNERS} or newer")
     if not cluster.configuration.external_etcd and len(_members(cluster)) < max(1, len(cluster.control_planes)):
         yield unknown(INPUT, "the etcd manifests of some control plane nodes were not provided", _MANIFESTS_HINT)
     for location, image in _images(cluster):
-        running = _version(image)
+        running = image_version(image)
         if running is None:
             hint = "use a version tag in the manifest, or check `etcdctl endpoint status` and waive this"
             yield unknown(location, "the image tag does not show the etcd version", hint)
@@ -85,7 +83,7 @@ def check_v2_data(cluster: PreflightCluster) -> Iterator[Problem]:
     joining = ETCD.get(cluster.plan.talos.contract)
     if joining is None or joining <= _LAST_WITH_V2:
         return
-    running = {_version(pod.image) for pod in _members(cluster)}
+    running = {image_version(pod.image) for pod in _members(cluster)}
     if running and all(version and version.contract > _LAST_WITH_V2 for version in running):
         return
     for pod in _members(cluster):
@@ -131,8 +129,3 @@ def _images(cluster: PreflightCluster) -> list[tuple[Location, str]]:
     config, path = cluster.configuration, ("etcd", "local", "imageTag")
     configured = [(config.location(*path), f":{config.value(*path)}")] if config.has(*path) else []
     return [(pod.location("image"), pod.image) for pod in _members(cluster)] or configured
-
-
-def _version(image: str) -> Version | None:
-    match = _TAG.search(image)
-    return Version(*map(int, match.groups())) if match else None

@@ -11,6 +11,7 @@ from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations, releases
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.boot_session import BootSession
+from talos_stacks.versions import ImageRef
 
 _PART = r"[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*"
 _HOST = r"(?:[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?|\[[0-9A-Fa-f:]+\])(?::[0-9]+)?"
@@ -87,8 +88,8 @@ def _validate_reference(image: str) -> None:
 
 def _store(session: BootSession, namespace: int, image: str) -> str:
     digest = hashlib.sha256(image.encode()).hexdigest()
-    name, at, _ = image.partition("@")
-    pinned = image if at else f"{name.rpartition(':')[0]}@sha256:{digest}"
+    reference = ImageRef.parse(image)
+    pinned = image if reference.digest else f"{reference.repository}@sha256:{digest}"
     session.machine.images |= {(namespace, image), (namespace, pinned)}
     session.record(JournalEvent.IMAGE_PULLED, image=image)
     return pinned

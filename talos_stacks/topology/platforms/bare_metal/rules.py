@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
+from talos_stacks.talos_features import uses_documents
 from talos_stacks.topology.disk import Disk, is_same_disk
 from talos_stacks.topology.platforms.bare_metal.node import BareMetalNode
 from talos_stacks.topology.platforms.bare_metal.settings import BareMetalSettings
@@ -61,7 +62,7 @@ def check_ambiguous_disks(topology: Topology) -> Iterator[Finding]:
             for name in (name for name, disk in node.disks.items() if disk.ambiguous):
                 hint = "identify the disk, or move the selector to installDisk"
                 yield Finding.at(("nodes", index, "disks", name, "ambiguous"), True, "is only for installDisk", hint)
-            key, other = ("size", "match") if contract.after(13) else ("match", "the other keys")
+            key, other = ("size", "match") if uses_documents(contract) else ("match", "the other keys")
             if value := getattr(node.install_disk, key):
                 message = f"cannot be used with contract {contract}"
                 yield Finding.at(("nodes", index, "installDisk", key), value, message, f"use {other}")

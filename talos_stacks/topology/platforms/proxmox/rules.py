@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
+from talos_stacks.talos_features import enrolls_secure_boot_keys
 from talos_stacks.topology.platforms.proxmox.node import ProxmoxNode, serial_of
 from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings, starts_with_letter
 from talos_stacks.topology.quorum import Loss
@@ -12,8 +13,6 @@ from talos_stacks.topology.topology import Topology
 
 _CONTROLPLANE_MEMORY = 2048
 _CONTROLPLANE_CORES = 2
-_KEY_ENROLLMENT_SINCE = 14
-"""The first Talos minor version whose disk images enroll their Secure Boot keys in empty firmware."""
 
 
 def _nodes(topology: Topology) -> Iterator[tuple[int, ProxmoxNode]]:
@@ -225,9 +224,11 @@ def check_secure_boot_keys(topology: Topology) -> Iterator[Finding]:
     used = {node.image for node in topology.nodes}
     for name, image in topology.images.items():
         talos = topology.talos_in(image)
-        if image.secure_boot and name in used and talos.minor < _KEY_ENROLLMENT_SINCE:
+        if image.secure_boot and name in used and not enrolls_secure_boot_keys(talos):
             message = f"has no effect on VMs created with Talos {talos}, whose disk images do not enroll keys"
-            hint = f"create them with Talos v1.{_KEY_ENROLLMENT_SINCE}.0 or later, or enroll the keys in each VM"
+            hint = (
+                f"create them with Talos {enrolls_secure_boot_keys.contract}.0 or later, or enroll the keys in each VM"
+            )
             yield Finding.at(("images", name, "secureBoot"), True, message, hint)
 
 
