@@ -97,6 +97,8 @@ warns_about_pattern_registries = Since(14)
 
 LAST_V1ALPHA1_CONTRACT = Contract(1, uses_documents.minor - 1)
 """The newest contract whose settings are fields of ``machine`` and ``cluster``."""
+FAST_SECRETS_CONTRACT = Contract(1, uses_rsa_service_account_key.minor - 1)
+"""The newest contract whose service account key is not RSA, which takes seconds to generate."""
 SAFE_LEARNERS = Version(1, 10, 9)
 """The first Talos 1.10 release whose etcd never loses a learner's promotion."""
 

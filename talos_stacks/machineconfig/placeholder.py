@@ -17,6 +17,7 @@ from talos_stacks.machinery import Bundle, generate_secrets
 from talos_stacks.machinery.secrets import KEY_PAIR_NAMES, STRING_PATHS, encode_pem
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, ListOf, MapOf, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNode, SequenceNode, compose
+from talos_stacks.talos_features import FAST_SECRETS_CONTRACT
 
 _PREFIX = "s3cr3t7x"
 _PLACEHOLDER = re.compile(rf"{_PREFIX}((?:[0-9a-f]{{2}})+)(?:zz)?L([0-9])")
@@ -31,14 +32,12 @@ _UNQUOTED = frozenset(("bool", "int", "int32", "uint", "uint8", "uint16", "uint3
 """The scalar types that Talos cannot decode from a quoted string."""
 _NUMBER = re.compile(r"[-+]?[0-9][0-9xob_]*|true|false")
 _MAX_QUOTE_DEPTH = 9
-_FAST_CONTRACT = "v1.6"
-"""The newest contract whose service account key is not RSA, which takes seconds to generate."""
 
 
 @lru_cache(maxsize=1)
 def placeholder_bundle() -> Bundle:
     """Return throwaway machine secrets that stand in for the real ones. They are generated once per process."""
-    return generate_secrets(_FAST_CONTRACT)
+    return generate_secrets(str(FAST_SECRETS_CONTRACT))
 
 
 def placeholder(name: str, quoted: int = 0) -> str:

@@ -10,6 +10,7 @@ from talos_stacks.machinery.importing import SECRETS_YAML_PATHS, ImportedSecrets
 from talos_stacks.machinery.pem import convert_key, public_keys, read_key
 from talos_stacks.machinery.pki import generate_secrets
 from talos_stacks.machinery.secrets import KeyPair
+from talos_stacks.talos_features import FAST_SECRETS_CONTRACT
 
 CAS = {"k8s": "ca", "k8s_aggregator": "front-proxy-ca", "etcd": "etcd/ca"}
 """The file name of each CA in a secrets bundle, without the extension."""
@@ -25,8 +26,6 @@ _LOCATIONS = {
 _GROUPS = "system:bootstrappers:kubeadm:default-node-token,system:bootstrappers:nodes"
 CREATE_TOKEN = f"kubeadm token create --ttl 0 --groups {_GROUPS}"
 """The command that creates a non-expiring token in both kubeadm's and Talos's bootstrap group."""
-_CONTRACT = "v1.6"
-"""The newest contract whose service account key is not RSA. That takes seconds to generate, and is replaced anyway."""
 
 
 def import_pki(files: Mapping[str, str], token: str | None, now: datetime | None = None) -> ImportedSecrets:
@@ -44,7 +43,8 @@ def import_pki(files: Mapping[str, str], token: str | None, now: datetime | None
         attribute: KeyPair(files.get(f"{name}.crt", ""), files.get(f"{name}.key", ""))
         for attribute, name in CAS.items()
     }
-    bundle = replace(generate_secrets(_CONTRACT), **pairs, k8s_service_account=KeyPair("", files.get(_SIGNER, "")))
+    generated = generate_secrets(str(FAST_SECRETS_CONTRACT))  # its service account key is replaced anyway
+    bundle = replace(generated, **pairs, k8s_service_account=KeyPair("", files.get(_SIGNER, "")))
     if token is not None:
         bundle = replace(bundle, bootstrap_token=token.strip())
     errors = [*_missing_files(files), *_other_signers(files)]
