@@ -7,7 +7,7 @@ from talos_stacks.clients.talos import ApplyMode, Client, Credentials, TalosErro
 from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.errors import NO_RESPONSE
 from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
-from talos_stacks.clients.talos.pool import Machine
+from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.machinery import Configuration, parse_configuration
 
 
@@ -22,7 +22,7 @@ class Amendment:
     extend_active: Callable[[Configuration], Configuration]
     """Extends the active config of a node that has staged another."""
 
-    async def apply(self, machine: Machine, credentials: Credentials, wait_options: WaitOptions) -> None:
+    async def apply(self, machine: Addressable, credentials: Credentials, wait_options: WaitOptions) -> None:
         """Extend the node's config, unless it already has the addition. Raises NotReady and TalosError."""
         steps: dict[ApplyMode, str] = {}  # A retry must not read the configs again: the first step unstages one.
 

@@ -6,7 +6,7 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.polling import WaitOptions
-from talos_stacks.clients.talos.pool import Machine
+from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.lifecycle.snapshots.create import take_snapshot
 from talos_stacks.lifecycle.snapshots.settings import storage_for
 from talos_stacks.topology import Topology
@@ -16,7 +16,7 @@ from ..plan import PROJECT
 
 async def back_up_etcd(
     topology: Topology,
-    control_planes: Sequence[Machine],
+    control_planes: Sequence[Addressable],
     credentials: Credentials,
     wait_options: WaitOptions,
     *,

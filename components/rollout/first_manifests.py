@@ -6,11 +6,11 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.conditions import Condition, Unmet
 from talos_stacks.clients.talos.manifest_status import unapplied_manifests, unloaded_manifests
 from talos_stacks.clients.talos.polling import WaitOptions, wait
-from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 
 
 async def wait_for_first_manifests(
-    control_planes: Sequence[Machine], shown: Container[str], credentials: Credentials, wait_options: WaitOptions
+    control_planes: Sequence[Addressable], shown: Container[str], credentials: Credentials, wait_options: WaitOptions
 ) -> None:
     """Wait until every control plane has loaded its manifests, and each manifest is applied. Raises NotReady.
 
@@ -18,7 +18,7 @@ async def wait_for_first_manifests(
     """
     applied: set[str] = set()
 
-    async def check(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+    async def check(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
         client = await client_pool.client(machine)
         if unloaded := await unloaded_manifests(client, shown):
             return unloaded[0]

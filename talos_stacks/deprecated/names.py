@@ -75,6 +75,8 @@ NAMES = {
     "nodelist.in_full": "talos_stacks.topology.node_ranges.expand_nodes",
     "stackfile.Written": "talos_stacks.topology.stackfile.StackFileContents",
     "stackfile.without_cluster": "talos_stacks.topology.stackfile.missing_cluster_error",
+    "talos_stacks.cli.doctor.platforms.base.Problem": "talos_stacks.cli.doctor.platforms.base.PlatformProblem",
+    "talos_stacks.clients.talos.pool.Machine": "talos_stacks.clients.talos.pool.Addressable",
     "talos_stacks.components.bootstrap_relay.BootstrapRelay": "talos_stacks.components.deprecated.BootstrapRelay",
     "talos_stacks.components.nodes.bare_metal.WORDS": "talos_stacks.components.nodes.bare_metal.MODULE.messages",
     "talos_stacks.components.nodes.bare_metal.disks": "talos_stacks.components.nodes.bare_metal.MODULE.disks",
@@ -111,5 +113,9 @@ NAMES = {
     ),
     "topology.Move": "talos_stacks.topology.Migration",
     "topology.unsealed": "talos_stacks.topology.tpm_error",
+    "talos_stacks.migration.kubeadm.preflight.cluster.Machine": (
+        "talos_stacks.migration.kubeadm.preflight.cluster.InspectedMachine"
+    ),
+    "talos_stacks.simulator.openstack.compute.Machine": "talos_stacks.simulator.openstack.compute.ServerMachine",
 }
 """Names that left a module, and their successors. The module itself may have moved, or may still exist."""

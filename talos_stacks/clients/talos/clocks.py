@@ -7,7 +7,7 @@ from cryptography import x509
 from talos_stacks.clients.talos import https
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import TalosError
-from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 
 _START_TIME = 19  # field 22 of /proc/PID/stat, counted from the field after the command
 _TICKS = 100  # per second
@@ -40,7 +40,7 @@ async def _boot_time(client: Client) -> int:
     return int(fields[fields.index(b"btime") + 1])
 
 
-async def certificate_validity_problem(client_pool: ClientPool, machine: Machine) -> str | None:
+async def certificate_validity_problem(client_pool: ClientPool, machine: Addressable) -> str | None:
     """Describe the validity period of a node's certificate if it excludes now. The node issued it by its own clock."""
     der = await https.certificate(str(machine.address), client_pool.ports.talos, within=client_pool.call_timeout)
     certificate = x509.load_der_x509_certificate(der) if der else None

@@ -14,16 +14,16 @@ from talos_stacks.clients.talos.conditions import (
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.members import EtcdCluster, MemberState, Reason, describe_unknown_member
 from talos_stacks.clients.talos.polling import WaitOptions, all_of, poll_until, wait
-from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 
 
 async def wait_for_healthy_cluster(
-    control_planes: Sequence[Machine],
-    workers: Sequence[Machine],
+    control_planes: Sequence[Addressable],
+    workers: Sequence[Addressable],
     credentials: Credentials,
     *,
     wait_options: WaitOptions,
-    leaving: Sequence[Machine] = (),
+    leaving: Sequence[Addressable] = (),
 ) -> None:
     """Wait until all nodes are healthy, then until the etcd members are exactly the control planes and all vote.
 
@@ -37,12 +37,12 @@ async def wait_for_healthy_cluster(
 
 
 async def wait_for_other_control_planes(
-    machine: Machine,
-    control_planes: Sequence[Machine],
+    machine: Addressable,
+    control_planes: Sequence[Addressable],
     credentials: Credentials,
     *,
     wait_options: WaitOptions,
-    leaving: Sequence[Machine] = (),
+    leaving: Sequence[Addressable] = (),
 ) -> None:
     """Wait until every other control plane that is an etcd member is healthy. Raises NotReady.
 
@@ -56,7 +56,7 @@ async def wait_for_other_control_planes(
 
 
 async def wait_to_join(
-    machine: Machine, control_planes: Sequence[Machine], credentials: Credentials, *, wait_options: WaitOptions
+    machine: Addressable, control_planes: Sequence[Addressable], credentials: Credentials, *, wait_options: WaitOptions
 ) -> None:
     """Wait until every etcd member is up and voting, so that another may join. Raises NotReady.
 
@@ -93,12 +93,12 @@ def _join_blocker(member: MemberState) -> Reason:
 
 
 async def wait_for_member(
-    machine: Machine,
-    control_planes: Sequence[Machine],
+    machine: Addressable,
+    control_planes: Sequence[Addressable],
     credentials: Credentials,
     *,
     wait_options: WaitOptions,
-    leaving: Sequence[Machine] = (),
+    leaving: Sequence[Addressable] = (),
 ) -> None:
     """Wait until a control plane is healthy and every remaining member lists it as a voter. Raises NotReady."""
     async with wait_options.client_pool(credentials) as client_pool:
@@ -107,12 +107,12 @@ async def wait_for_member(
 
 
 async def _other_members(
-    machine: Machine,
-    control_planes: Sequence[Machine],
-    leaving: Sequence[Machine],
+    machine: Addressable,
+    control_planes: Sequence[Addressable],
+    leaving: Sequence[Addressable],
     client_pool: ClientPool,
     wait_options: WaitOptions,
-) -> tuple[list[Machine], bool]:
+) -> tuple[list[Addressable], bool]:
     """Return the other control planes that are etcd members, and whether the membership is settled.
 
     It is settled if all members are up, all vote, and all report the same member list.
@@ -143,11 +143,11 @@ def _unmet(waiting_for: str, reasons: Sequence[Reason]) -> Unmet | None:
     return Unmet("; ".join(reason.message for reason in reasons), "; ".join(hints), waiting_for)
 
 
-def _members_are(control_planes: Sequence[Machine]) -> Condition:
+def _members_are(control_planes: Sequence[Addressable]) -> Condition:
     """Return the condition that the etcd members are exactly these control planes, and that all of them vote."""
     name = "the etcd members to be the control planes"
 
-    async def probe(client_pool: ClientPool, _: Machine) -> Unmet | None:
+    async def probe(client_pool: ClientPool, _: Addressable) -> Unmet | None:
         cluster = EtcdCluster.of(await etcd.views(client_pool, control_planes))
         missing = [Reason(f"{view.name} is not a voter: {view.problem}", view.hint) for view in cluster.not_voting]
         return _unmet(name, [*cluster.doubts()] or missing)

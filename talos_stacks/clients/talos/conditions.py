@@ -9,7 +9,7 @@ from http import HTTPStatus
 from talos_stacks.clients.talos import clocks, installation, kubelet, kubernetes, static_pods, user_pods
 from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, CredentialsError, TalosError
 from talos_stacks.clients.talos.models import EtcdMember, MachineStatus, Service, Stage
-from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.clients.talos.reconfigure import reconfigure_hint
 from talos_stacks.clients.talos.unmet import Unmet
 
@@ -21,11 +21,11 @@ class Condition:
     """A health check. ``name`` completes "waiting for" in messages. A failed call in ``check`` counts as unmet."""
 
     name: str
-    check: Callable[[ClientPool, Machine], Awaitable[Unmet | None]]
+    check: Callable[[ClientPool, Addressable], Awaitable[Unmet | None]]
     is_configured: bool = False
     """No later step configures the node, so maintenance mode ends the wait."""
 
-    async def unmet(self, client_pool: ClientPool, machine: Machine) -> Unmet | None:
+    async def unmet(self, client_pool: ClientPool, machine: Addressable) -> Unmet | None:
         """Check once. Raises CredentialsError."""
         try:
             unmet = await self.check(client_pool, machine)
@@ -42,7 +42,7 @@ class Condition:
         return unmet and replace(unmet, waiting_for=unmet.waiting_for or self.name)
 
 
-async def first_unmet(client_pool: ClientPool, machine: Machine, conditions: Sequence[Condition]) -> Unmet | None:
+async def first_unmet(client_pool: ClientPool, machine: Addressable, conditions: Sequence[Condition]) -> Unmet | None:
     """Check each condition once, and return the first that is unmet."""
     # One call at a time, because a lost connection fails every call that is in flight on it.
     for condition in conditions:
@@ -51,7 +51,7 @@ async def first_unmet(client_pool: ClientPool, machine: Machine, conditions: Seq
     return None
 
 
-async def in_maintenance(client_pool: ClientPool, machine: Machine) -> bool:
+async def in_maintenance(client_pool: ClientPool, machine: Addressable) -> bool:
     """Return whether the node is in maintenance mode, in which it accepts calls without credentials."""
     try:
         await (await client_pool.anonymous(machine)).version()
@@ -63,7 +63,7 @@ async def in_maintenance(client_pool: ClientPool, machine: Machine) -> bool:
 def unless_in_maintenance(*conditions: Condition) -> Condition:
     """Return a condition that holds if all of these hold, or if the node is in maintenance mode."""
 
-    async def check(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+    async def check(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
         unmet = await first_unmet(client_pool, machine, conditions)
         return None if unmet and await in_maintenance(client_pool, machine) else unmet
 
@@ -76,7 +76,7 @@ KEXEC_HINT = "if the machine hangs after kexec, power-cycle it and set `rollout.
 def rebooted(boot_id: str) -> Condition:
     """Return the condition that the node's boot ID differs from ``boot_id``."""
 
-    async def check(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+    async def check(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
         hint = f"check the node's console: it may still be shutting down, or fail to boot; {KEXEC_HINT}"
         try:
             has_rebooted = await (await client_pool.client(machine)).boot_id() != boot_id
@@ -89,12 +89,12 @@ def rebooted(boot_id: str) -> Condition:
     return Condition("the node to come back from its reboot", check, is_configured=True)
 
 
-async def _responds(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+async def _responds(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     await (await client_pool.client(machine)).version()
     return None
 
 
-async def _installed(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+async def _installed(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     try:
         return await installation.unfinished_installation(await client_pool.client(machine))
     except TalosError as error:
@@ -103,7 +103,7 @@ async def _installed(client_pool: ClientPool, machine: Machine) -> Unmet | None:
         return Unmet(error.message, f"{error.hint}; {installation.SILENT_HINT}; {KEXEC_HINT}")
 
 
-async def _booted(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+async def _booted(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     """Check for the running stage, which a control plane only reaches once etcd is up."""
     try:
         status = await (await client_pool.client(machine)).machine_status()
@@ -123,7 +123,7 @@ async def _booted(client_pool: ClientPool, machine: Machine) -> Unmet | None:
     return Unmet(stage, f"see `talosctl -n {machine.address} services` and `talosctl -n {machine.address} dmesg`")
 
 
-async def _ready(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+async def _ready(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     status = await (await client_pool.client(machine)).machine_status()
     if status.stage is Stage.RUNNING and status.ready:
         return None
@@ -135,7 +135,7 @@ def _describe_stage(status: MachineStatus) -> str:
     return f"the machine stage is {status.stage.name.lower().replace('_', ' ')}" + (f" ({reasons})" if reasons else "")
 
 
-async def _time_synchronized(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+async def _time_synchronized(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     client = await client_pool.client(machine)
     try:
         if await client.time_synchronised():
@@ -149,7 +149,7 @@ async def _time_synchronized(client_pool: ClientPool, machine: Machine) -> Unmet
     )
 
 
-def _unhealthy(machine: Machine, name: str, service: Service | None) -> Unmet | None:
+def _unhealthy(machine: Addressable, name: str, service: Service | None) -> Unmet | None:
     if service and service.up:
         return None
     state = f"{name} is {service.state}" if service else f"the node has no {name} service"
@@ -160,11 +160,11 @@ def _unhealthy(machine: Machine, name: str, service: Service | None) -> Unmet | 
     return Unmet(state, f"see `talosctl -n {machine.address} logs {name}`")
 
 
-async def _etcd_healthy(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+async def _etcd_healthy(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     return _unhealthy(machine, "etcd", (await (await client_pool.client(machine)).services()).get("etcd"))
 
 
-async def _kubelet_healthy(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+async def _kubelet_healthy(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     client = await client_pool.client(machine)
     service = (await client.services()).get("kubelet")
     unmet = _unhealthy(machine, "kubelet", service)
@@ -175,10 +175,10 @@ async def _kubelet_healthy(client_pool: ClientPool, machine: Machine) -> Unmet |
     return unmet and await kubelet.with_last_error(client, service, unmet)
 
 
-def etcd_voter(peers: Sequence[Machine]) -> Condition:
+def etcd_voter(peers: Sequence[Addressable]) -> Condition:
     """Return the condition that the node is an etcd voter, in its own member list and in that of every peer."""
 
-    async def check(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+    async def check(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
         status = await (await client_pool.client(machine)).etcd_status()
         if not status.leader:
             return Unmet(f"etcd on {machine.name} has no leader", _etcd_hint(machine))
@@ -196,7 +196,7 @@ def etcd_voter(peers: Sequence[Machine]) -> Condition:
     return Condition("the node to be a voting etcd member", check)
 
 
-async def _kubernetes_ready(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+async def _kubernetes_ready(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     """Query /readyz at the node's own address, not at the cluster endpoint."""
     hint = f"see `talosctl -n {machine.address} containers -k` and the kube-apiserver logs"
     try:
@@ -216,7 +216,7 @@ async def _kubernetes_ready(client_pool: ClientPool, machine: Machine) -> Unmet 
     return Unmet(f"/readyz returned status {readiness.status}{failing}", hint)
 
 
-async def _member_list(client_pool: ClientPool, machine: Machine) -> tuple[EtcdMember, ...] | TalosError:
+async def _member_list(client_pool: ClientPool, machine: Addressable) -> tuple[EtcdMember, ...] | TalosError:
     """Return the member list of this node's etcd, or the error from querying it."""
     try:
         return await (await client_pool.client(machine)).etcd_members(local=True)
@@ -224,7 +224,7 @@ async def _member_list(client_pool: ClientPool, machine: Machine) -> tuple[EtcdM
         return error
 
 
-def _etcd_hint(machine: Machine) -> str:
+def _etcd_hint(machine: Addressable) -> str:
     return f"see `talosctl -n {machine.address} etcd members` and `talosctl -n {machine.address} logs etcd`"
 
 
@@ -247,11 +247,11 @@ WORKER = (API_RESPONDS, TIME, BOOTED, KUBELET, USER_PODS)
 """The conditions of a healthy worker."""
 
 
-def control_plane(peers: Sequence[Machine] = ()) -> tuple[Condition, ...]:
+def control_plane(peers: Sequence[Addressable] = ()) -> tuple[Condition, ...]:
     """Return the conditions of a healthy control plane. Each of ``peers`` must list it as an etcd voter."""
     return (API_RESPONDS, TIME, BOOTED, ETCD, etcd_voter(peers), *RUNS_KUBERNETES)
 
 
-def control_plane_checks(control_planes: Sequence[Machine]) -> list[tuple[Machine, tuple[Condition, ...]]]:
+def control_plane_checks(control_planes: Sequence[Addressable]) -> list[tuple[Addressable, tuple[Condition, ...]]]:
     """Pair each control plane with its health conditions, using all the others as its peers."""
     return [(node, control_plane([peer for peer in control_planes if peer is not node])) for node in control_planes]

@@ -15,7 +15,7 @@ from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, NotReady, Talos
 from talos_stacks.clients.talos.members import EtcdCluster, NodeView
 from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus, Service
 from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
-from talos_stacks.clients.talos.pool import ClientPool, Machine, has_talos, is_leaving
+from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos, is_leaving
 from talos_stacks.clients.talos.quorum import Decision, MemberOperation
 
 DATA = "/var/lib/etcd/member/snap/db"
@@ -28,7 +28,7 @@ _JOIN_FAILURE = "failed to build initial etcd cluster"
 class Existence:
     """Whether etcd exists. ``where`` is a node that has it, and ``unknown`` lists the nodes with an unknown state."""
 
-    where: Machine | None = None
+    where: Addressable | None = None
     unknown: tuple[NotReady, ...] = ()
 
     @property
@@ -38,7 +38,7 @@ class Existence:
 
 
 async def existence(
-    control_planes: Sequence[Machine],
+    control_planes: Sequence[Addressable],
     credentials: Credentials,
     *,
     wait_options: WaitOptions,
@@ -68,11 +68,13 @@ async def existence(
             await asyncio.gather(*pending, return_exceptions=True)
 
 
-async def _detect_etcd(client_pool: ClientPool, node: Machine, wait_options: WaitOptions) -> Machine | NotReady | None:
+async def _detect_etcd(
+    client_pool: ClientPool, node: Addressable, wait_options: WaitOptions
+) -> Addressable | NotReady | None:
     """Return the node if it has etcd, None if it has none, and the NotReady error if its state is unknown."""
     has_etcd = False
 
-    async def probe(client_pool: ClientPool, node: Machine) -> Unmet | None:
+    async def probe(client_pool: ClientPool, node: Addressable) -> Unmet | None:
         nonlocal has_etcd
         if await in_maintenance(client_pool, node):
             return None
@@ -94,12 +96,12 @@ async def _detect_etcd(client_pool: ClientPool, node: Machine, wait_options: Wai
     return node if has_etcd else None
 
 
-def reachable(client_pool: ClientPool, control_planes: Sequence[Machine]) -> list[Machine]:
+def reachable(client_pool: ClientPool, control_planes: Sequence[Addressable]) -> list[Addressable]:
     """Return the control planes that the client pool has credentials for."""
     return [node for node in control_planes if has_talos(node) or client_pool.has_kubeadm_credentials]
 
 
-async def views(client_pool: ClientPool, control_planes: Sequence[Machine]) -> list[NodeView]:
+async def views(client_pool: ClientPool, control_planes: Sequence[Addressable]) -> list[NodeView]:
     """Query every control plane in the stack file, and every etcd member that is not one of them.
 
     A control plane that is being removed is included only while it is still a member. Without kubeadm credentials,
@@ -114,7 +116,7 @@ async def views(client_pool: ClientPool, control_planes: Sequence[Machine]) -> l
     return known + [replace(view, in_file=False) for view in unknown_views]
 
 
-async def _view(client_pool: ClientPool, machine: Machine) -> NodeView:
+async def _view(client_pool: ClientPool, machine: Addressable) -> NodeView:
     view = NodeView(machine.name, str(machine.address), up=None, has_talos=has_talos(machine))
     logs = f"see `talosctl -n {machine.address} logs etcd`"
     try:
@@ -176,15 +178,15 @@ def failed_before_start(service: Service) -> bool:
 
 
 async def retry_failed_joins(
-    control_planes: Sequence[Machine], credentials: Credentials, *, wait_options: WaitOptions
-) -> list[Machine]:
+    control_planes: Sequence[Addressable], credentials: Credentials, *, wait_options: WaitOptions
+) -> list[Addressable]:
     """Reboot the control planes that have given up joining etcd, since Talos tries again only at the next boot.
 
     They run no member, so quorum is not affected. Returns the others that may still give up, including those that do
     not respond.
     """
 
-    async def may_give_up(node: Machine) -> bool:
+    async def may_give_up(node: Addressable) -> bool:
         with contextlib.suppress(TalosError):
             client = await client_pool.client(node)
             service = (await client.services()).get("etcd")
@@ -203,7 +205,7 @@ async def retry_failed_joins(
 
 @contextlib.asynccontextmanager
 async def retrying_failed_joins(
-    control_planes: Sequence[Machine], credentials: Credentials, *, wait_options: WaitOptions
+    control_planes: Sequence[Addressable], credentials: Credentials, *, wait_options: WaitOptions
 ) -> AsyncIterator[None]:
     """While the block waits for etcd, reboot each control plane once if it has given up joining, or gives up now."""
 
@@ -238,8 +240,8 @@ class _UnknownMember:
 
 async def wait_for_quorum_check(
     step: MemberOperation,
-    machine: Machine,
-    control_planes: Sequence[Machine],
+    machine: Addressable,
+    control_planes: Sequence[Addressable],
     credentials: Credentials,
     *,
     wait_options: WaitOptions,

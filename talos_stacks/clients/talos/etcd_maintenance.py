@@ -11,7 +11,7 @@ from talos_stacks.clients.talos.errors import TalosError
 from talos_stacks.clients.talos.members import EtcdCluster, MemberState, NodeView
 from talos_stacks.clients.talos.models import EtcdAlarm, EtcdStatus
 from talos_stacks.clients.talos.polling import WaitOptions, wait
-from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.clients.talos.quorum import MemberOperation
 
 
@@ -46,7 +46,7 @@ class EtcdReport:
         return next((status.leader for status in self.statuses.values() if status.leader), 0)
 
 
-async def collect_report(client_pool: ClientPool, control_planes: Sequence[Machine]) -> EtcdReport:
+async def collect_report(client_pool: ClientPool, control_planes: Sequence[Addressable]) -> EtcdReport:
     """Query every control plane. The state of one that does not respond is unknown."""
     cluster = EtcdCluster.of(await etcd.views(client_pool, control_planes))
     statuses = {view.name: view.status for view in cluster.views if view.status}
@@ -63,8 +63,8 @@ async def _alarms(client_pool: ClientPool, views: Sequence[NodeView]) -> tuple[E
 
 
 async def defragment(
-    machine: Machine,
-    control_planes: Sequence[Machine],
+    machine: Addressable,
+    control_planes: Sequence[Addressable],
     credentials: Credentials,
     *,
     wait_options: WaitOptions,

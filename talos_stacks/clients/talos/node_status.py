@@ -11,7 +11,7 @@ from talos_stacks.clients.talos.conditions import in_maintenance
 from talos_stacks.clients.talos.errors import Code, TalosError
 from talos_stacks.clients.talos.installation import unattended_installation
 from talos_stacks.clients.talos.models import MachineStatus, Stage
-from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 
 _ACTIVE, _PERSISTENT = "v1alpha1", "persistent"
 
@@ -41,7 +41,7 @@ class NodeReport:
     installation: str = ""
 
 
-async def query_node(client_pool: ClientPool, machine: Machine) -> NodeReport:
+async def query_node(client_pool: ClientPool, machine: Addressable) -> NodeReport:
     """Query one node. Raises CredentialsError."""
     client = await client_pool.client(machine)
     try:

@@ -16,11 +16,11 @@ from talos_stacks.clients.talos.conditions import (
 )
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import NotReady
-from talos_stacks.clients.talos.pool import ClientPool, Machine, Ports
+from talos_stacks.clients.talos.pool import Addressable, ClientPool, Ports
 
 T = TypeVar("T")
 Report = Callable[[str], None]
-Checks = Iterable[tuple[Machine, Sequence[Condition]]]
+Checks = Iterable[tuple[Addressable, Sequence[Condition]]]
 """Pairs of a node and the conditions to wait for on it."""
 
 HEARTBEAT_INTERVAL = 30.0
@@ -99,7 +99,7 @@ async def not_ready(checks: Checks, credentials: Credentials, *, wait_options: W
     return {name: result for name, result in named if isinstance(result, NotReady)}
 
 
-async def wait_for_api(machine: Machine, credentials: Credentials, *, wait_options: WaitOptions) -> bool:
+async def wait_for_api(machine: Addressable, credentials: Credentials, *, wait_options: WaitOptions) -> bool:
     """Wait until a node responds, and return whether it is in maintenance mode. Raises NotReady.
 
     A slow response proves neither, so polling continues until the node responds with or without credentials.
@@ -133,12 +133,12 @@ def combine_errors(failures: Iterable[NotReady]) -> NotReady:
 
 
 async def _wait(
-    client_pool: ClientPool, machine: Machine, conditions: Sequence[Condition], wait_options: WaitOptions
+    client_pool: ClientPool, machine: Addressable, conditions: Sequence[Condition], wait_options: WaitOptions
 ) -> None:
     await poll_until(machine, lambda: first_unmet(client_pool, machine, conditions), wait_options)
 
 
-async def poll_until(machine: Machine, probe: Callable[[], Awaitable[T | Unmet]], wait_options: WaitOptions) -> T:
+async def poll_until(machine: Addressable, probe: Callable[[], Awaitable[T | Unmet]], wait_options: WaitOptions) -> T:
     """Poll until the result is not an Unmet, and return it. Raises NotReady on timeout, or if the Unmet is final."""
     clock = asyncio.get_running_loop().time
     start, delay, reported = clock(), wait_options.backoff.first, ""
@@ -182,6 +182,6 @@ async def report_heartbeats(report: Report, line: Callable[[float], str]) -> Asy
         task.cancel()
 
 
-def label(machine: Machine) -> str:
+def label(machine: Addressable) -> str:
     """Return ``name (address)``, as messages name a node."""
     return f"{machine.name} ({machine.address})"

@@ -17,7 +17,7 @@ from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 T = TypeVar("T")
 
 
-class Machine(Protocol):
+class Addressable(Protocol):
     """Anything with a name and an address, such as a node of a topology."""
 
     @property
@@ -29,12 +29,12 @@ class Machine(Protocol):
         """An object whose ``str`` is the node's IP address."""
 
 
-def has_talos(machine: Machine) -> bool:
+def has_talos(machine: Addressable) -> bool:
     """Return whether a machine runs Talos. A kubeadm control plane sets ``has_talos`` to False."""
     return bool(getattr(machine, "has_talos", True))
 
 
-def is_leaving(machine: Machine) -> bool:
+def is_leaving(machine: Addressable) -> bool:
     """Return whether a machine is being removed: it is a kubeadm control plane, or has ``retire`` set."""
     return not has_talos(machine) or bool(getattr(machine, "retire", False))
 
@@ -77,7 +77,7 @@ class ClientPool:
         """Whether the pool has credentials for kubeadm control planes."""
         return self._credentials.kubeadm is not None
 
-    async def client(self, machine: Machine) -> Client:
+    async def client(self, machine: Addressable) -> Client:
         """Return a node's client. Raises CredentialsError."""
         address = str(machine.address)
         if has_talos(machine):
@@ -85,11 +85,11 @@ class ClientPool:
         factory = partial(StackedEtcd, address, self._credentials, port=self.ports.talos, name=machine.name)
         return await self.cached_client((address, "kubeadm"), partial(factory, timeout=self.call_timeout))
 
-    async def anonymous(self, machine: Machine) -> Client:
+    async def anonymous(self, machine: Addressable) -> Client:
         """Return a client without credentials, which only works in maintenance mode."""
         return await self._client(machine, None)
 
-    async def _client(self, machine: Machine, credentials: Credentials | None) -> Client:
+    async def _client(self, machine: Addressable, credentials: Credentials | None) -> Client:
         address = str(machine.address)
         factory = partial(Client, address, credentials, port=self.ports.talos, name=machine.name)
         key = (address, "known" if credentials else "anonymous")
@@ -102,7 +102,7 @@ class ClientPool:
         cached: T = self._clients[key]
         return cached
 
-    async def kubernetes_context(self, machine: Machine) -> ssl.SSLContext:
+    async def kubernetes_context(self, machine: Addressable) -> ssl.SSLContext:
         """Return the TLS context for a node's Kubernetes API, from that node's kubeconfig. Raises TalosError."""
         if not has_talos(machine):
             return self._credentials.access.administrator
@@ -112,10 +112,10 @@ class ClientPool:
             self._kubernetes[address] = kubernetes.Identity.of(kubeconfig).context()
         return self._kubernetes[address]
 
-    def kubernetes_url(self, machine: Machine) -> str:
+    def kubernetes_url(self, machine: Addressable) -> str:
         """Return the URL of the node's own Kubernetes API server."""
         return address_map.url(str(machine.address), self.ports.kubernetes)
 
-    def forget_kubernetes(self, machine: Machine) -> None:
+    def forget_kubernetes(self, machine: Addressable) -> None:
         """Drop the cached kubeconfig of a node, because the cluster's CA may have changed."""
         self._kubernetes.pop(str(machine.address), None)

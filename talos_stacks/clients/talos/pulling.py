@@ -2,11 +2,11 @@
 
 from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, TalosError
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.versions import ImageRef
 
 
-async def explain_failed_pull(client_pool: ClientPool, machine: Machine, image: str, error: TalosError) -> str:
+async def explain_failed_pull(client_pool: ClientPool, machine: Addressable, image: str, error: TalosError) -> str:
     """Return why a node cannot pull an image, or an empty string if the node itself is unreachable or rebooting.
 
     Up to 1.13, Talos retries every failure but "not found" for 20 minutes and reports nothing meanwhile. A DNS,
@@ -27,7 +27,7 @@ async def explain_failed_pull(client_pool: ClientPool, machine: Machine, image: 
     return f"cannot pull {image}: {problem}; {registry_hint(machine, image)}"
 
 
-def registry_hint(machine: Machine, image: str) -> str:
+def registry_hint(machine: Addressable, image: str) -> str:
     """Return how to find out why a node's pull does not finish."""
     registry = ImageRef.parse(image).registry
     return (

@@ -12,7 +12,7 @@ from talos_stacks.clients.talos.conditions import in_maintenance
 from talos_stacks.clients.talos.errors import TalosError
 from talos_stacks.clients.talos.members import EtcdCluster
 from talos_stacks.clients.talos.models import ClusterMember
-from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 
 
 class EtcdDataState(Enum):
@@ -29,7 +29,7 @@ class EtcdDataState(Enum):
 class EtcdDataObservation:
     """The etcd data state of one node. ``detail`` is a more specific description, if there is one."""
 
-    machine: Machine
+    machine: Addressable
     state: EtcdDataState
     detail: str = ""
 
@@ -38,7 +38,7 @@ class EtcdDataObservation:
 
 
 async def observe_cluster(
-    client_pool: ClientPool, control_planes: Sequence[Machine], lost: Collection[str]
+    client_pool: ClientPool, control_planes: Sequence[Addressable], lost: Collection[str]
 ) -> list[EtcdDataObservation]:
     """Query every control plane and every unknown member. Nodes in ``lost`` are included only if they respond."""
     cluster = EtcdCluster.of(await etcd.views(client_pool, control_planes))
@@ -64,7 +64,7 @@ class _UnknownMember:
 
 
 async def _discovered(
-    client_pool: ClientPool, control_planes: Sequence[Machine], responding: Sequence[Machine]
+    client_pool: ClientPool, control_planes: Sequence[Addressable], responding: Sequence[Addressable]
 ) -> list[_UnknownMember]:
     """Return the other control planes that cluster discovery knows: without a leader, etcd lists no members.
 
@@ -81,13 +81,13 @@ async def _discovered(
     return list(discovered.values())
 
 
-def _nearest(member: ClusterMember, machine: Machine) -> str:
+def _nearest(member: ClusterMember, machine: Addressable) -> str:
     """Return the member's address that shares the longest prefix with the machine's, and so most likely its network."""
     own = int(ip_address(str(machine.address)))
     return min(member.addresses, key=lambda address: int(ip_address(address)) ^ own)
 
 
-async def observe_node(client_pool: ClientPool, machine: Machine) -> EtcdDataObservation:
+async def observe_node(client_pool: ClientPool, machine: Addressable) -> EtcdDataObservation:
     """Query one node."""
     try:
         return await _query(client_pool, machine)
@@ -99,7 +99,7 @@ async def observe_node(client_pool: ClientPool, machine: Machine) -> EtcdDataObs
         return EtcdDataObservation(machine, EtcdDataState.UNKNOWN, error.message)
 
 
-async def _query(client_pool: ClientPool, machine: Machine) -> EtcdDataObservation:
+async def _query(client_pool: ClientPool, machine: Addressable) -> EtcdDataObservation:
     client = await client_pool.client(machine)
     service = (await client.services()).get("etcd")
     if service is None:

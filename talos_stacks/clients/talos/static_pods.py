@@ -19,7 +19,7 @@ from talos_stacks.clients.talos.desired_pods import DesiredPod, desired_pods, ve
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import NodenameSpec, StaticPodStatusSpec
 from talos_stacks.clients.talos.models import Container
-from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.clients.talos.unmet import Unmet
 
 _NAMESPACE = "kube-system"
@@ -27,7 +27,7 @@ _MIRROR_PODS = f"/api/v1/namespaces/{_NAMESPACE}/pods?labelSelector=tier%3Dcontr
 Json = Mapping[str, Any]
 
 
-async def unmet(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+async def unmet(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     """Return the first static pod that is not current and ready. Raises TalosError."""
     client = await client_pool.client(machine)
     pods = await desired_pods(client)
@@ -57,7 +57,7 @@ async def unmet(client_pool: ClientPool, machine: Machine) -> Unmet | None:
     return None
 
 
-async def _get(client_pool: ClientPool, machine: Machine, path: str) -> Json:
+async def _get(client_pool: ClientPool, machine: Addressable, path: str) -> Json:
     context = await client_pool.kubernetes_context(machine)
     try:
         port = client_pool.ports.kubernetes

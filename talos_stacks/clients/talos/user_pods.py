@@ -15,7 +15,7 @@ from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import StaticPodSpec
 from talos_stacks.clients.talos.kubernetes_images import STATIC_PODS
 from talos_stacks.clients.talos.models import Container, Resource
-from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.clients.talos.propagation import active_config, changed_since, is_pending
 from talos_stacks.clients.talos.unmet import Unmet
 
@@ -23,7 +23,7 @@ _BUILT_IN = frozenset(component.name for component in STATIC_PODS)
 _LOG_LINKS = "/var/log/containers"
 
 
-async def unmet(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+async def unmet(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     """Return the first changed pod whose new instance does not run. Raises TalosError."""
     client = await client_pool.client(machine)
     changed = await _changed_by_last_apply(client)

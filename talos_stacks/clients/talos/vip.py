@@ -12,13 +12,13 @@ from talos_stacks.clients.talos.conditions import Condition, Unmet
 from talos_stacks.clients.talos.errors import NotReady, TalosError
 from talos_stacks.clients.talos.kubernetes_images import KUBELET
 from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
-from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 
 _TIMEOUT = 30.0  # seconds
 
 
 async def hand_off(
-    client_pool: ClientPool, machine: Machine, wait_options: WaitOptions, peers: Sequence[Machine] = ()
+    client_pool: ClientPool, machine: Addressable, wait_options: WaitOptions, peers: Sequence[Addressable] = ()
 ) -> None:
     """Move the VIP to another control plane if this one holds it. A failure is only reported: the change may fix it.
 
@@ -39,13 +39,13 @@ async def hand_off(
             )
 
 
-async def _holds_vip(client_pool: ClientPool, machine: Machine) -> bool:
+async def _holds_vip(client_pool: ClientPool, machine: Addressable) -> bool:
     addresses = await (await client_pool.client(machine)).resources("network-config", "AddressSpecs.net.talos.dev")
     return any(name.startswith("vip/") for name in addresses)
 
 
-def _moved(peers: Sequence[Machine]) -> Condition:
-    async def check(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+def _moved(peers: Sequence[Addressable]) -> Condition:
+    async def check(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
         if await _holds_vip(client_pool, machine):
             return Unmet("the node holds the VIP", "")
         for peer in peers:

@@ -11,11 +11,11 @@ from filelock import FileLock, Timeout
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.polling import WaitOptions, poll_until
-from talos_stacks.clients.talos.pool import Machine
+from talos_stacks.clients.talos.pool import Addressable
 
 
 @asynccontextmanager
-async def quorum_lock(machine: Machine, credentials: Credentials, wait_options: WaitOptions) -> AsyncIterator[None]:
+async def quorum_lock(machine: Addressable, credentials: Credentials, wait_options: WaitOptions) -> AsyncIterator[None]:
     """Hold the cluster's lock, from before the quorum check until other checks can see the node going down.
 
     The operating system releases the lock if its holder is killed. Raises NotReady.

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from talos_stacks.lifecycle.provider.inputs import PropertyTypes
 
 if TYPE_CHECKING:
-    from talos_stacks.clients.talos.pool import Machine as Node  # slow to import, and a preview does not need it
+    from talos_stacks.clients.talos.pool import Addressable as Node  # slow to import, and a preview does not need it
 
 MAINTENANCE = "maintenance"
 """The stage of a machine without a config: it was reset, or another machine has taken its address."""

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from talos_stacks.clients.talos import Credentials, TalosError, etcd
 from talos_stacks.clients.talos.models import EtcdStatus
 from talos_stacks.clients.talos.polling import WaitOptions
-from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.lifecycle.snapshots.encryption import encrypt
 from talos_stacks.lifecycle.snapshots.errors import BrokenStreamError, SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
@@ -33,7 +33,7 @@ class StoredSnapshot:
 
 async def take_snapshot(
     cluster: str,
-    control_planes: Sequence[Machine],
+    control_planes: Sequence[Addressable],
     credentials: Credentials,
     storage: SnapshotStorage,
     recipients: Sequence[str],
@@ -70,8 +70,8 @@ async def take_snapshot(
 
 
 async def _voters(
-    client_pool: ClientPool, control_planes: Sequence[Machine], unhealthy: list[str]
-) -> AsyncGenerator[Machine]:
+    client_pool: ClientPool, control_planes: Sequence[Addressable], unhealthy: list[str]
+) -> AsyncGenerator[Addressable]:
     """Yield the healthy voters, and add a line to ``unhealthy`` for each other control plane.
 
     Followers that answer promptly come first, so that a machine that is off delays nothing. The leader comes last.
@@ -99,7 +99,7 @@ async def _voters(
         await asyncio.gather(*probes, return_exceptions=True)
 
 
-async def _probe(client_pool: ClientPool, node: Machine) -> EtcdStatus | str:
+async def _probe(client_pool: ClientPool, node: Addressable) -> EtcdStatus | str:
     """Return the status of a healthy voter, or why the node is not one. The role os:etcd:backup allows these calls."""
     client = await client_pool.client(node)
     try:

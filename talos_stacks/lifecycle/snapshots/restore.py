@@ -11,7 +11,7 @@ from talos_stacks.clients.talos.conditions import ETCD, Condition, Unmet, etcd_v
 from talos_stacks.clients.talos.errors import ignore_lost_connection, redact
 from talos_stacks.clients.talos.etcd import failed_before_start, retrying_failed_joins
 from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until, report_heartbeats, wait
-from talos_stacks.clients.talos.pool import ClientPool, Machine
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.clients.talos.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 
@@ -24,7 +24,7 @@ _RETRYABLE = frozenset({Code.FAILED_PRECONDITION, Code.UNAVAILABLE, Code.UNAUTHE
 
 
 async def bootstrap_from_snapshot(
-    machine: Machine,
+    machine: Addressable,
     snapshot: SnapshotSource,
     credentials: Credentials,
     *,
@@ -55,7 +55,7 @@ async def bootstrap_from_snapshot(
 
 
 async def prove_quorum_loss(
-    control_planes: Sequence[Machine], lost: Collection[str], credentials: Credentials, *, wait_options: WaitOptions
+    control_planes: Sequence[Addressable], lost: Collection[str], credentials: Credentials, *, wait_options: WaitOptions
 ) -> list[EtcdDataObservation]:
     """Wait until no member has had a leader for ``LEADERLESS_SECONDS`` seconds. Return each control plane's state.
 
@@ -100,14 +100,14 @@ async def wipe_etcd(
 
 
 async def wait_for_control_planes(
-    control_planes: Sequence[Machine], credentials: Credentials, *, wait_options: WaitOptions
+    control_planes: Sequence[Addressable], credentials: Credentials, *, wait_options: WaitOptions
 ) -> None:
     """Wait until all control planes have joined etcd as voters and have a healthy API server."""
     async with retrying_failed_joins(control_planes, credentials, wait_options=wait_options):
         await wait_for_healthy_cluster(control_planes, (), credentials, wait_options=wait_options)
 
 
-async def _awaits_bootstrap(client_pool: ClientPool, machine: Machine) -> Unmet | None:
+async def _awaits_bootstrap(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     service = (await (await client_pool.client(machine)).services()).get("etcd")
     if service and service.state == "Preparing":
         return None
@@ -118,7 +118,7 @@ async def _awaits_bootstrap(client_pool: ClientPool, machine: Machine) -> Unmet 
 AWAITS_BOOTSTRAP = Condition("etcd to be ready for bootstrap", _awaits_bootstrap)
 
 
-async def _restored(client_pool: ClientPool, machine: Machine) -> None:
+async def _restored(client_pool: ClientPool, machine: Addressable) -> None:
     """Raise SnapshotError if the restore has failed. Bootstrap returns OK before Talos reads the snapshot."""
     service = (await (await client_pool.client(machine)).services()).get("etcd")
     if service and failed_before_start(service):

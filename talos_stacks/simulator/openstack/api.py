@@ -14,7 +14,7 @@ from talos_stacks.simulator.fake_providers.openstack import existing
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
-from talos_stacks.simulator.openstack.compute import Compute, Machine, handle_limits
+from talos_stacks.simulator.openstack.compute import Compute, ServerMachine, handle_limits
 from talos_stacks.simulator.openstack.networking import Service, Transaction, handle_load_balancer, handle_network
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile
@@ -61,7 +61,7 @@ class Api:
 
 
 def build_services(
-    servers: Mapping[str, Machine], stop: Callable[[str], Awaitable[object]], change: Transaction
+    servers: Mapping[str, ServerMachine], stop: Callable[[str], Awaitable[object]], change: Transaction
 ) -> Mapping[str, Service]:
     """Return the handlers by service type. ``servers`` has the machines by server id, and ``stop`` powers one off."""
     return {

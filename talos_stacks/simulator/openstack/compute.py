@@ -19,7 +19,7 @@ def handle_limits(method: str, path: str, _: Any) -> Response:
     return _error(HTTPStatus.FORBIDDEN, "forbidden", "Policy doesn't allow this to be performed.")
 
 
-class Machine(Protocol):
+class ServerMachine(Protocol):
     """The simulated machine behind a server."""
 
     @property
@@ -37,7 +37,7 @@ class Compute:
     """Handles compute requests, and tracks the servers that are stopping."""
 
     def __init__(
-        self, servers: Mapping[str, Machine], stop: Callable[[str], Awaitable[object]], change: Transaction
+        self, servers: Mapping[str, ServerMachine], stop: Callable[[str], Awaitable[object]], change: Transaction
     ) -> None:
         """``servers`` has the machines by server id, and ``stop`` powers off a machine by name."""
         self._servers, self._stop, self._change = servers, stop, change
@@ -85,7 +85,7 @@ class Compute:
             return {**common, "status": "ERROR", "addresses": {}, "fault": fault}
         return {**common, "status": server["state"]["powerState"].upper(), "OS-EXT-STS:task_state": server.get("task")}
 
-    def _describe(self, server_id: str, machine: Machine) -> dict[str, Any]:
+    def _describe(self, server_id: str, machine: ServerMachine) -> dict[str, Any]:
         with self._change() as inventory:
             state = _vm_state(inventory[server_id], machine)
             addresses = [
@@ -106,7 +106,9 @@ class Compute:
     def _is_stopping(self, server_id: str) -> bool:
         return server_id in self._stopping and not self._stopping[server_id].done()
 
-    def _conflict(self, server_id: str, machine: Machine, action: str, states: Collection[str]) -> Response | None:
+    def _conflict(
+        self, server_id: str, machine: ServerMachine, action: str, states: Collection[str]
+    ) -> Response | None:
         """Reject an action on a locked or busy server, or outside ``states`` (recordings stop-*, detach-*)."""
         with self._change() as inventory:
             is_locked, state = inventory[server_id].get("locked"), _vm_state(inventory[server_id], machine)
@@ -120,14 +122,14 @@ class Compute:
             return None
         return _error(HTTPStatus.CONFLICT, "conflictingRequest", message)
 
-    def _stop_server(self, server_id: str, machine: Machine) -> Response:
+    def _stop_server(self, server_id: str, machine: ServerMachine) -> Response:
         if conflict := self._conflict(server_id, machine, "stop", {"active"}):
             return conflict
         machine.record(JournalEvent.SERVER_STOPPED, server=server_id)
         self._stopping[server_id] = asyncio.ensure_future(self._stop(machine.name))
         return Response(HTTPStatus.ACCEPTED)
 
-    def _detach_port(self, server_id: str, machine: Machine, port: str) -> Response:
+    def _detach_port(self, server_id: str, machine: ServerMachine, port: str) -> Response:
         """Detach a port. One that was created with the server is deleted; any other stays and keeps its address."""
         if conflict := self._conflict(server_id, machine, "detach_interface", {"active", "paused", "stopped"}):
             return conflict
@@ -141,7 +143,7 @@ class Compute:
         return Response(HTTPStatus.ACCEPTED)
 
 
-def _vm_state(server: Mapping[str, Any], machine: Machine) -> str:
+def _vm_state(server: Mapping[str, Any], machine: ServerMachine) -> str:
     """Return the state that the inventory sets, such as ``paused``, or else the machine's power state."""
     return str(server.get("vm_state") or ("stopped" if machine.describe()["stage"] == "off" else "active"))
 

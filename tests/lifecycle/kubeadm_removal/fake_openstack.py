@@ -11,7 +11,7 @@ from talos_stacks.simulator.certificates import issue_server_certificate
 from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
 from talos_stacks.simulator.openstack.api import Api, build_services
-from talos_stacks.simulator.openstack.compute import Machine
+from talos_stacks.simulator.openstack.compute import ServerMachine
 
 CREDENTIAL = {"id": "0d5c1f6be2a44d7c8f0f3c9a7b6e5d41", "secret": "hunter2"}
 AUTH = {"identity": {"methods": ["application_credential"], "application_credential": CREDENTIAL}}
@@ -31,7 +31,7 @@ def server_resources(server: str, port: str, address: str, *, made_with: str = "
 
 @contextlib.asynccontextmanager
 async def cloud(
-    folder: Path, servers: Mapping[str, Machine], stop: Stop, things: Inventory | None = None, **changes: Any
+    folder: Path, servers: Mapping[str, ServerMachine], stop: Stop, things: Inventory | None = None, **changes: Any
 ) -> AsyncIterator[tuple[str, list[Request]]]:
     """Yield the provider's ``cloud`` configuration and the list of requests. `SSL_CERT_FILE` must name the test CA.
 

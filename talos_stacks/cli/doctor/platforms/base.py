@@ -39,7 +39,7 @@ class Access:
 
 
 @dataclass(frozen=True)
-class Problem:
+class PlatformProblem:
     """A problem and its fix. A notice does not block an update."""
 
     message: str
@@ -47,14 +47,14 @@ class Problem:
     state: Literal["notice", "bad"] = "bad"
 
 
-Checks = Mapping[str, tuple[AsyncIterator[Problem], str]]
+Checks = Mapping[str, tuple[AsyncIterator[PlatformProblem], str]]
 """By name, each check's problems and the message if it has none."""
 
 
 async def run_checks(checks: Checks, api_error: type[Exception]) -> list[Diagnosis]:
     """Run checks concurrently. One that cannot query the API reports why, and does not affect the others."""
 
-    async def run(name: str, problems: AsyncIterator[Problem], success: str) -> list[Diagnosis]:
+    async def run(name: str, problems: AsyncIterator[PlatformProblem], success: str) -> list[Diagnosis]:
         results = []
         try:
             async for problem in problems:
@@ -85,10 +85,10 @@ def names_of(nodes: Iterable[Node]) -> str:
     return join_names((node.name for node in nodes), limit=_MAX_NAMES)
 
 
-def check_machine_size(what: str, nodes: Sequence[Node], cpus: int, memory: int) -> Iterable[Problem]:
+def check_machine_size(what: str, nodes: Sequence[Node], cpus: int, memory: int) -> Iterable[PlatformProblem]:
     """Compare a flavor or Instance type with the minimum of Talos. ``memory`` is in bytes."""
     minimum = 2 if any(node.is_controlplane for node in nodes) else 1
     if cpus < minimum or memory < minimum * _GIB * 0.95:  # Some clouds sell 2000 MiB as 2 GiB.
         size = f"{plural(cpus, 'vCPU')} and {memory / _GIB:g} GiB"
         message = f"{what} has {size}, and Talos needs {plural(minimum, 'vCPU')} and {minimum} GiB"
-        yield Problem(message, f"choose a larger one for {names_of(nodes)}", "notice")
+        yield PlatformProblem(message, f"choose a larger one for {names_of(nodes)}", "notice")

@@ -7,7 +7,7 @@ from typing import Any
 
 from talos_stacks.cli.doctor.platforms.base import (
     Access,
-    Problem,
+    PlatformProblem,
     cannot_connect,
     check_machine_size,
     choose_from,
@@ -62,14 +62,16 @@ async def check(topology: Topology, access: Access) -> list[Diagnosis]:
     return [*results, Diagnosis("not checked", "notice", _UNCHECKED)]
 
 
-async def _check_roles(roles: list[str]) -> AsyncIterator[Problem]:
+async def _check_roles(roles: list[str]) -> AsyncIterator[PlatformProblem]:
     if not {role.lower() for role in roles} & {"member", "_member_", "manager", "admin"}:
         message = f"the credentials have the roles {join_names(roles)}, but not member"
         # A cloud's own policies may give other roles the same rights.
-        yield Problem(message, "use credentials with the role member", "bad" if roles == ["reader"] else "notice")
+        yield PlatformProblem(
+            message, "use credentials with the role member", "bad" if roles == ["reader"] else "notice"
+        )
 
 
-async def _check_services(project: Project) -> AsyncIterator[Problem]:
+async def _check_services(project: Project) -> AsyncIterator[PlatformProblem]:
     settings, session = project.settings, project.session
     needed = {"image": "boot images", "network": "ports"}
     if any(project.new_volumes()):
@@ -79,11 +81,13 @@ async def _check_services(project: Project) -> AsyncIterator[Problem]:
     for service, purpose in needed.items():
         if not session.has_service(service):
             hint = f"it is needed for {purpose}; do without them, or choose another region"
-            yield Problem(f"the region {settings.region} has no {service} service", hint)
+            yield PlatformProblem(f"the region {settings.region} has no {service} service", hint)
     version = await session.compute_version()
     for minimum, key in _microversions(project):
         if int(version.partition(".")[2] or 0) < minimum:
-            yield Problem(f"the compute API has version {version}, and {key} needs 2.{minimum}", "do without it")
+            yield PlatformProblem(
+                f"the compute API has version {version}, and {key} needs 2.{minimum}", "do without it"
+            )
 
 
 def _microversions(project: Project) -> Iterator[tuple[int, str]]:
@@ -95,7 +99,7 @@ def _microversions(project: Project) -> Iterator[tuple[int, str]]:
         yield 67, "`bootVolume.type`"
 
 
-async def _check_flavors(project: Project) -> AsyncIterator[Problem]:
+async def _check_flavors(project: Project) -> AsyncIterator[PlatformProblem]:
     flavors = await project.flavors()
     # A server keeps running after its flavor is withdrawn.
     changing = [node for node in project.nodes if not node.adopt and project.flavor_of(node) != node.flavor]
@@ -103,33 +107,33 @@ async def _check_flavors(project: Project) -> AsyncIterator[Problem]:
         nodes, flavor = [node for node in changing if node.flavor == name], flavors.get(name)
         if flavor is None:
             hint = f"correct `flavor` of {names_of(nodes)}; {choose_from(name, flavors)}"
-            yield Problem(f"the project has no flavor {name}", hint)
+            yield PlatformProblem(f"the project has no flavor {name}", hint)
             continue
         for problem in check_machine_size(f"flavor {name}", nodes, flavor["vcpus"], flavor["ram"] * 2**20):
             yield problem
         if flavor["disk"] < MIN_DISK_GIB and (local := [n for n in nodes if not project.settings.boot_volume_of(n)]):
             message = f"flavor {name} has a disk of {flavor['disk']} GiB, and Talos needs {MIN_DISK_GIB}"
-            yield Problem(message, f"set `bootVolume`, or choose another flavor for {names_of(local)}")
+            yield PlatformProblem(message, f"set `bootVolume`, or choose another flavor for {names_of(local)}")
 
 
-async def _check_zones(project: Project) -> AsyncIterator[Problem]:
+async def _check_zones(project: Project) -> AsyncIterator[PlatformProblem]:
     listed = await project.session.get("compute", "/os-availability-zone", "list availability zones")
     available = {zone["zoneName"] for zone in listed["availabilityZoneInfo"] if zone["zoneState"]["available"]}
     for zone in map(project.settings.zone_of, project.new_nodes):
         if zone and zone.partition(":")[0] not in available:  # Administrators can append a host.
             hint = f"correct `availabilityZone`; {choose_from(zone, available)}"
-            yield Problem(f"the availability zone {zone} is not available", hint)
+            yield PlatformProblem(f"the availability zone {zone} is not available", hint)
 
 
-async def _check_volume_types(project: Project, types: set[str]) -> AsyncIterator[Problem]:
+async def _check_volume_types(project: Project, types: set[str]) -> AsyncIterator[PlatformProblem]:
     session = project.session
     listed = (await session.get(session.volume_service, "/types", "list volume types"))["volume_types"]
     names = {entry["name"] for entry in listed}
     for name in sorted(types - names - {entry["id"] for entry in listed}):
-        yield Problem(f"the project has no volume type {name}", f"correct `type`; {choose_from(name, names)}")
+        yield PlatformProblem(f"the project has no volume type {name}", f"correct `type`; {choose_from(name, names)}")
 
 
-async def _check_networks(project: Project) -> AsyncIterator[Problem]:
+async def _check_networks(project: Project) -> AsyncIterator[PlatformProblem]:
     settings, session = project.settings, project.session
     for key, path in _references(project).items():
         service = "load-balancer" if path.startswith("lbaas/") else "network"
@@ -140,15 +144,15 @@ async def _check_networks(project: Project) -> AsyncIterator[Problem]:
         except CloudError as error:
             if error.status not in {HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN}:
                 raise
-            yield Problem(str(error), f"correct {key}, or use credentials of the project that owns it")
+            yield PlatformProblem(str(error), f"correct {key}, or use credentials of the project that owns it")
             continue
         if mismatch := _mismatch(project, key, resource):
-            yield Problem(f"{key}: {mismatch}", "correct the stack file")
+            yield PlatformProblem(f"{key}: {mismatch}", "correct the stack file")
     if address := settings.floating_address:
         path = f"/v2.0/floatingips?floating_ip_address={address}"
         if not (await session.get("network", path, "list floating IPs"))["floatingips"]:
             hint = "create one with `openstack floating ip create`, and set it in platform.floatingAddress"
-            yield Problem(f"the project has no floating IP {address}", hint)
+            yield PlatformProblem(f"the project has no floating IP {address}", hint)
 
 
 def _references(project: Project) -> dict[str, str]:

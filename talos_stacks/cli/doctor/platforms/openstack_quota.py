@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator
 
-from talos_stacks.cli.doctor.platforms.base import Checks, Problem
+from talos_stacks.cli.doctor.platforms.base import Checks, PlatformProblem
 from talos_stacks.cli.doctor.platforms.openstack_project import Project
 from talos_stacks.clients.openstack import quotas
 from talos_stacks.machineconfig.security_groups import security_group_rules
@@ -24,7 +24,7 @@ def quota_checks(project: Project) -> Checks:
     return checks
 
 
-async def _check_compute(project: Project) -> AsyncIterator[Problem]:
+async def _check_compute(project: Project) -> AsyncIterator[PlatformProblem]:
     flavors, roles = await project.flavors(), Counter(node.role for node in project.nodes)
     new_groups = roles.keys() - project.deployed("ServerGroup").keys()
     needed = Counter({"servers": len(project.new_nodes), "server groups": len(new_groups)})
@@ -39,10 +39,10 @@ async def _check_compute(project: Project) -> AsyncIterator[Problem]:
     for role in dict.fromkeys(node.role for node in project.new_nodes):
         if 0 <= (most := limits.get("maxServerGroupMembers", -1)) < roles[role]:
             message = f"a server group can have {most} servers, and the role {role} has {roles[role]}"
-            yield Problem(message, "ask for a larger quota of server_group_members")
+            yield PlatformProblem(message, "ask for a larger quota of server_group_members")
 
 
-async def _check_volumes(project: Project) -> AsyncIterator[Problem]:
+async def _check_volumes(project: Project) -> AsyncIterator[PlatformProblem]:
     needed = Counter[str]()
     for current_size, volume in project.new_volumes():
         needed.update({"volumes": 0 if current_size else 1, "GiB of volumes": volume.size - current_size})
@@ -50,7 +50,7 @@ async def _check_volumes(project: Project) -> AsyncIterator[Problem]:
         yield problem
 
 
-async def _check_network(project: Project) -> AsyncIterator[Problem]:
+async def _check_network(project: Project) -> AsyncIterator[PlatformProblem]:
     topology, settings = project.topology, project.settings
     networks, subnets = (0, 0) if settings.network else (1, len(topology.network.nodes))
     ports = sum(not node.port for node in project.nodes) + bool(topology.network.vip and not settings.vip_port)
@@ -74,7 +74,7 @@ async def _check_network(project: Project) -> AsyncIterator[Problem]:
             yield problem
 
 
-async def _check_load_balancer(project: Project) -> AsyncIterator[Problem]:
+async def _check_load_balancer(project: Project) -> AsyncIterator[PlatformProblem]:
     get = project.session.get
     quota = (await get("load-balancer", f"/v2.0/lbaas/quotas/{project.id}", "show the quota"))["quota"]
     listed = await get("load-balancer", f"/v2.0/lbaas/loadbalancers?project_id={project.id}", "list load balancers")
@@ -82,12 +82,12 @@ async def _check_load_balancer(project: Project) -> AsyncIterator[Problem]:
         yield problem
 
 
-def _compare_limits(needed: Counter[str], limits: dict[str, int]) -> Iterator[Problem]:
+def _compare_limits(needed: Counter[str], limits: dict[str, int]) -> Iterator[PlatformProblem]:
     for what, count in needed.items():
         yield from _compare(what, count, *quotas(limits)[what])
 
 
-def _compare(what: str, needed: int, limit: int, used: int) -> Iterator[Problem]:
+def _compare(what: str, needed: int, limit: int, used: int) -> Iterator[PlatformProblem]:
     """Report a quota that is too small. A negative limit means unlimited."""
     if limit >= 0 and needed > max(limit - used, 0):
-        yield Problem(f"{what}: the update adds {needed}, but {used} of {limit} are in use", _HINT)
+        yield PlatformProblem(f"{what}: the update adds {needed}, but {used} of {limit} are in use", _HINT)

@@ -7,7 +7,14 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.cli.doctor.platforms.base import Access, Problem, cannot_connect, choose_from, names_of, run_checks
+from talos_stacks.cli.doctor.platforms.base import (
+    Access,
+    PlatformProblem,
+    cannot_connect,
+    choose_from,
+    names_of,
+    run_checks,
+)
 from talos_stacks.cli.doctor.platforms.proxmox_privileges import check_bridge_privilege, check_privileges
 from talos_stacks.cli.doctor.results import Diagnosis
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
@@ -67,10 +74,12 @@ def _login_failure(error: ProxmoxError, settings: ProxmoxSettings, access: Acces
     return cannot_connect("proxmox", f"cannot query {settings.endpoint}: {error}", hint)
 
 
-async def _check_version(version: dict[str, Any]) -> AsyncIterator[Problem]:
+async def _check_version(version: dict[str, Any]) -> AsyncIterator[PlatformProblem]:
     major, minor = map(int, re.findall(r"\d+", version["version"])[:2])
     if (major, minor) < _MIN_VERSION:
-        yield Problem(f"Proxmox VE {version['version']} cannot download disk images", "upgrade it to 8.4 or newer")
+        yield PlatformProblem(
+            f"Proxmox VE {version['version']} cannot download disk images", "upgrade it to 8.4 or newer"
+        )
 
 
 class _Site:
@@ -90,26 +99,32 @@ class _Site:
         for node in self._new(self.nodes):
             self._by_host.setdefault(settings.image_host_of(node), [])
 
-    async def check_hosts(self) -> AsyncIterator[Problem]:
+    async def check_hosts(self) -> AsyncIterator[PlatformProblem]:
         """Check that the hosts are online, and have the cores and memory for the VMs."""
         for name, nodes in self._by_host.items():
             host = self._hosts.get(name)
             if host is None:
-                yield Problem(f"there is no host {name}", f"correct `host`; {choose_from(name, self._hosts)}")
+                yield PlatformProblem(f"there is no host {name}", f"correct `host`; {choose_from(name, self._hosts)}")
             elif host["status"] == "offline":
-                yield Problem(f"host {name} is offline, so it was not checked", "start it, or choose another host")
+                yield PlatformProblem(
+                    f"host {name} is offline, so it was not checked", "start it, or choose another host"
+                )
             elif "maxcpu" not in host or "mem" not in host:
-                yield Problem(f"not checked: the capacity of {name}", f"grant Sys.Audit on /nodes/{name}", "notice")
+                yield PlatformProblem(
+                    f"not checked: the capacity of {name}", f"grant Sys.Audit on /nodes/{name}", "notice"
+                )
             else:
                 if large := [node for node in nodes if node.cores > host["maxcpu"]]:
                     message = f"host {name} starts no VM with more than {host['maxcpu']} cores"
-                    yield Problem(message, f"reduce `cores` of {names_of(large)}")
+                    yield PlatformProblem(message, f"reduce `cores` of {names_of(large)}")
                 needed, free = sum(map(self._added_memory, nodes)) * _MIB, host["maxmem"] - host["mem"]
                 if needed > max(free, 0):
                     message = f"host {name} has {free / _GIB:.1f} GiB of free memory, and needs {needed / _GIB:.1f} GiB"
-                    yield Problem(message, "reduce `memory`, or use more hosts; ZFS may free its cache", "notice")
+                    yield PlatformProblem(
+                        message, "reduce `memory`, or use more hosts; ZFS may free its cache", "notice"
+                    )
 
-    async def check_datastores(self) -> AsyncIterator[Problem]:
+    async def check_datastores(self) -> AsyncIterator[PlatformProblem]:
         """Check the content types and free space of the datastores on each host."""
         settings = self._settings
         sizes, stores = Counter[tuple[str, str]](), dict[tuple[str, str], Any]()
@@ -130,9 +145,9 @@ class _Site:
                 message = f"{''.join(key)} has {stores[key]['avail'] // _GIB} GiB free, and new disks need {size} GiB"
                 hint = "free space, reduce the disk sizes, or choose another datastore"
                 # The other types can allocate space only when it is written.
-                yield Problem(message, hint, "bad" if stores[key]["type"] == "lvm" else "notice")
+                yield PlatformProblem(message, hint, "bad" if stores[key]["type"] == "lvm" else "notice")
 
-    async def check_bridges(self) -> AsyncIterator[Problem]:
+    async def check_bridges(self) -> AsyncIterator[PlatformProblem]:
         """Check the bridges and SDN VNets. Proxmox VE lists only those that the token has a privilege for."""
         settings = self._settings
         for host, nodes in self._online():
@@ -142,54 +157,66 @@ class _Site:
             for bridge, vlan in dict.fromkeys(devices):
                 if bridge not in kinds:
                     hint = f"create it, correct `bridge`, or grant SDN.Use on it; {choose_from(bridge, kinds)}"
-                    yield Problem(f"host {host} has no bridge {bridge} that the token can see", hint)
+                    yield PlatformProblem(f"host {host} has no bridge {bridge} that the token can see", hint)
                 elif kinds[bridge] != "vnet" and (problem := await check_bridge_privilege(self._client, bridge, vlan)):
                     yield problem
 
-    async def check_ids(self, pool: str) -> AsyncIterator[Problem]:
+    async def check_ids(self, pool: str) -> AsyncIterator[PlatformProblem]:
         """Check that new VMs and the pool do not exist yet, and that VMs to import do."""
         nodes = [node for node in self.nodes if self._vms.get(node.name, {}).get("vmId") != node.vm_id]
         taken = await asyncio.gather(*(self._is_taken(node.vm_id) for node in nodes))
         for node, is_taken in zip(nodes, taken, strict=True):
             if is_taken and not node.adopt:
-                yield Problem(f"VM {node.vm_id} already exists", f"set another `vmId` for {node.name}")
+                yield PlatformProblem(f"VM {node.vm_id} already exists", f"set another `vmId` for {node.name}")
             elif node.adopt and not is_taken:
-                yield Problem(f"there is no VM {node.vm_id} to import", f"correct `vmId` of {node.name}")
+                yield PlatformProblem(f"there is no VM {node.vm_id} to import", f"correct `vmId` of {node.name}")
         if all(outputs.get("poolId") != pool for outputs in self._pools.values()):
             pools, parent = {entry["poolid"] for entry in await self._client.get("/pools")}, pool.rpartition("/")[0]
             if pool in pools:
-                yield Problem(f"the pool {pool} already exists, and the stack creates it", "set another platform.pool")
+                yield PlatformProblem(
+                    f"the pool {pool} already exists, and the stack creates it", "set another platform.pool"
+                )
             if parent and parent not in pools:
-                yield Problem(f"the pool {pool} has no parent", f"run `pveum pool add {parent}`, or set platform.pool")
+                yield PlatformProblem(
+                    f"the pool {pool} has no parent", f"run `pveum pool add {parent}`, or set platform.pool"
+                )
             if not starts_with_letter(pool):
-                yield Problem(f"the name of the pool {pool} does not start with a letter", "set another platform.pool")
+                yield PlatformProblem(
+                    f"the name of the pool {pool} does not start with a letter", "set another platform.pool"
+                )
 
-    async def check_mappings(self) -> AsyncIterator[Problem]:
+    async def check_mappings(self) -> AsyncIterator[PlatformProblem]:
         """Check that each PCI resource mapping has a device on the VM's host."""
         mappings = await self._client.pci_mappings()
         for host, nodes in self._by_host.items():
             for name in dict.fromkeys(device.mapping for node in nodes for device in node.pci):
                 if name not in mappings:
                     hint = f"create it in Datacenter > Resource Mappings; {choose_from(name, mappings)}"
-                    yield Problem(f"there is no PCI mapping {name} that the token can see", hint)
+                    yield PlatformProblem(f"there is no PCI mapping {name} that the token can see", hint)
                 elif host not in mappings[name]:
-                    yield Problem(f"the PCI mapping {name} has no device on {host}", "add one, or change the VM's host")
+                    yield PlatformProblem(
+                        f"the PCI mapping {name} has no device on {host}", "add one, or change the VM's host"
+                    )
 
-    def _datastore_problem(self, host: str, name: str, content: str, available: dict[str, Any]) -> Problem | None:
+    def _datastore_problem(
+        self, host: str, name: str, content: str, available: dict[str, Any]
+    ) -> PlatformProblem | None:
         store = available.get(name)
         if store is None:
             hint = f"correct its name, or grant Datastore.Audit on /storage/{name}; {choose_from(name, available)}"
-            return Problem(f"host {host} has no datastore {name} that the token can see", hint)
+            return PlatformProblem(f"host {host} has no datastore {name} that the token can see", hint)
         if content not in store["content"].split(","):
             hint = f"pvesm set {name} --content {store['content']},{content}; or choose another datastore"
             if store["type"] in _TYPES_WITHOUT[content]:
                 usable = [other for other in available if available[other]["type"] not in _TYPES_WITHOUT[content]]
                 hint = f"a datastore of type {store['type']} never does; {choose_from(name, usable)}"
-            return Problem(f"datastore {name} does not allow the content type {content}", hint)
+            return PlatformProblem(f"datastore {name} does not allow the content type {content}", hint)
         if not store.get("active"):
-            return Problem(f"datastore {name} is not active on {host}", f"see `pvesm status` on {host}")
+            return PlatformProblem(f"datastore {name} is not active on {host}", f"see `pvesm status` on {host}")
         if name in self._settings.shared_datastores and not store.get("shared"):
-            return Problem(f"datastore {name} is not shared", "remove it from platform.sharedDatastores", "notice")
+            return PlatformProblem(
+                f"datastore {name} is not shared", "remove it from platform.sharedDatastores", "notice"
+            )
         return None
 
     def _online(self) -> Iterator[tuple[str, list[ProxmoxNode]]]:

@@ -9,7 +9,7 @@ from typing import Any
 from talos_stacks.cli.doctor.platforms.base import (
     Access,
     Checks,
-    Problem,
+    PlatformProblem,
     cannot_connect,
     check_machine_size,
     choose_from,
@@ -111,18 +111,18 @@ async def _failure(request: Awaitable[object]) -> ScalewayError | None:
     return None
 
 
-async def _check_permissions(errors: Mapping[str, ScalewayError]) -> AsyncIterator[Problem]:
+async def _check_permissions(errors: Mapping[str, ScalewayError]) -> AsyncIterator[PlatformProblem]:
     if denied := [name for name, error in errors.items() if error.status == HTTPStatus.FORBIDDEN]:
         hint = (
             "add them to the key's IAM policy, or correct `project`; see docs/how-to/scaleway.md#1-prepare-the-project"
         )
-        yield Problem(f"the key lacks {join_names(denied)} in the project", hint)
+        yield PlatformProblem(f"the key lacks {join_names(denied)} in the project", hint)
     for name, error in errors.items():
         if name not in denied:
-            yield Problem(f"not checked: {name}: {error}", "check `project` and `zone`", "notice")
+            yield PlatformProblem(f"not checked: {name}: {error}", "check `project` and `zone`", "notice")
 
 
-async def _check_networks(client: Client, settings: ScalewaySettings, access: Access) -> AsyncIterator[Problem]:
+async def _check_networks(client: Client, settings: ScalewaySettings, access: Access) -> AsyncIterator[PlatformProblem]:
     gateways, vpc = f"/vpc-gw/v2/zones/{settings.zone}", f"/vpc/v2/regions/{settings.region}"
     references = (
         ("platform.gateway.ip", f"{gateways}/ips", settings.gateway.ip),
@@ -136,39 +136,43 @@ async def _check_networks(client: Client, settings: ScalewaySettings, access: Ac
         except ScalewayError as error:
             if error.status != HTTPStatus.NOT_FOUND:
                 raise
-            yield Problem(f"{key}: {resource_id} does not exist in {settings.zone}", f"correct {key} or platform.zone")
+            yield PlatformProblem(
+                f"{key}: {resource_id} does not exist in {settings.zone}", f"correct {key} or platform.zone"
+            )
             continue
         if key != "platform.gateway.ip":
             continue
         if resource["address"] != str(settings.gateway.address):
             message = f"{key} has the address {resource['address']}, not {settings.gateway.address}"
-            yield Problem(message, "correct platform.gateway.address")
+            yield PlatformProblem(message, "correct platform.gateway.address")
         if resource.get("gateway_id") and not access.deployed("scaleway", "PublicGateway"):
             message = f"{key} is in use by the gateway {resource['gateway_id']}"
-            yield Problem(message, "reserve another address with `scw vpc-gw ip create`")
+            yield PlatformProblem(message, "reserve another address with `scw vpc-gw ip create`")
 
 
 async def _check_types(
     client: Client, topology: Topology, settings: ScalewaySettings, by_type: Mapping[str, Sequence[ScalewayNode]]
-) -> AsyncIterator[Problem]:
+) -> AsyncIterator[PlatformProblem]:
     types = await server_types(client, settings.zone)
     for name, nodes in by_type.items():
         hint = f"correct `type` of {names_of(nodes)}"
         if (offer := types.get(name)) is None:
-            yield Problem(f"{settings.zone} has no Instance type {name}", f"{hint}; {choose_from(name, types)}")
+            yield PlatformProblem(f"{settings.zone} has no Instance type {name}", f"{hint}; {choose_from(name, types)}")
             continue
         if any(topology.architecture_of(node) != offer.architecture for node in nodes):
-            yield Problem(f"{name} is an {offer.architecture} type, but the image is not", f"{hint}, or `architecture`")
+            yield PlatformProblem(
+                f"{name} is an {offer.architecture} type, but the image is not", f"{hint}, or `architecture`"
+            )
         for problem in check_machine_size(name, nodes, offer.cpus, offer.memory):
             yield problem
     for name in sorted(by_type.keys() & await shortages(client, settings.zone)):
         hint = f"wait, or choose another `type` for {names_of(by_type[name])}"
-        yield Problem(f"{name} is out of stock in {settings.zone}", hint)
+        yield PlatformProblem(f"{name} is out of stock in {settings.zone}", hint)
 
 
 async def _check_quota(
     client: Client, settings: ScalewaySettings, by_type: Mapping[str, Sequence[ScalewayNode]]
-) -> AsyncIterator[Problem]:
+) -> AsyncIterator[PlatformProblem]:
     """Check the Organization's quota of each type. Only the Instances in this zone that the key sees count as used."""
     if not by_type:
         return
@@ -180,16 +184,18 @@ async def _check_quota(
     except ScalewayError as error:
         if error.status != HTTPStatus.FORBIDDEN:
             raise
-        yield Problem("not checked: the key may not read the Organization's quotas", console, "notice")
+        yield PlatformProblem("not checked: the key may not read the Organization's quotas", console, "notice")
         return
     for name, nodes in by_type.items():
         quota = next((entry for entry in quotas if _words(entry["name"]) == _words(name)), None)
         used = dashboard["dashboard"]["servers_by_types"].get(name, 0)
         if quota is None:
-            yield Problem(f"not checked: no quota is named after {name}", console, "notice")
+            yield PlatformProblem(f"not checked: no quota is named after {name}", console, "notice")
         elif (limit := _limit(quota, settings)) is not None and used + len(nodes) > limit:
             message = f"the update adds {plural(len(nodes), f'{name} Instance')}, but {used} of {limit} are in use"
-            yield Problem(message, "verify the Organization's identity, ask for a larger quota, or choose another type")
+            yield PlatformProblem(
+                message, "verify the Organization's identity, ask for a larger quota, or choose another type"
+            )
 
 
 def _words(name: str) -> list[str]:

@@ -9,7 +9,7 @@ from talos_stacks.findings import Location, join_names
 from talos_stacks.migration.kubeadm import encryption
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.objects import CERTIFICATE
-from talos_stacks.migration.kubeadm.preflight.cluster import Machine, PreflightCluster
+from talos_stacks.migration.kubeadm.preflight.cluster import InspectedMachine, PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import Problem, Severity, blocker, unknown
 
 _LOCAL = ("127.0.0.1", "localhost")
@@ -47,7 +47,7 @@ def check_certificates(cluster: PreflightCluster) -> Iterator[Problem]:
         yield _check_cert_sans(cluster, unchecked)
 
 
-def _check_cert_sans(cluster: PreflightCluster, unchecked: list[Machine]) -> Problem:
+def _check_cert_sans(cluster: PreflightCluster, unchecked: list[InspectedMachine]) -> Problem:
     """Fall back on ``certSANs``. kubeadm adds the local names to a certificate only if they are listed there."""
     config = cluster.configuration
     location, owners = config.location("apiServer", "certSANs"), join_names(unchecked) or "the control plane nodes"

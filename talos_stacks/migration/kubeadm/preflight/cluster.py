@@ -50,7 +50,7 @@ class MigrationTarget:
 
 
 @dataclass(frozen=True)
-class Machine:
+class InspectedMachine:
     """A kubeadm machine. ``name`` is empty if only its manifests were provided."""
 
     name: str
@@ -96,23 +96,27 @@ class PreflightCluster(SourceCluster):
         return self.effective_settings(section, ConversionBuilder({})).arguments
 
     @cached_property
-    def machines(self) -> tuple[Machine, ...]:
+    def machines(self) -> tuple[InspectedMachine, ...]:
         """The kubeadm machines. Without Nodes, these are the control plane nodes whose manifests were provided."""
         nodes = tuple(
-            Machine(name_of(node), address_of(node), is_control_plane(node), location_of(node), _is_unreachable(node))
+            InspectedMachine(
+                name_of(node), address_of(node), is_control_plane(node), location_of(node), _is_unreachable(node)
+            )
             for node in kubeadm_node_objects(self)
         )
         return nodes or tuple(
-            Machine("", pod.address.rpartition(":")[0], True, pod.location()) for pod in self.pods if pod.address
+            InspectedMachine("", pod.address.rpartition(":")[0], True, pod.location())
+            for pod in self.pods
+            if pod.address
         )
 
     @property
-    def reachable_machines(self) -> tuple[Machine, ...]:
+    def reachable_machines(self) -> tuple[InspectedMachine, ...]:
         """The machines that can provide evidence. Each unreachable one is reported once, by the check ``nodes``."""
         return tuple(machine for machine in self.machines if not machine.is_unreachable)
 
     @property
-    def control_planes(self) -> tuple[Machine, ...]:
+    def control_planes(self) -> tuple[InspectedMachine, ...]:
         """The reachable control plane machines."""
         return tuple(machine for machine in self.reachable_machines if machine.is_control_plane)
 
@@ -133,7 +137,7 @@ class PreflightCluster(SourceCluster):
                 workloads.append(Workload(item, labels, value.get("spec") or {}))
         return tuple(workloads)
 
-    def evidence(self, machine: Machine) -> Object | None:
+    def evidence(self, machine: InspectedMachine) -> Object | None:
         """Return the evidence from a machine, matched by name."""
         return next((document for document in self.all(EVIDENCE) if _host(document) == _short_name(machine.name)), None)
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import Location, join_names
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight.cluster import Machine, PreflightCluster, location_of, name_of
+from talos_stacks.migration.kubeadm.preflight.cluster import InspectedMachine, PreflightCluster, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown
 
 _EVIDENCE_HINT = "pass evidence from those hosts (see --help)"
@@ -83,7 +83,7 @@ def _check_outbound(cluster: PreflightCluster) -> Iterator[Problem]:
         yield _untested_problem(list(names), "to the Talos nodes' network from")
 
 
-def _blocked_problem(location: Location, target: str, answer: str, machine: Machine) -> Problem:
+def _blocked_problem(location: Location, target: str, answer: str, machine: InspectedMachine) -> Problem:
     problem = "nothing listens at" if answer == "refused" else "cannot connect to"
     hint = "open the port in security groups and firewalls, and make the service listen on that address"
     return blocker(location, f"{problem} {target}", hint, machine.name)
@@ -94,7 +94,7 @@ def _untested_problem(targets: list[str], direction: str) -> Problem:
     return unknown(INPUT, message, _EVIDENCE_HINT)
 
 
-def _inbound_probes(cluster: PreflightCluster, machine: Machine) -> Iterator[tuple[Location, dict[str, str]]]:
+def _inbound_probes(cluster: PreflightCluster, machine: InspectedMachine) -> Iterator[tuple[Location, dict[str, str]]]:
     """Yield the results of port probes from hosts outside the cluster to this machine."""
     for evidence in cluster.external_evidence:
         yield evidence.location("reaches"), _probe_results(evidence).get(machine.address, {})
