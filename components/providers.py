@@ -13,7 +13,7 @@ import pulumiverse_talos as talos
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import load
 
-_PLUGIN = "talos-lifecycle"
+PACKAGE = "talos-lifecycle"
 _PROJECT_FILES = ("Pulumi.yaml", "Pulumi.yml", "Pulumi.json")
 
 
@@ -47,8 +47,8 @@ def check_lifecycle_plugin() -> list[str]:
         return []
     folder = scripts.relative_to(root) if scripts.is_relative_to(root) else scripts
     return [
-        f"{project_file.name}: the {_PLUGIN} provider plugin is not declared; it is installed with talos-stacks, so add"
-        f" `plugins: {{providers: [{{name: {_PLUGIN}, path: {folder}}}]}}`"
+        f"{project_file.name}: the {PACKAGE} provider plugin is not declared; it is installed with talos-stacks, so add"
+        f" `plugins: {{providers: [{{name: {PACKAGE}, path: {folder}}}]}}`"
     ]
 
 
@@ -57,10 +57,10 @@ def _declares_plugin(project_file: Path) -> bool:
         project = load(project_file.read_text(encoding="utf-8-sig"))[0]
     except ConfigError:  # Pulumi has accepted the file, so leave the decision to Pulumi
         return True
-    return any(plugin.get("name") == _PLUGIN for plugin in (project.get("plugins") or {}).get("providers") or ())
+    return any(plugin.get("name") == PACKAGE for plugin in (project.get("plugins") or {}).get("providers") or ())
 
 
 def _is_on_path(*, excluding: Path) -> bool:
     """The language host adds the virtual environment to the program's PATH, but Pulumi does not search there."""
     folders = (folder for folder in os.get_exec_path() if Path(folder).resolve() != excluding.resolve())
-    return shutil.which(f"pulumi-resource-{_PLUGIN}", path=os.pathsep.join(folders)) is not None
+    return shutil.which(f"pulumi-resource-{PACKAGE}", path=os.pathsep.join(folders)) is not None

@@ -15,7 +15,7 @@ from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.topology import Topology
 
 from .machine_secrets import MachineSecrets
-from .resources.node import PACKAGE
+from .providers import PACKAGE
 from .state.deployed import DeployedState
 
 Pair = dict[str, str]

@@ -11,7 +11,7 @@ from talos_stacks.machineconfig.impact import Effect, Impact, effects
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.topology import Topology
 
-from .messages import api_outage_suffix, name_list
+from ..messages import api_outage_suffix, name_list
 
 ApplyInputs = Mapping[str, Any] | None
 """The inputs of a ConfigurationApply, as a resource hook receives them."""

@@ -9,9 +9,9 @@ from talos_stacks.kubernetes_removals import removed_in
 from talos_stacks.topology import Node
 from talos_stacks.versions import Contract, Version, image_version, read_version
 
+from ..messages import node_list
 from ..state.deployed import kubernetes_images
 from .change import StackChange
-from .messages import node_list
 
 _PATH = ("versions", "kubernetes")
 

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from talos_stacks.clients.talos.kubernetes_images import tag
 from talos_stacks.findings import NOTHING, Finding, join_names
 
+from ..messages import node_list
 from .change import StackChange
-from .messages import node_list
 
 _MANUAL = "docs/how-to/migrate-from-kubeadm.md#go-back"
 

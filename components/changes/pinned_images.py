@@ -10,9 +10,9 @@ from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.topology import Node
 from talos_stacks.versions import image_version
 
+from ..messages import node_list
 from ..state.deployed import ConfigImages, kubernetes_images
 from .change import StackChange
-from .messages import node_list
 
 _UNPIN = "docs/reference/import.md#unpin-an-earlier-import"
 _PINNING_CHECK = "topology-owned"

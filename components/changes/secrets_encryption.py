@@ -12,8 +12,8 @@ from talos_stacks.machinery.encryption import IDENTITY, provider_names
 from talos_stacks.topology import Node, Topology
 from talos_stacks.versions import read_version
 
+from ..messages import node_list
 from .change import StackChange
-from .messages import node_list
 
 _ENCRYPTION = ("apiServer", "encryption")
 _ACCEPT_UNREADABLE = ("rollout", "acceptUnreadableSecrets")

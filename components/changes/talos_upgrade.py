@@ -9,9 +9,9 @@ from talos_stacks.findings import Finding, Path, plural
 from talos_stacks.topology import Node
 from talos_stacks.versions import read_version
 
+from ..messages import api_outage_suffix, node_list
 from ..state.deployed import InstalledTalos
 from .change import StackChange
-from .messages import api_outage_suffix, node_list
 
 
 def check_upgrade_path(change: StackChange) -> Iterator[Finding]:

@@ -10,7 +10,7 @@ from pulumiverse_scaleway import databases, secrets
 from talos_stacks.topology.platforms.scaleway import foundation
 
 from ..nodes.scaleway.provider import Locality
-from ..resources.node import PACKAGE
+from ..providers import PACKAGE
 
 
 @dataclass(frozen=True)

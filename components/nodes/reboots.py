@@ -9,7 +9,7 @@ import pulumi
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.topology import Topology
 
-from ..changes.messages import api_outage_suffix, name_list
+from ..messages import api_outage_suffix, name_list
 from .inputs import diff_state
 
 _DISK_SIZE = "size"

@@ -35,8 +35,8 @@ from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.pki import SERVER_AUTH, issue_certificate, subject_name
 from talos_stacks.topology import Node, Topology
 
+from ..once import Once
 from ..recovery import Recovery
-from ..rollout.once import Once
 from .apply import apply_config
 from .bootstrap import bootstrap_once
 from .trust import NodeTrust

@@ -7,8 +7,8 @@ import pulumi
 from talos_stacks.topology import Topology
 
 from ..nodes.base import ProvisionedNode
+from ..providers import PACKAGE
 from ..state.deployed import kubernetes_images
-from .node import PACKAGE
 
 
 class Kubernetes(pulumi.CustomResource):

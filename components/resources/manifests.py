@@ -15,7 +15,7 @@ from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.redaction import looks_secret, manifest_looks_secret
 
 from ..nodes.base import ProvisionedNode
-from .node import PACKAGE
+from ..providers import PACKAGE
 
 _SECRET_KIND = re.compile(r"(?:^|[{,])[\s-]*[\"']?kind[\"']?\s*:\s*[\"']?Secret\b", re.MULTILINE)
 """Matches a Secret object, which is hidden whatever its values look like."""

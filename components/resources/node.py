@@ -11,9 +11,7 @@ from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..nodes.base import ProvisionedNode
-
-PACKAGE = "talos-lifecycle"
-"""Must differ from the project name, or Pulumi would put the project's config and secrets into the environment."""
+from ..providers import PACKAGE
 
 
 class LifecycleProvider(pulumi.ProviderResource):

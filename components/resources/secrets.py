@@ -11,7 +11,7 @@ from talos_stacks.clients.talos.manifests import declared, parse_objects
 from talos_stacks.lifecycle.node.task_inputs import ControlPlaneInputs
 
 from ..nodes.base import SecretInputs
-from .node import PACKAGE
+from ..providers import PACKAGE
 
 
 class ManifestSecrets(pulumi.CustomResource):

@@ -9,7 +9,7 @@ from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import Topology
 from talos_stacks.topology.port_forwards import permanent_forward
 
-from .node import PACKAGE
+from ..providers import PACKAGE
 
 
 class TalosAccess(pulumi.CustomResource):

@@ -13,9 +13,9 @@ import pulumi
 from talos_stacks.machineconfig import Plan
 from talos_stacks.topology import Node, Topology
 
+from ..once import Once
 from ..state.deployed import DeployedState, InstalledTalos, kubernetes_images
 from .hooks import Rollout
-from .once import Once
 from .unhealthy_first import HEAD_START, HealthSurvey
 
 Dependencies = pulumi.Input[Sequence[pulumi.Resource]]

@@ -18,9 +18,9 @@ from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
+from ..once import Once
 from ..state.deployed import DeployedState
 from .health import GetCredentials
-from .once import Once
 from .registry import NodeRegistry
 
 RETRY_SECONDS = 35.0

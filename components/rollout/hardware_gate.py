@@ -12,10 +12,10 @@ from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.topology import Node, Topology
 
+from ..once import Once
 from ..relay.trust import NodeTrust
 from ..state.deployed import DeployedState, InstalledTalos
 from .health import GetCredentials
-from .once import Once
 from .registry import NodeRegistry
 
 if TYPE_CHECKING:

@@ -21,6 +21,7 @@ from talos_stacks.machineconfig.kernel_arguments import grub_arguments
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..changes.config_impact import config_in
+from ..once import Once
 from ..state.deployed import DeployedState
 from .config_apply import ConfigApplySteps
 from .dead_member import remove_dead_member
@@ -29,7 +30,6 @@ from .hardware_gate import HardwareGate
 from .health import HealthProbe
 from .machine_change import MachineChangeSteps, PowerBehavior, describe_stopped_machine
 from .migration_gates import MigrationGates
-from .once import Once
 from .registry import NodeRegistry
 from .scheduler import RolloutScheduler
 from .unhealthy_first import HealthSurvey

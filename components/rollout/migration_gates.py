@@ -12,9 +12,9 @@ from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
+from ..once import Once
 from .etcd_backup import back_up_etcd
 from .health import GetCredentials
-from .once import Once
 
 _KEEPALIVED_HINT = "run `sudo systemctl stop keepalived` on that node; the Talos nodes then take over the VIP at once"
 

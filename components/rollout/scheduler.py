@@ -9,8 +9,8 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.propagation import SETTLE
 from talos_stacks.topology import Node, Topology
 
+from ..once import Once
 from .health import HealthProbe
-from .once import Once
 from .unhealthy_first import HEAD_START, HealthSurvey
 
 NodeStep = Callable[[Node], Awaitable[None]]

@@ -8,8 +8,8 @@ from collections.abc import Collection, Iterable, Sequence
 
 from talos_stacks.topology import MachineType, Node
 
+from ..once import Once
 from .health import HealthProbe
-from .once import Once
 
 HEAD_START = 15
 """Seconds that a node waits for its predecessors. The limit is needed because they may have no change to make."""

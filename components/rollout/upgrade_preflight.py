@@ -11,9 +11,9 @@ from talos_stacks.clients.talos.quorum import MemberOperation
 from talos_stacks.lifecycle.node.spec import Machine
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
+from ..once import Once
 from .etcd_backup import back_up_etcd
 from .health import GetCredentials
-from .once import Once
 from .prepull import pull_installers
 
 

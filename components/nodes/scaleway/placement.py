@@ -13,7 +13,7 @@ from pulumiverse_scaleway import instance
 
 from talos_stacks.topology import Topology
 
-from ...changes.messages import name_list
+from ...messages import name_list
 from .deployed import Deployed
 from .provider import locality_of, settings_of
 

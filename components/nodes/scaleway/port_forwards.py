@@ -9,7 +9,7 @@ from pulumiverse_scaleway import network as vpc
 from talos_stacks.pulumi_state import resource_kind, resource_name
 from talos_stacks.topology import Topology, port_forwards
 
-from ...changes.messages import name_list
+from ...messages import name_list
 from .network import Network
 from .provider import locality_of
 

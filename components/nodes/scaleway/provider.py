@@ -9,8 +9,7 @@ import pulumiverse_scaleway as scaleway
 from talos_stacks.topology import Node, ScalewayNode, ScalewaySettings, Topology
 from talos_stacks.topology.platforms.scaleway import PROVIDER
 
-from ...providers import provider_of
-from ...resources.node import PACKAGE
+from ...providers import PACKAGE, provider_of
 
 ACCESS_KEY, SECRET_KEY = "scalewayAccessKey", "scalewaySecretKey"
 LOOKUP_TIMEOUT = 5.0  # seconds; a preview must also work when the API is unreachable
