@@ -10,7 +10,7 @@ from ruamel.yaml import YAML
 
 from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.checks import CHECKS
-from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
+from talos_stacks.machineconfig.checks.expected_settings import UNAPPLIED_CHECKS
 from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS as SECRETS
 from talos_stacks.topology.platforms import PLATFORMS
@@ -34,7 +34,7 @@ TESTED_ELSEWHERE = {
     *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses", "kms-only", "bus-path", "node-fault"),
     *("unknown-argument", "unverified-argument", "etcd-image", "runtime-value", "resource-quantity"),
     *(f"talos-access-{name}" for name in ("admin", "audit", "disabled", "identity", "namespaces", "secret")),
-    *SETTINGS,
+    *UNAPPLIED_CHECKS,
     *CHANGE_CHECKS,
 }
 """Checks without an entry in mutations.yaml, because they need a special setup. They have their own tests."""

@@ -13,7 +13,7 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import NodeFacts, PlanError, make_plan
 from talos_stacks.machineconfig.built_in import built_in_patches
 from talos_stacks.machineconfig.checks import configuration, unapplied_keys
-from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, managed_fields
+from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
 from talos_stacks.topology import load
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.components.test_every_key import keys, stack
@@ -126,9 +126,7 @@ def test_every_stack_key_is_verified_or_not_for_the_machine_config() -> None:
     for topology in map(load, clusters()):
         for node in topology.nodes:
             facts = NodeFacts(topology, node)
-            verified |= {
-                setting.key for settings in (*SETTINGS.values(), managed_fields) for setting in settings(facts)
-            }
+            verified |= {setting.key for settings in SETTINGS.values() for setting in settings(facts)}
     # A zone has the same keys as the network.
     verified |= {key.replace("network.", "zones.*.") for key in verified}
     verified = {f"{key.split('.')[0]}.*.{key.split('.')[2]}" if key.count(".") == 2 else key for key in verified}
@@ -142,6 +140,13 @@ def test_every_stack_key_is_verified_or_not_for_the_machine_config() -> None:
     unlisted = {key for key in schema_keys if not any(fnmatchcase(key, pattern) for pattern in exempt)}
     assert sorted(key for key in unlisted if not is_verified(key)) == []
     assert [pattern for pattern in exempt if not any(fnmatchcase(key, pattern) for key in schema_keys)] == []
+
+
+def test_only_the_settings_of_managed_fields_are_exact() -> None:
+    for topology in map(load, clusters()):
+        for check, settings in SETTINGS.items():
+            rows = (row for node in topology.nodes for row in settings(NodeFacts(topology, node)))
+            assert all(bool(row.exact) == (check == "topology-owned") for row in rows), check
 
 
 ENCRYPTED = raw(nodes=[CP1, W1 | {"diskEncryption": {"nodeID": True}}])

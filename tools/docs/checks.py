@@ -6,7 +6,7 @@ from typing import Any
 from components.changes import analysis
 from talos_stacks.lifecycle.inspection import effects
 from talos_stacks.machineconfig.checks import CHECKS, PATCH_CHECKS, WARNING_CHECKS, docstring_summary
-from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
+from talos_stacks.machineconfig.checks.expected_settings import UNAPPLIED_CHECKS
 from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, NODE_FAULT
 from talos_stacks.migration.kubeadm import preflight
 from talos_stacks.topology import rules
@@ -53,10 +53,12 @@ def _machine_config_checks() -> Iterator[str]:
     yield _check_table(patch_ids)
     yield "## Machine configs"
     yield "These checks read the final machine configs, after the patches are merged."
-    yield _check_table(name for name in CHECKS if name not in (*patch_ids, *SETTINGS, *CHANGE_CHECKS, NODE_FAULT))
+    yield _check_table(
+        name for name in CHECKS if name not in (*patch_ids, *UNAPPLIED_CHECKS, *CHANGE_CHECKS, NODE_FAULT)
+    )
     yield "## Applied keys"
     yield "These checks fail if a patch, or a disabled built-in patch, keeps a stack file key from taking effect."
-    yield _check_table(SETTINGS)
+    yield _check_table(UNAPPLIED_CHECKS)
 
 
 def _node_checks() -> Iterator[str]:

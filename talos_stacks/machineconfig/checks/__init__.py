@@ -56,7 +56,7 @@ from talos_stacks.machineconfig.checks.deduplicate import (
     TALOS_REJECTS,
     is_duplicate,
 )
-from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
+from talos_stacks.machineconfig.checks.expected_settings import UNAPPLIED_CHECKS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.checks.unapplied_keys import check_stack_keys
 from talos_stacks.machineconfig.checks.waivers import (
@@ -246,7 +246,7 @@ CHECKS: Mapping[str, str] = {
     _MERGE_FAILED: "Reject a patch that the Talos provider cannot merge into the machine config.",
     **{check.id: check.summary for check in FINAL_CHECKS},
     **{check.id: check.summary for check in STACK_CHECKS},
-    **{check: docstring_summary(settings) for check, settings in SETTINGS.items()},
+    **{check: docstring_summary(settings) for check, settings in UNAPPLIED_CHECKS.items()},
     talosctl.ID: docstring_summary(talosctl.check_with_talosctl),
     **CHANGE_CHECKS,
     NODE_FAULT: "Reject a config that does not fit the hardware, or that does not take effect on the node.",

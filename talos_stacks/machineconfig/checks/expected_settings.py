@@ -1,22 +1,32 @@
 """The settings that each stack key must produce in a node's final machine config.
 
 They are derived from the topology and not from the built-in patches, so they also hold when a patch is missing or
-outdated. A setting lists only what matters: patches may add list entries and map keys around it.
+outdated. The config must contain a setting, so patches may add list entries and map keys around it. An exact setting
+must equal its field instead. unapplied_keys.py checks the first kind, and managed_fields.py the second.
 """
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from operator import methodcaller
 from typing import Any
 
 from talos_stacks.findings import Path
+from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
 from talos_stacks.machineconfig.checks.talos_access_sections import ACCESS_SOURCE, AUDIT_RULE, AUDIT_SOURCE
 from talos_stacks.machineconfig.impact import NO_KEXEC
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.values import get
+from talos_stacks.topology.endpoint import Endpoint
 from talos_stacks.topology.talos_access import NAMESPACE
 
+IMAGES = (
+    ("machine", "kubelet", "image"),
+    *(("cluster", part, "image") for part in ("apiServer", "controllerManager", "scheduler", "proxy")),
+)
+_GENERATED_DISK = "/dev/sda"
+"""The default that Talos generates for machine.install.disk. A diskSelector takes precedence."""
 _KUBEPRISM_PORT = 7445
 _INTERFACES = "machine.network.interfaces"
 _LINK_KINDS = ("LinkConfig", "BondConfig", "VLANConfig", "BridgeConfig")
@@ -44,17 +54,33 @@ class Form:
 
 
 @dataclass(frozen=True)
+class Exact:
+    """How to compare and report a field that must equal the value of a setting's first form."""
+
+    default: object = ""
+    """The effective value when the field is not set."""
+    display: object = ""
+    """What messages show instead of the value."""
+    hint: str | None = None
+    """What the hint calls the stack key. Empty if no key can change the value."""
+    when: Callable[[Configuration], object] | None = None
+    """Selects the configs to compare. By default, all are compared."""
+
+
+@dataclass(frozen=True)
 class Setting:
     """A part of the machine config that follows from a stack key."""
 
     key: str
     """The stack key. The keys of a node have no prefix."""
     patch: str
-    """The built-in patch that writes the setting."""
+    """The built-in patch that writes the setting. Empty if there is none."""
     forms: tuple[Form, ...]
     """The forms that count. The first is the one that the built-in patch writes."""
     is_implied: bool = False
     """Whether every stack has the setting. An imported cluster may have run without it."""
+    exact: Exact | None = None
+    """Set if the config must equal the setting, and not only contain it."""
 
     def is_in(self, config: Configuration) -> bool:
         """Return whether the config has the setting."""
@@ -84,6 +110,10 @@ def _document(title: str, value: Any, *path: str) -> Form:
 
 def _setting(key: str, patch: str, *forms: Form, is_implied: bool = False) -> Setting:
     return Setting(key, f"{patch}.yaml.j2", forms, is_implied)
+
+
+def _exact(key: str, patch: str, *forms: Form, **options: Any) -> Setting:
+    return Setting(key, patch and f"{patch}.yaml.j2", forms, exact=Exact(**options))
 
 
 def _by_contract(facts: NodeFacts, field: Form, document: Form) -> tuple[Form, Form]:
@@ -372,41 +402,113 @@ def _talos_access(facts: NodeFacts) -> Iterator[Setting]:
     yield Setting("talosAccess", AUDIT_SOURCE, (rules,))
 
 
-def managed_fields(facts: NodeFacts) -> Iterator[Setting]:
-    """Yield the fields whose values other checks compare, so that their findings can name a disabled patch.
+def _managed_values(facts: NodeFacts) -> Iterator[Setting]:
+    for settings in (_cluster_values, _node_values, _install_disk, _derived_arguments):
+        yield from settings(facts)
 
-    The forms have a path but no value.
-    """
-    topology, node = facts.topology, facts.node
-    selects_disk = node.selected_disk and not facts.in_documents
-    oidc = (
-        _document("KubeAuthenticationConfig", None)
-        if facts.in_documents
-        else _field("cluster.apiServer.extraArgs", None)
-    )
-    yield _setting("apiServer.oidc", "controlplane/55-oidc", oidc)
-    yield _setting("zone", "all/42-zone", Form(MAIN, ("machine", "nodeLabels", "topology.kubernetes.io/zone"), None))
-    for key, patch, *paths in (
-        (
-            "installDisk" if node.selected_disk else "platform.kind",
-            f"platform/{topology.platform.kind}/15-install" if selects_disk else "all/15-install",
-            "machine.install.disk",
-            "machine.install.diskSelector",
-        ),
-        (_site_key(facts, "proxy", "proxy"), "all/27-proxy", "machine.env"),
-        ("network.dnsDomain", "all/30-cluster-network", "cluster.network.dnsDomain"),
-        ("network.podSubnets", "all/30-cluster-network", "cluster.network.podSubnets"),
-        ("network.serviceSubnets", "all/30-cluster-network", "cluster.network.serviceSubnets"),
-        ("network.cni", "controlplane/30-cluster-network", "cluster.network.cni.name"),
-        ("network.kubeProxy", "controlplane/30-cluster-network", "cluster.proxy.disabled"),
-        ("network.discovery", "all/35-discovery", "cluster.discovery.enabled"),
-        ("kubelet.servingCertificates", "all/40-kubelet", "machine.kubelet.extraArgs.rotate-server-certificates"),
-        ("allowSchedulingOnControlPlanes", "controlplane/65-scheduling", "cluster.allowSchedulingOnControlPlanes"),
+
+def _cluster_values(facts: NodeFacts) -> Iterator[Setting]:
+    topology, network = facts.topology, facts.topology.network
+    yield _exact("name", "", _field("cluster.clusterName", topology.name))
+    yield _exact("endpoint", "", _field("cluster.controlPlane.endpoint", topology.endpoint.url))
+    for name, value in (
+        ("dnsDomain", network.dns_domain),
+        ("podSubnets", network.pod_subnets),
+        ("serviceSubnets", network.service_subnets),
     ):
-        yield _setting(key, patch, *(_field(path, None) for path in paths))
+        yield _exact(f"network.{name}", "all/30-cluster-network", _field(f"cluster.network.{name}", value))
+    form = _field("cluster.discovery.enabled", network.discovery)
+    yield _exact("network.discovery", "all/35-discovery", form, default=False)
+    for image in IMAGES:
+        yield _exact("versions.kubernetes", "", Form(MAIN, image, str(topology.versions.kubernetes)))
+    if not facts.node.is_controlplane:
+        return
+    patch = "controlplane/30-cluster-network"
+    yield _exact("network.cni", patch, _field("cluster.network.cni.name", network.cni), default="flannel")
+    yield _exact("network.kubeProxy", patch, _field("cluster.proxy.disabled", not network.kube_proxy), default=False)
+    form = _field("cluster.allowSchedulingOnControlPlanes", topology.allow_scheduling_on_control_planes)
+    yield _exact("allowSchedulingOnControlPlanes", "controlplane/65-scheduling", form, default=False)
+    if not facts.in_documents:
+        for flag, text in facts.api_server_arguments.items():
+            yield _exact("apiServer.oidc", "controlplane/55-oidc", _field(f"cluster.apiServer.extraArgs.{flag}", text))
+    elif topology.api_server.oidc:
+        form = _document("KubeAuthenticationConfig", facts.authentication["jwt"], "configuration", "jwt")
+        yield _exact("apiServer.oidc", "controlplane/55-oidc", form)
+
+
+def _node_values(facts: NodeFacts) -> Iterator[Setting]:
+    node, site = facts.node, facts.site
+    yield _exact("role", "", _field("machine.type", node.machine_type), hint="the node's role")
+    if node.zone:
+        form = Form(MAIN, ("machine", "nodeLabels", "topology.kubernetes.io/zone"), node.zone)
+        yield _exact("zone", "all/42-zone", form, hint="the node's zone")
+    section = f"zones.{node.zone}" if node.zone else "network"
+    for name, url in (("http_proxy", site.proxy.http), ("https_proxy", site.proxy.https)) if site.proxy else ():
+        if url:
+            form = _field(f"machine.env.{name}", url)
+            yield _exact(_site_key(facts, "proxy", "proxy"), "all/27-proxy", form, hint=f"{section}.proxy")
+    for registry in sorted(site.registries_with_paths):
+        mirror = ("machine", "registries", "mirrors", registry)
+        form = Form(MAIN, (*mirror, "overridePath"), True)
+        yield _exact(f"{section}.registryMirrors", "", form, when=methodcaller("find", *mirror))
+    if facts.topology.kubelet.serving_certificates:
+        form = _field("machine.kubelet.extraArgs.rotate-server-certificates", True)
+        yield _exact("kubelet.servingCertificates", "all/40-kubelet", form)
+
+
+def _install_disk(facts: NodeFacts) -> Iterator[Setting]:
+    """Yield the disk and its selector. Errors at either can come from the same patch, so both have both forms."""
+    disk, platform = facts.node.selected_disk, facts.topology.platform
+    key, hint = ("installDisk", "the node's installDisk") if disk else ("platform.kind", "")
+    patch = f"platform/{platform.kind}/15-install" if disk and not facts.in_documents else "all/15-install"
+
+    def install(field: str, value: object, **options: Any) -> Setting:
+        both = (_field(f"machine.install.{name}", None) for name in ("disk", "diskSelector"))
+        return _exact(key, patch, _field(f"machine.install.{field}", value), *both, hint=hint, **options)
+
+    if disk is None:
+        yield install("disk", platform.system_disk, default=_GENERATED_DISK)
+        if not facts.in_documents:
+            yield install("diskSelector", "", display=f"disk: {platform.system_disk}")
+    elif facts.in_documents:
+
+        def matches_only_device(config: Configuration) -> object:
+            return disk.ambiguous and disk.path and config.find("machine", "install", "disk")
+
+        yield install("disk", disk.path, when=matches_only_device)
+        yield install(
+            "diskSelector.match", facts.install_expression, when=lambda config: not matches_only_device(config)
+        )
+    else:
+        selector = "" if disk.path else facts.disk_selector(disk)
+        yield install("disk", disk.path or _GENERATED_DISK, default=_GENERATED_DISK, display=disk.path or selector)
+        yield install("diskSelector", selector, display=disk.path or selector)
+
+
+def _derived_arguments(facts: NodeFacts) -> Iterator[Setting]:
+    """Yield the component arguments that would override what Talos derives from the config. They may be absent."""
+    network, node = facts.topology.network, facts.node
+    pods, services = (",".join(map(str, subnets)) for subnets in (network.pod_subnets, network.service_subnets))
+    families = {subnet.version for subnet in network.pod_subnets}
+    node_ips = ",".join(str(ip) for ip in node.addresses if ip.version in families)
+    for key, path, value in (
+        ("address", "machine.kubelet.extraArgs.node-ip", node_ips),
+        ("name", "machine.kubelet.extraArgs.hostname-override", node.name),
+        ("address", "cluster.apiServer.extraArgs.advertise-address", str(node.address)),
+        ("network.serviceSubnets", "cluster.apiServer.extraArgs.service-cluster-ip-range", services),
+        ("network.serviceSubnets", "cluster.controllerManager.extraArgs.service-cluster-ip-range", services),
+        ("network.podSubnets", "cluster.controllerManager.extraArgs.cluster-cidr", pods),
+        ("network.podSubnets", "cluster.proxy.extraArgs.cluster-cidr", pods),
+        ("network.dnsDomain", "machine.kubelet.extraArgs.cluster-domain", network.dns_domain),
+        ("address", "cluster.etcd.extraArgs.advertise-client-urls", Endpoint(str(node.address), 2379).url),
+        ("address", "cluster.etcd.extraArgs.initial-advertise-peer-urls", Endpoint(str(node.address), 2380).url),
+        ("network.dnsDomain", "machine.kubelet.extraConfig.clusterDomain", network.dns_domain),
+    ):
+        yield _exact(key, "", _field(path, value), default=value, hint=key if "." in key else f"the node's {key}")
 
 
 SETTINGS: Mapping[str, Callable[[NodeFacts], Iterator[Setting]]] = {
+    MANAGED_FIELD: _managed_values,
     "unapplied-hostname": _hostname,
     "unapplied-installer": _installer,
     "unapplied-reboot-mode": _reboot_mode,
@@ -427,4 +529,7 @@ SETTINGS: Mapping[str, Callable[[NodeFacts], Iterator[Setting]]] = {
     "unapplied-manifests": _manifests,
     "unapplied-talos-access": _talos_access,
 }
-"""The settings by check id. Each topic has its own id, so that waiving one does not hide the loss of another."""
+"""The settings by check id. Each topic has its own id, so that waiving one does not hide the loss of another.
+
+The exact settings share one id."""
+UNAPPLIED_CHECKS = {check: settings for check, settings in SETTINGS.items() if check != MANAGED_FIELD}

@@ -8,7 +8,8 @@ from dataclasses import dataclass, replace
 from talos_stacks.findings import Finding, Location, Path, join_names
 from talos_stacks.machineconfig.built_in import built_in_patches, patch_id
 from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_shared_config
-from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, Form, Setting, managed_fields
+from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
+from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, UNAPPLIED_CHECKS, Form, Setting
 from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
@@ -66,10 +67,11 @@ class _NodeCheck:
     def findings(self) -> list[Finding]:
         """Return one finding for each check and cause, and fill ``replacements``."""
         facts = self._final.facts
-        for setting in managed_fields(facts) if self._errors else ():
-            self._explain_errors(setting)
+        for setting in SETTINGS[MANAGED_FIELD](facts) if self._errors else ():
+            if setting.patch:
+                self._explain_errors(setting)
         missing: dict[tuple[str, _Cause], list[Setting]] = {}
-        for check, settings in SETTINGS.items():
+        for check, settings in UNAPPLIED_CHECKS.items():
             for setting in settings(facts):
                 if not setting.is_in(self._final.configuration) and (cause := self._unreported_cause(setting)):
                     missing.setdefault((check, cause), []).append(setting)
