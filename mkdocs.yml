@@ -58,6 +58,7 @@ nav:
       - reference/stack-file.md
       - reference/example-stacks.md
       - reference/cli.md
+      - reference/python-api.md
       - reference/checks.md
       - reference/changes.md
       - reference/templates.md

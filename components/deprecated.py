@@ -1,5 +1,6 @@
-"""Names of earlier releases that the program no longer uses. ``talos_stacks.deprecated`` forwards to them."""
+"""The names and constructors that earlier releases had. ``talos_stacks.deprecated`` forwards to them."""
 
+from collections.abc import Iterable, Sequence
 from typing import Any, cast
 
 import pulumi
@@ -8,10 +9,15 @@ from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError,
 from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.errors import NO_RESPONSE
 from talos_stacks.clients.talos.polling import WaitOptions, poll_until
-from talos_stacks.machinery import KeyPair, parse_configuration
+from talos_stacks.machineconfig import Patch, Schematic
+from talos_stacks.machinery import Bundle, KeyPair, parse_configuration
+from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import Node, Topology
 
+from .images import BootImages, BootImagesArgs
+from .machine_config import MachineConfig, MachineConfigArgs
+from .machine_secrets import MachineSecrets, MachineSecretsArgs
 from .recovery import Recovery
 from .relay.server import Relay
 from .relay.trust import NodeTrust
@@ -92,3 +98,35 @@ async def check_configuration(
 
     async with wait_options.client_pool(credentials) as client_pool:
         await poll_until(node, dry_run, wait_options)
+
+
+def init_boot_images(
+    self: BootImages, schematics: Iterable[Schematic], provider: pulumi.ProviderResource, opts: pulumi.ResourceOptions
+) -> None:
+    """Initialize a ``BootImages`` from the arguments that it took before it had a name."""
+    options = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(provider=provider))
+    BootImages.__init__(self, "boot-images", BootImagesArgs(schematics), options)
+
+
+def init_machine_config(
+    self: MachineConfig,
+    topology: Topology,
+    node: Node,
+    bundle: pulumi.Output[Bundle],
+    patches: pulumi.Input[Sequence[Patch]],
+    opts: pulumi.ResourceOptions,
+) -> None:
+    """Initialize a ``MachineConfig`` from the arguments that it took before it had a name."""
+    MachineConfig.__init__(self, node.name, MachineConfigArgs(topology, node, bundle, patches), opts)
+
+
+def init_machine_secrets(
+    self: MachineSecrets,
+    topology: Topology,
+    source: SecretsSource | None,
+    provider: pulumi.ProviderResource,
+    opts: pulumi.ResourceOptions,
+) -> None:
+    """Initialize a ``MachineSecrets`` from the arguments that it took before it had a name."""
+    options = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(provider=provider))
+    MachineSecrets.__init__(self, "machine-secrets", MachineSecretsArgs.with_source(topology, source), options)

@@ -6,7 +6,6 @@ from functools import partial
 from typing import Self
 
 import pulumi
-import pulumiverse_talos as talos
 from pulumiverse_talos import imagefactory
 
 from talos_stacks.deprecated.signatures import legacy_signature
@@ -44,13 +43,7 @@ class BootImages(pulumi.ComponentResource):
     registered: Mapping[str, pulumi.Output[str]]
     """The registered ID of each schematic, keyed by the computed ID. Resources that use an image depend on it."""
 
-    def _init_from_schematics(
-        self, schematics: Iterable[Schematic], provider: talos.Provider, opts: pulumi.ResourceOptions
-    ) -> None:
-        options = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(provider=provider))
-        BootImages.__init__(self, "boot-images", BootImagesArgs(schematics), options)
-
-    @legacy_signature(_init_from_schematics)
+    @legacy_signature("init_boot_images")
     def __init__(self, name: str, args: BootImagesArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("talos-stacks:index:BootImages", name, None, opts)
         options = pulumi.ResourceOptions(

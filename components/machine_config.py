@@ -45,17 +45,7 @@ class MachineConfig(pulumi.ComponentResource):
     text: pulumi.Output[str]
     """The final machine config, as a secret. It is unknown in a preview until the machine secrets exist."""
 
-    def _init_from_node(
-        self,
-        topology: Topology,
-        node: Node,
-        bundle: pulumi.Output[Bundle],
-        patches: pulumi.Input[Sequence[Patch]],
-        opts: pulumi.ResourceOptions,
-    ) -> None:
-        MachineConfig.__init__(self, node.name, MachineConfigArgs(topology, node, bundle, patches), opts)
-
-    @legacy_signature(_init_from_node)
+    @legacy_signature("init_machine_config")
     def __init__(self, name: str, args: MachineConfigArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("talos-stacks:index:MachineConfig", name, None, opts)
         # register_outputs is skipped, because each call makes Pulumi write the whole state.

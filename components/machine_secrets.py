@@ -7,7 +7,6 @@ from functools import partial
 from typing import Self
 
 import pulumi
-import pulumiverse_talos as talos
 from pulumiverse_talos import machine
 
 from talos_stacks.clients.talos import Credentials
@@ -67,13 +66,7 @@ class MachineSecrets(pulumi.ComponentResource):
     credentials: pulumi.Output[Credentials]
     """The os:admin identity, for the Talos API client."""
 
-    def _init_from_topology(
-        self, topology: Topology, source: SecretsSource | None, provider: talos.Provider, opts: pulumi.ResourceOptions
-    ) -> None:
-        options = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(provider=provider))
-        MachineSecrets.__init__(self, "machine-secrets", MachineSecretsArgs.with_source(topology, source), options)
-
-    @legacy_signature(_init_from_topology)
+    @legacy_signature("init_machine_secrets")
     def __init__(self, name: str, args: MachineSecretsArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("talos-stacks:index:MachineSecrets", name, None, opts)
         import_from = _import_path(args.source) if args.source else None

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import StackFile, read
-from talos_stacks.deprecated.members import warn
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.scaleway.foundation import (
@@ -44,9 +43,3 @@ def check_cluster_foundation(file: StackFile, topology: Topology) -> Iterator[Fi
                 yield Finding.at(("platform", "foundation"), stack, "has no foundation", hint)
         except (CliError, FindingsError):
             return  # reported when that stack is checked
-
-
-def foundation_errors(file: StackFile) -> tuple[Finding, ...]:
-    """Return the errors of a stack file's foundation. Deprecated."""
-    warn("foundation_errors", "foundation_findings")
-    return foundation_findings(file)[0]

@@ -139,7 +139,7 @@ def _is_submodule(package: ModuleType, name: str) -> bool:
 def _resolve(path: str) -> Any:
     if path not in NAMES:
         return import_module(path)
-    warn(path, NAMES[path])
+    warn(path, "the public Python API" if ".deprecated." in NAMES[path] else NAMES[path])
     return resolve_name(NAMES[path])
 
 

@@ -2,6 +2,7 @@
 
 import functools
 from collections.abc import Callable
+from pkgutil import resolve_name
 from typing import Any, TypeVar, cast
 
 from talos_stacks.deprecated.members import warn
@@ -9,8 +10,18 @@ from talos_stacks.deprecated.members import warn
 T = TypeVar("T", bound=Callable[..., Any])
 
 
-def legacy_signature(legacy_init: Callable[..., None]) -> Callable[[T], T]:
-    """Decorate ``__init__`` so that a call without a resource name goes to ``legacy_init``."""
+def legacy_signature(legacy_init: Callable[..., None] | str) -> Callable[[T], T]:
+    """Decorate ``__init__`` so that a call without a resource name goes to ``legacy_init``.
+
+    A string names a function in ``components/deprecated.py``.
+    """
+
+    def resolve() -> Any:
+        return (
+            resolve_name(f"talos_stacks.components.deprecated:{legacy_init}")
+            if isinstance(legacy_init, str)
+            else legacy_init
+        )
 
     def decorate(init: T) -> T:
         component = init.__qualname__.partition(".")[0]
@@ -21,9 +32,9 @@ def legacy_signature(legacy_init: Callable[..., None]) -> Callable[[T], T]:
                 init(self, *arguments, **keywords)
             else:
                 warn(f"{component}() without a name", f"{component}(name, args, opts)")
-                legacy_init(self, *arguments, **keywords)
+                resolve()(self, *arguments, **keywords)
 
-        vars(dispatch)["legacy_init"] = legacy_init
+        vars(dispatch)["resolve_legacy_init"] = resolve
         return cast(T, dispatch)
 
     return decorate

@@ -5,7 +5,6 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
-from talos_stacks.deprecated.members import warn
 from talos_stacks.findings import Finding, Location, nearest
 from talos_stacks.machineconfig.charts import chart_path, check_stale, markers_to_placeholders, without_header
 from talos_stacks.machineconfig.kubernetes_secrets import split_manifest
@@ -112,10 +111,3 @@ def _as_inline_manifest(name: str, patch: Patch) -> Patch:
     text = header + "\n".join(f"{_INDENT}{row}" if row else "" for row in rows)
     lines = (*([1] * header.count("\n")), *(patch.line(number) or 1 for number in range(1, len(rows) + 1)))
     return replace(patch, text=text, lines=lines)
-
-
-def manifest_patches(topology: Topology, sources: Sources) -> tuple[tuple[Patch, ...], tuple[Finding, ...]]:
-    """Return the inline manifest patches, Secrets included, and their errors. Deprecated."""
-    warn("manifest_patches", "build_manifest_patches")
-    patches = build_manifest_patches(topology, sources, inline_secrets=True)
-    return tuple(patches.inline), tuple(patches.errors)

@@ -90,12 +90,6 @@ def checked_plan(plan: Plan, findings: tuple[Finding, ...], patches: Path) -> Pl
     return _check(plan, findings, Sources(patches))
 
 
-def render_stack(topology: Topology, root: Path) -> tuple[dict[str, tuple[Patch, ...]], tuple[Finding, ...]]:
-    """Return the patches and manifests of each node that renders, and the rendering errors."""
-    plan, findings = unchecked_plan(topology, root)
-    return dict(plan.patches), findings
-
-
 def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = False) -> tuple[Plan, tuple[Finding, ...]]:
     schematics = {node.name: Schematic.of(topology.image_of(node)) for node in topology.nodes}
     patches, findings, warnings = render_nodes(topology, sources)

@@ -128,11 +128,6 @@ def host_problem(endpoint: str) -> str:
     return ""
 
 
-def unpatched_documents(args: GenerateArgs) -> list[Document]:
-    """Return a copy of the unpatched documents, which the caller may modify."""
-    return [document.copy() for document in unpatched_documents_shared(args)]
-
-
 def unpatched_documents_shared(args: GenerateArgs) -> list[Document]:
     """Return the unpatched documents. All nodes of a machine type share them, so they must not be modified."""
     return list(_shared_base(replace(args, patches=(), tolerant=False, lenient=False)))

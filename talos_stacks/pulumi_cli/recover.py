@@ -8,7 +8,6 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from talos_stacks.deprecated.members import warn
 from talos_stacks.pulumi_cli.lock_holders import LockHolder, holders_in_error, holders_in_files, require_dead_holders
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, project_name
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, LOCKED, NO_STACK, explain_error
@@ -169,12 +168,6 @@ def _remove_partial_files(stack: PulumiStack, url: str, force: bool) -> list[str
     for path in partial:
         path.unlink(missing_ok=True)
     return [f"removed a partially written file: {path}" for path in partial]
-
-
-def parse_lock_holders(text: str) -> list[LockHolder]:
-    """Return the lock holders that Pulumi's error message names. Deprecated."""
-    warn("parse_lock_holders", "lock_holders.holders_in_error")
-    return [holder for holder in holders_in_error(text) if holder.host]
 
 
 def clean_up_operation(stack: PulumiStack, operation: dict[str, Any]) -> list[str]:

@@ -3,6 +3,11 @@
 import inspect
 
 from talos_stacks.components import exports
+from tools.docs import python_api
+
+
+def documented_names():
+    return {f"{package}:{name}" for package in python_api.PACKAGES for name in python_api.exports(package)}
 
 
 def library_names():

@@ -9,8 +9,8 @@ import pytest
 from talos_stacks.clients.talos.controllers import failure
 from talos_stacks.deprecated.names import NAMES
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests
-from talos_stacks.pulumi_cli.recover import LockHolder, parse_lock_holders
-from talos_stacks.simulator.machine.boot import select_install_disk
+from talos_stacks.pulumi_cli import recover
+from talos_stacks.simulator.machine import boot
 from talos_stacks.simulator.machine.hardware import Hardware
 
 pytestmark = pytest.mark.filterwarnings("ignore:.* is deprecated; use:DeprecationWarning")
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.filterwarnings("ignore:.* is deprecated; use:Deprecatio
 
 def test_moved_names_import_under_both_package_names():
     moved = ("components.rollout.first_configuration.choose_apply_mode", "topology.runner_proxy.is_direct")
-    for path in (*moved, *(name.partition(".")[2] for name in NAMES if name.startswith("talos_stacks."))):
+    for path in (*moved, *(name.partition(".")[2] for name in NAMES if name.startswith("talos_stacks.components."))):
         module, _, name = path.rpartition(".")
         assert getattr(import_module(module), name) is getattr(import_module(f"talos_stacks.{module}"), name)
 
@@ -27,12 +27,12 @@ def test_old_arguments_keep_their_meaning():
     client = AsyncMock(**{"logs.return_value": ""})
     assert asyncio.run(failure(client, "a", None, "b")) is None
     assert asyncio.run(failure(client, "a", source=None, what="b")) is None
-    assert (LockHolder("host", 1, "text").pid, parse_lock_holders("locked")) == (1, [])
+    assert (recover.LockHolder("host", 1, "text").pid, recover.parse_lock_holders("locked")) == (1, [])
     desired = DesiredManifests({"99-a": [], "99-b": []}, False, (), frozenset({"99-a"}))
     assert ["secret" in desired.display_name(name) for name in desired.manifests] == [True, False]
     disks = [{"type": "hdd"}, {"name": "/dev/nvme0n1", "type": "nvme"}]
     hardware = Hardware.read(
         {"uuid": "u", "name": "a", "address": "10.1.0.11", "disks": disks, "ports": ["0000:01:00.0"]}
     )
-    assert select_install_disk({"diskSelector": {"type": "nvme"}}, hardware.disks) is hardware.disks[1]
+    assert boot.select_install_disk({"diskSelector": {"type": "nvme"}}, hardware.disks) is hardware.disks[1]
     assert (hardware.disks[0].rotational, hardware.ports[0].bus_path) == (True, "0000:01:00.0")

@@ -2,6 +2,8 @@
 
 import pytest
 
+from talos_stacks.machineconfig.templates.allowed_attributes import allowed_names
+from talos_stacks.topology import Disk
 from tests.compatibility import template_variables
 from tests.compatibility.pins import pinned
 from tests.compatibility.surface import SURFACES
@@ -20,3 +22,12 @@ def test_pinned_template_variables_are_readable():
 
 def test_new_template_variables_are_pinned():
     assert set(template_variables.variables()) - pinned("template_variables") == set(), "run `make golden`"
+
+
+def test_new_key_is_a_template_variable_and_a_new_property_is_not():
+    class Extended(Disk):
+        __module__ = Disk.__module__
+        new_key: int = 0
+        new_property = property(lambda self: 0)
+
+    assert allowed_names(Extended) - allowed_names(Disk) == {"new_key"}

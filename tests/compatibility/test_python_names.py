@@ -12,7 +12,7 @@ import pytest
 
 from talos_stacks.deprecated import renamed
 from talos_stacks.deprecated.names import MODULES, NAMES
-from tests.compatibility.library_names import library_names
+from tests.compatibility.library_names import documented_names, library_names
 from tests.compatibility.pins import pinned
 
 pytestmark = pytest.mark.filterwarnings("ignore:.* is deprecated; use:DeprecationWarning")
@@ -32,8 +32,8 @@ def problem_with(pin):
     if not parenthesis:
         return None
     function = target.__init__ if inspect.isclass(target) else target
-    if not parameters.startswith("name,"):
-        function = getattr(function, "legacy_init", function)
+    if not parameters.startswith("name,") and hasattr(function, "resolve_legacy_init"):
+        function = function.resolve_legacy_init()
     takes_self = inspect.isclass(target) or (member and inspect.isfunction(inspect.getattr_static(owner, member)))
     takes_self = takes_self or (
         member and inspect.isfunction(target) and "self" in inspect.signature(target).parameters
@@ -76,6 +76,7 @@ def test_pinned_modules_import():
 
 def test_new_library_names_are_pinned():
     assert set(library_names()) - pinned("python_names") == set(), "run `make golden`"
+    assert documented_names() - pinned("python_exports") == set(), "run `make golden`"
 
 
 @pytest.mark.parametrize(

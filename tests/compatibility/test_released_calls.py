@@ -16,17 +16,16 @@ from talos_stacks.findings import FindingsError
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.checks.configuration import build_final_config
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
-from talos_stacks.machinery import GenerateArgs, generate_configuration, parse_configuration, read_patches
-from talos_stacks.machinery.generate import unpatched_documents
+from talos_stacks.machinery import GenerateArgs, generate, generate_configuration, parse_configuration, read_patches
 from talos_stacks.machinery.merge import merge
 from talos_stacks.machinery.patches import apply_patches
 from talos_stacks.migration.talos import Machine, images, network
 from talos_stacks.migration.talos import stack as imported
 from talos_stacks.pulumi_cli.stack import MEMBERSHIP_TYPE
 from talos_stacks.simulator import control, report
+from talos_stacks.simulator.fake_providers.proxmoxve import vm_changes
 from talos_stacks.simulator.fake_providers.proxmoxve.functions import functions
 from talos_stacks.simulator.fake_providers.proxmoxve.vm import Vm
-from talos_stacks.simulator.fake_providers.proxmoxve.vm_changes import may_follow_shutdown
 from talos_stacks.simulator.fake_providers.resource import Resource
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.mini_apiserver.tokens import Tokens
@@ -58,14 +57,14 @@ def erase(value):
 def test_modified_documents_do_not_reach_later_configs():
     args = arguments("machine: {sysctls: {a.b: '1'}}", NAME.format(name="cp-1"))
     before, patches = generate_configuration(args), read_patches(args.patches, args.release)
-    base = unpatched_documents(args)
+    base = generate.unpatched_documents(args)
     patched = apply_patches(base, patches, args.release)
     merged = {}
     merge(base[0].struct, merged, patches[0].steps[0].values, args.release)
     assert merged["machine"]["sysctls"] == patched[0].values["machine"]["sysctls"] == {"a.b": "1"}
     erase([merged, *(document.values for document in (*base, *patched))])
     assert generate_configuration(args) == before
-    assert apply_patches(unpatched_documents(args), patches, args.release)[0].values["machine"]["sysctls"]
+    assert apply_patches(generate.unpatched_documents(args), patches, args.release)[0].values["machine"]["sysctls"]
 
 
 def test_modified_final_config_does_not_reach_the_next():
@@ -132,4 +131,4 @@ def test_fake_providers_keep_their_released_names():
     with pytest.warns(DeprecationWarning, match="is deprecated; use"):
         assert (Resource.stores_failed_plan, Vm.stores_failed_plan) == (False, True)
     with pytest.warns(DeprecationWarning, match="may_follow_shutdown is deprecated"):
-        assert may_follow_shutdown({}, {}, [])
+        assert vm_changes.may_follow_shutdown({}, {}, [])

@@ -11,7 +11,7 @@ from talos_stacks.findings import Finding, FindingsError, merge_by_node
 from talos_stacks.machineconfig import Patch, PlanError, make_plan
 from talos_stacks.machineconfig.checks import patch_findings
 from talos_stacks.machineconfig.checks.waivers import is_waived
-from talos_stacks.machineconfig.plan import render_stack
+from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.render import render_node as rendered_node
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.project_lock import ProjectLock
@@ -135,10 +135,10 @@ def render_node(topology: Topology, node: Node, *, root: Path) -> tuple[Patch, .
 
 def render_cluster(topology: Topology, *, root: Path) -> dict[str, tuple[Patch, ...]]:
     """Render the patches of all nodes, or raise RenderingError."""
-    patches, findings = render_stack(topology, root)
+    plan, findings = unchecked_plan(topology, root)
     if findings:
         raise RenderingError(findings)
-    return patches
+    return dict(plan.patches)
 
 
 def check_patches(topology: Topology, patches: Mapping[str, Sequence[Patch]]) -> tuple[Finding, ...]:

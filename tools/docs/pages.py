@@ -3,13 +3,14 @@
 from collections.abc import Callable, Iterator, Mapping
 
 from tools import ROOT
-from tools.docs import checks, cli, example_stacks, stack_file
+from tools.docs import checks, cli, example_stacks, python_api, stack_file
 
 FOLDER = ROOT / "docs/reference"
 PAGES: Mapping[str, Callable[[], Iterator[str]]] = {
     "checks.md": checks.blocks,
     "cli.md": cli.blocks,
     "example-stacks.md": example_stacks.blocks,
+    "python-api.md": python_api.blocks,
     "stack-file.md": stack_file.blocks,
 }
 """By file name, the function that yields a page's Markdown blocks."""

@@ -80,14 +80,6 @@ def machines_of_hosts(
     return machines
 
 
-def machines_from_config(
-    texts: Mapping[str, str], config: Mapping[str, Any], name_key: str, address_key: str, declared: Iterable[NodeSpec]
-) -> list[Machine]:
-    """Return ``machines_of_hosts`` for a tool's ``config``, whose nodes have ``name_key`` and ``address_key``."""
-    hosts = {str(node.get(name_key)): str(node.get(address_key) or "") for node in nodes_in(config)}
-    return machines_of_hosts(texts, hosts, tuple(images_in(config)), tuple(declared))
-
-
 def _per_address(machine: Machine, addresses: Sequence[IPv4Address]) -> list[Machine]:
     """Return a machine per address. talhelper sends a config without a name or an address to several machines."""
     if len(addresses) < 2 or machine.configuration.hostname or machine.address:
@@ -118,11 +110,6 @@ def images_near(folder: Path) -> Iterator[dict[str, Any]]:
             text = path.read_text(errors="replace") if os.access(path, os.R_OK) and path.is_file() else ""
             if "customization:" in text or "overlay:" in text:
                 yield from images_in(documents_in(text))
-
-
-def read_yaml_map(path: Path) -> dict[str, Any]:
-    """Return the map in a YAML file. Raises CliError."""
-    return parse_yaml_map(read_text_file(path), path)
 
 
 def parse_yaml_map(text: str, path: Path) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 from talos_stacks.clients.talos.members import EtcdCluster, MemberState, NodeView, Reason, rejoin_command
+from talos_stacks.deprecated import renamed
 from talos_stacks.findings import plural
 
 ACCEPT = "rollout.acceptQuorumLoss"
@@ -24,6 +25,7 @@ class MemberOperation(Enum):
     """The node is removed from the member list."""
 
 
+@renamed(yes="allowed", words="message", cure="hint", lacking="non_voters", lasting="is_final")
 @dataclass(frozen=True)
 class Decision:
     """The result of a quorum check.

@@ -2,7 +2,6 @@
 
 import inspect
 from collections.abc import Mapping
-from dataclasses import fields, is_dataclass
 from enum import Enum
 from functools import cached_property, lru_cache
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6Interface, IPv6Network
@@ -16,7 +15,20 @@ _EXPOSED_MODULES = tuple(
     f"talos_stacks.{module}"
     for module in ("topology", "versions", "machineconfig.templates.context", "machineconfig.ingress")
 )
-"""The modules whose classes expose their fields, their properties and the methods above."""
+"""The modules whose classes expose their stack file keys, ``METHODS`` and ``_VARIABLES``."""
+_VARIABLES = """address address_with_prefix addressed_link addresses addressing api_server_arguments
+    api_server_cert_sans authentication bond_options bootstrap cert_sans check contract control_planes controlplanes
+    disk disk_keys door encrypted_volumes encryption_in_steps endpoint entrances environment ephemeral every_address
+    family gateway gateways gitops_namespace given gives_ipv6 has_known_contents has_security_groups has_tpm held host
+    hostname_is_a_document identity in_documents ingress install_expression installer interfaces is_controlplane
+    is_over_ssh is_port kind known_role known_roles kubeadm kubelet_subnets labels later leases left link link_name
+    losses machine_type major majority makes_a_network many members minor mode mount_point move name network networks
+    no_proxy node node_subnets nodes now openings order other_disks other_interfaces other_links patch plain port ports
+    protocol reference region registered_taints registries_with_paths retiring rules secrets selected_disk shares_images
+    site sites size stands_on storage_losses subnets survives system_disk system_disk_size taints talos_access_groups
+    talosconfig_endpoints talosconfig_nodes topology total tpm_setting unit url values vip vip_documents vips volume
+    volumes waived warnings workers zone"""
+"""The properties and dataclass fields that templates may read. A name that is added here can never be removed."""
 _STRING_METHODS = (
     "endswith lower removeprefix removesuffix rsplit split splitlines startswith strip lstrip rstrip upper"
 )
@@ -46,13 +58,8 @@ def _names_of(kind: Any) -> frozenset[str]:
     allowed = {name for foreign, names in _FOREIGN_ATTRIBUTES if issubclass(kind, foreign) for name in names.split()}
     for base in kind.__mro__:
         if base.__module__.startswith(_EXPOSED_MODULES):
-            properties = (name for name, value in vars(base).items() if isinstance(value, property | cached_property))
-            allowed |= {*properties, *(METHODS & vars(base).keys())}
-            allowed |= inspect.get_annotations(base).keys() & _fields(kind)
-    return frozenset(name for name in allowed if not name.startswith("_"))
-
-
-def _fields(kind: type) -> frozenset[str]:
-    if is_dataclass(kind):
-        return frozenset(field.name for field in fields(kind))
-    return frozenset(getattr(kind, "model_fields", ()))
+            data = {name for name, value in vars(base).items() if isinstance(value, property | cached_property)}
+            fields = inspect.get_annotations(base).keys()
+            allowed |= (data | fields & getattr(kind, "__dataclass_fields__", {}).keys()) & set(_VARIABLES.split())
+            allowed |= fields & getattr(kind, "model_fields", {}).keys() | METHODS & vars(base).keys()
+    return frozenset(allowed)

@@ -47,21 +47,6 @@ def derive_images(
     return ImportedImages(settings, by_node)
 
 
-def images_of(machines: Sequence[Machine]) -> dict[str, Any]:
-    """Return the keys ``images`` and ``imageFactory`` for bare-metal nodes."""
-    talos = min((machine.talos for machine in machines if machine.talos), default=None)
-    return derive_images(machines, talos, "metal", KnownSecrets({})).settings
-
-
-def image_of(machine: Machine, images: Mapping[str, Any]) -> dict[str, str]:
-    """Return a node's ``image`` key among the ``images`` of ``images_of``, or an empty mapping for the default."""
-    hosts = (machine.installer.partition("/")[0], "")  # its own host need not be the stack's Image Factory
-    own = [_image(machine, host, "metal", KnownSecrets({})) for host in hosts]
-    candidates = (*({"talos": str(machine.talos), **image} for image in own), *own)
-    name = next((name for one in candidates for name, image in images.items() if image == one), DEFAULT_IMAGE)
-    return {} if name == DEFAULT_IMAGE else {"image": name}
-
-
 def images_in(schematics: Any) -> Iterator[dict[str, Any]]:
     """Yield every Image Factory schematic nested in a value, in the stack file's format."""
     if isinstance(schematics, dict) and ("customization" in schematics or "overlay" in schematics):

@@ -152,8 +152,3 @@ class Machine:
 def node_name(host: str) -> str:
     """Return the Node name that Talos derives from a hostname."""
     return host.partition(".")[0].lower()
-
-
-def current_installer_name(installer: str) -> str:
-    """Convert a legacy Image Factory installer name to the current, per-platform one."""
-    return installer.replace("/installer/", "/metal-installer/")

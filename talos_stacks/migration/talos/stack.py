@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -17,7 +16,6 @@ from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.network import network_of
 from talos_stacks.talos_features import can_generate
-from talos_stacks.topology import Disk
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import DEFAULT_IMAGE
 from talos_stacks.versions import Contract, Version
@@ -131,13 +129,3 @@ def _node(machine: Machine, image: str, network: Mapping[str, Any], contract: Co
         "customLinks": True,
         **(machine.virtual.node if machine.virtual else {"installDisk": install_disk_of(machine, contract)}),
     }
-
-
-def disk_of(machine: Machine) -> dict[str, Any]:
-    """Return a selector that uniquely identifies the system disk, or an empty mapping if none is known."""
-    install = machine.configuration.find("machine", "install") or {}
-    for selector in filter(None, (install.get("diskSelector"), {"path": install.get("disk")}, machine.disk)):
-        with suppress(ValueError):
-            Disk.model_validate(dict(selector))
-            return dict(selector)
-    return {}

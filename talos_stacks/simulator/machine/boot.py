@@ -1,15 +1,12 @@
 """The boot sequence of a configured machine: install Talos if necessary, then start the services."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 
-from talos_stacks.deprecated.members import warn
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import drain, durations, installation, installer
-from talos_stacks.simulator.machine.block.install_disk import UNATTENDED, selector_expression
+from talos_stacks.simulator.machine.block.install_disk import UNATTENDED
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.configuration import parse_error
-from talos_stacks.simulator.machine.devices import Disk
-from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.image_gc import ImageCollector
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.simulator.machine.session_ends import REBOOT
@@ -74,10 +71,3 @@ async def _confirm_boot(session: BootSession) -> None:
 async def _wait_until(session: BootSession, condition: Callable[[], bool]) -> None:
     while not condition():
         await session.clock.sleep(1.0, at_least=0.1)
-
-
-def select_install_disk(install: Mapping[str, object], disks: Sequence[Disk]) -> Disk | None:
-    """Return the first disk that ``machine.install.diskSelector`` allows. Deprecated: it ignores a device path."""
-    warn("select_install_disk", "block.install_disk.select")
-    selector = selector_expression(section(install.get("diskSelector")))
-    return next((disk for disk in disks if disk.matches(selector)), None)

@@ -7,7 +7,6 @@ grown live. Any change to the memory, the CPU or the guest agent's settings powe
 from collections.abc import Mapping
 from typing import Any
 
-from talos_stacks.deprecated.members import warn
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.values import Properties, Value
 
@@ -38,12 +37,6 @@ def replacements(state: Properties, planned: Properties, changed: list[str]) -> 
     if any(before[name].get("fileId") != after[name].get("fileId") for name in before.keys() & after.keys()):
         names.add("disks")
     return [name for name in changed if name in names]
-
-
-def may_follow_shutdown(state: Properties, planned: Properties, changed: list[str]) -> bool:
-    """Return whether an update is a retry, or adds or detaches a disk. Deprecated: read the VM's power state."""
-    warn("may_follow_shutdown", "proxmoxve.machines.is_running")
-    return not changed or _disks(state).keys() != _disks(planned).keys()
 
 
 def needs_reboot(state: Properties, planned: Properties, changed: list[str]) -> list[str]:

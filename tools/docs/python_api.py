@@ -1,0 +1,100 @@
+"""The page of the public Python API, from the exports of its packages."""
+
+import ast
+import inspect
+from collections.abc import Iterator
+from importlib import import_module
+from types import ModuleType
+
+from tools.docs.formatting import prose, table
+
+PACKAGES = {
+    "talos_stacks": ("talos_stacks", "talos_stacks.components.exports"),
+    "talos_stacks.topology": ("talos_stacks.topology.exports",),
+    **{
+        f"talos_stacks.{name}": (f"talos_stacks.{name}",)
+        for name in [
+            "topology.stackfile",
+            "machineconfig",
+            "machinery",
+            "findings",
+            "clients.talos",
+            "clients.kubernetes",
+            "clients.scaleway",
+            "migration.talos",
+        ]
+    },
+}
+"""The public packages, and the modules that list their exports."""
+
+_INTRODUCTION = """# Python API
+
+The names on this page are public: later releases keep them, and keep accepting their arguments. Import each from the
+package in its heading. **Everything else is internal**, including the submodules of these packages, and can change in
+any release. To get started, see [Use talos-stacks as a library](../how-to/library.md).
+
+## Deprecated names
+
+Old names of the public API keep working, and so do the modules that earlier manuals named. Each use issues a
+`DeprecationWarning` that names the successor. To find them in your program, make the warning an error:
+
+```sh
+PYTHONWARNINGS=error::DeprecationWarning pulumi preview
+```
+
+An old top-level name, such as `topology`, needs `import talos_stacks` first. A module of your own with that name takes
+precedence. An old module forwards to its successor, so its internal names can still change."""
+
+
+def exports(package: str) -> dict[str, object]:
+    """Return the public names of a package, without the modules and foreign names that it imports for itself."""
+    names = {"Foundation"} if package == "talos_stacks" else set()  # loads on first use
+    for source in PACKAGES[package]:
+        module = import_module(source)
+        names.update(getattr(module, "__all__", None) or _declared(module))
+    return {name: getattr(import_module(package), name) for name in sorted(names) if not name.startswith("_")}
+
+
+def _declared(module: ModuleType) -> Iterator[str]:
+    """Yield what a module defines or imports without using it."""
+    tree = ast.parse(inspect.getsource(module))
+    used = {node.id for node in ast.walk(tree) if isinstance(node, ast.Name)}
+    for node in tree.body:
+        if isinstance(node, ast.ClassDef | ast.FunctionDef):
+            yield node.name
+        elif isinstance(node, ast.Assign):
+            yield ast.unparse(node.targets[0])
+        elif isinstance(node, ast.AnnAssign):
+            yield ast.unparse(node.target)
+        elif isinstance(node, ast.ImportFrom):
+            yield from (alias.name for alias in node.names if alias.name not in {*used, "*"})
+            if node.names[0].name == "*":
+                yield from _declared(import_module(str(node.module)))
+
+
+def blocks() -> Iterator[str]:
+    """Yield the blocks of the page."""
+    yield _INTRODUCTION
+    for package in PACKAGES:
+        yield f"## {package}"
+        yield _summary(import_module(package))
+        yield table(["Name", "Description"], (_row(name, value) for name, value in exports(package).items()))
+
+
+def _row(name: str, value: object) -> tuple[str, str]:
+    if inspect.isfunction(value):
+        signature = inspect.signature(value)
+        names = (
+            parameter.replace(
+                annotation=parameter.empty, default=parameter.empty if parameter.default is parameter.empty else ...
+            )
+            for parameter in signature.parameters.values()
+        )
+        name += str(inspect.Signature(list(names))).replace("Ellipsis", "...")
+    elif not inspect.isclass(value):
+        return f"`{name}`", "A constant or type alias."
+    return f"`{name}`", _summary(value)
+
+
+def _summary(value: object) -> str:
+    return prose((value.__doc__ or "").partition("\n\n")[0])
