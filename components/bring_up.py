@@ -12,6 +12,7 @@ from pulumiverse_talos import cluster, machine
 
 from talos_stacks.clients.talos import Credentials, address_map
 from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.deprecated import renamed
 from talos_stacks.lifecycle.node.task_inputs import ControlPlaneInputs, control_plane_inputs
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
@@ -42,9 +43,10 @@ from .state.deployed import MIGRATED, DeployedState
 _merge_hooks = pulumi.ResourceHookBinding.merge
 
 
+@renamed(takeover="order", own_provider="lifecycle_provider", everything="protected_components")
 @dataclass(frozen=True)
 class BringUpArgs:
-    """The arguments of `BringUp.run`. Mappings are keyed by node name."""
+    """The arguments of `register_bring_up`. Mappings are keyed by node name."""
 
     plan: Plan
     client_configuration: machine.ClientConfigurationArgsDict
@@ -59,17 +61,15 @@ class BringUpArgs:
     """The schematic ID of each node."""
     leaving: Sequence[Node | KubeadmNode]
     """The control planes that are still etcd members, but are retiring or being migrated from kubeadm."""
-    takeover: MigrationOrder | None
-    """The order of a kubeadm migration, if there is one."""
+    order: NodeOrder | MigrationOrder
     rollout: Rollout
     causes: SourceLookup
     """Finds the patch or stack file key that sets a config field."""
     recovery: Recovery | None
     """The etcd snapshot to bootstrap from, if there is one."""
     provider: talos.Provider
-    own_provider: LifecycleProvider
-    """The talos-lifecycle provider."""
-    everything: Sequence[pulumi.Resource]
+    lifecycle_provider: LifecycleProvider
+    protected_components: Sequence[pulumi.Resource]
     """All other components of the cluster. The protected kubeconfig depends on them, which protects them too."""
     secrets: SecretInputs = field(default_factory=dict)
     """The Secrets to write through the Kubernetes API."""
@@ -80,31 +80,43 @@ class BringUpArgs:
         return self.plan.topology
 
 
-class BringUp(pulumi.ComponentResource):
-    """Each node's Membership, Release and applied config, and the cluster's Kubernetes, bootstrap and kubeconfig.
+@dataclass(frozen=True)
+class AdminConfigs:
+    """The secret client configs of the cluster's administrator."""
+
+    kubeconfig: pulumi.Output[str]
+    talosconfig: pulumi.Output[str]
+
+
+class BringUpParent(pulumi.ComponentResource):
+    """The ``BringUp`` component. It is registered before its children, so that its state migration can read them."""
+
+    def __init__(self, name: str, record: DeployedState, opts: pulumi.ResourceOptions | None = None) -> None:
+        """Register the component. ``record`` is filled from the state by the time the URN resolves."""
+        migrations = pulumi.ResourceOptions(state_migrations=[record.read])
+        super().__init__("talos-stacks:index:BringUp", name, None, pulumi.ResourceOptions.merge(opts, migrations))
+
+
+def register_bring_up(parent: BringUpParent, deployed: DeployedState, args: BringUpArgs) -> AdminConfigs:
+    """Register each node's Membership, Release and apply, then the bootstrap and the manifests, then the kubeconfig.
 
     In a new cluster, each machine is configured as soon as it exists. Later changes pass the gates of the ``Rollout``.
     Etcd is bootstrapped once, on one control plane, and later changes of the topology do not affect that. A cluster
     that comes from kubeadm is never bootstrapped.
     """
+    return _Children(parent, deployed, args).register()
 
-    kubeconfig: pulumi.Output[str]
-    talosconfig: pulumi.Output[str]
 
-    def __init__(self, name: str, record: DeployedState, opts: pulumi.ResourceOptions | None = None) -> None:
-        """Register the component. ``record`` is filled from the state by the time the URN resolves; then call `run`."""
-        migrations = pulumi.ResourceOptions(state_migrations=[record.read])
-        super().__init__("talos-stacks:index:BringUp", name, None, pulumi.ResourceOptions.merge(opts, migrations))
-        self._deployed = record
-        self._order: NodeOrder | MigrationOrder
+class _Children:
+    """The resources below ``BringUp``, with the relay and the hooks that they share."""
 
-    def run(self, args: BringUpArgs) -> None:
-        """Register the resources of each node, then the bootstrap and the manifests, then the kubeconfig."""
-        topology, deployed = args.topology, self._deployed
-        self._args = args
-        self._registry = registry = args.rollout.registry
+    def __init__(self, parent: BringUpParent, deployed: DeployedState, args: BringUpArgs) -> None:
+        topology = args.topology
+        self._parent, self._deployed, self._args, self._order = parent, deployed, args, args.order
+        self._migration = args.order if isinstance(args.order, MigrationOrder) else None
+        self._registry = args.rollout.registry
         self._timeout = f"{topology.rollout.timeout}s"
-        reporter = ConfigImpactReporter(topology, args.causes)
+        self._reporter = reporter = ConfigImpactReporter(topology, args.causes)
         trust = NodeTrust(topology, deployed)
         relay = Relay(topology, args.credentials, args.authority, trust, args.recovery)
         self._endpoints = endpoints = RelayEndpoints(relay, trust, deployed)
@@ -112,15 +124,18 @@ class BringUp(pulumi.ComponentResource):
         self._membership_hooks = _merge_hooks(
             endpoints.replacement_hooks, replacement_hooks(topology, deployed.memberships)
         )
+
+    def register(self) -> AdminConfigs:
+        args, topology, deployed, registry = self._args, self._args.topology, self._deployed, self._registry
         registry.machines.update(args.machines)
         registry.configs.update(args.configurations)
         for node in topology.nodes:
             self._add_membership(node)
-        resources = self._add_migrating_nodes(args.takeover) if args.takeover else self._add_nodes()
-        reporter.summarize_after(registry.applies.values())
+        resources = self._add_migrating_nodes(self._migration) if self._migration else self._add_nodes()
+        self._reporter.summarize_after(registry.applies.values())
         bootstrap_id = registry.applies[topology.controlplanes[0].name].id.apply(lambda _: MIGRATED)
         # During a migration the manifests are not synced, because kubeadm's objects have the same names as Talos's.
-        if args.takeover is None:
+        if self._migration is None:
             bootstraps = [] if deployed.is_migrated else [self._add_bootstrap()]
             bootstrap_id = bootstraps[0].id if bootstraps else bootstrap_id
             control_planes = [registry.applies[node.name] for node in topology.controlplanes]
@@ -130,10 +145,9 @@ class BringUp(pulumi.ComponentResource):
             resources += [*bootstraps, *secrets, manifests]
             if topology.talos_access:
                 resources.append(self._add_talos_access(manifests))
-        self.kubeconfig = self._add_kubeconfig([*resources, *registry.applies.values(), *registry.memberships.values()])
-        self.talosconfig = self._build_talosconfig()
+        kubeconfig = self._add_kubeconfig([*resources, *registry.applies.values(), *registry.memberships.values()])
         # The next update reads these facts, which are in no machine config. See state/deployed.py.
-        self.register_outputs(
+        self._parent.register_outputs(
             {
                 "contract": str(topology.versions.contract),
                 "bootstrap": bootstrap_id,
@@ -142,6 +156,7 @@ class BringUp(pulumi.ComponentResource):
                 "architecture": (deployed.is_bootstrapped and deployed.architecture) or topology.architecture,
             }
         )
+        return AdminConfigs(kubeconfig, self._build_talosconfig())
 
     def _add_nodes(self) -> list[pulumi.Resource]:
         """Register the Releases and applies, and return the Kubernetes resource.
@@ -150,7 +165,6 @@ class BringUp(pulumi.ComponentResource):
         new cluster the applies install it.
         """
         topology, registry = self._args.topology, self._registry
-        self._order = NodeOrder(self._args.plan, self._args.rollout, self._deployed)
         nodes = (*topology.controlplanes, *topology.workers)
         for node in nodes:
             self._add_release(node)
@@ -162,7 +176,6 @@ class BringUp(pulumi.ComponentResource):
 
     def _add_migrating_nodes(self, order: MigrationOrder) -> list[pulumi.Resource]:
         """Register the nodes in migration order, and return the Kubernetes resource and the kubeadm node removals."""
-        self._order = order
         args, preflight = self._args, self._args.rollout.kubeadm_removal_gate()
         # Already the first Talos node may need the Secrets, so a kubeadm control plane takes them.
         secrets = self._add_secrets(
@@ -297,7 +310,7 @@ class BringUp(pulumi.ComponentResource):
         )
 
     def _add_kubeconfig(self, after: list[pulumi.Resource]) -> pulumi.Output[str]:
-        node, components = self._args.topology.bootstrap, self._args.everything
+        node, components = self._args.topology.bootstrap, self._args.protected_components
         kubeconfig = cluster.Kubeconfig(
             "kubeconfig",
             node=self._args.machines[node.name].address,
@@ -324,7 +337,7 @@ class BringUp(pulumi.ComponentResource):
     async def _wait_for_manifests(self, credentials: Credentials, wait_options: WaitOptions) -> None:
         """A cluster that is imported or migrated already runs, so a manifest that fails there does not block."""
         args = self._args
-        if not (args.takeover or (args.topology.secrets.import_from and await args.rollout.etcd_exists())):
+        if not (self._migration or (args.topology.secrets.import_from and await args.rollout.etcd_exists())):
             shown = visible_manifests(args.plan)
             await wait_for_first_manifests(args.topology.controlplanes, shown, credentials, wait_options)
 
@@ -341,10 +354,10 @@ class BringUp(pulumi.ComponentResource):
         return pulumi.Output.all(*(self._args.machines[node.name].address for node in nodes))
 
     def _talos_options(self, **options: Any) -> pulumi.ResourceOptions:
-        return pulumi.ResourceOptions(parent=self, provider=self._args.provider, **options)
+        return pulumi.ResourceOptions(parent=self._parent, provider=self._args.provider, **options)
 
     def _lifecycle_options(self, **options: Any) -> pulumi.ResourceOptions:
-        return pulumi.ResourceOptions(parent=self, provider=self._args.own_provider, **options)
+        return pulumi.ResourceOptions(parent=self._parent, provider=self._args.lifecycle_provider, **options)
 
 
 def _render_talosconfig(name: str, values: tuple[Credentials, list[str], list[str]]) -> str:

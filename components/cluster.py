@@ -1,26 +1,27 @@
-"""The Cluster component, which creates all other components and connects them."""
+"""The Cluster component and its phases. Each phase is a function of the results of the earlier ones."""
 
 import asyncio
 import json
 import os
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, TypedDict
 
 import pulumi
+import pulumiverse_talos as talos
 
 from talos_stacks.deprecated.signatures import legacy_signature
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machineconfig.schematic import Schematic, installed_schematic
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.pulumi_state import machines_by_node
+from talos_stacks.pulumi_state import Resource, machines_by_node
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.platform_trust import check_platform_trust
 from talos_stacks.topology.state_check import CHECK_DELETION, DELETION_PREFIX, ONLY_STATE, RESULT_PREFIX
 
-from .bring_up import BringUp, BringUpArgs
+from .bring_up import AdminConfigs, BringUpArgs, BringUpParent, register_bring_up
 from .changes.change import StackChange
 from .changes.pinned_images import effective_installer
 from .cluster_args import ClusterArgs
@@ -29,19 +30,20 @@ from .images import BootImages, BootImagesArgs
 from .machine_config import MachineConfigArgs, config_text
 from .machine_secrets import MachineSecrets, MachineSecretsArgs, check_importable
 from .nodes import PLATFORMS
-from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, ProvisionedNode
+from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, PlatformModule, ProvisionedNode
 from .nodes.disks import check_disk_sizes
 from .nodes.imports import ResourceImporter, prepend_hook
 from .nodes.obstacles import ObstacleCheck
 from .nodes.reboots import RebootWarnings, reboot_causes
 from .nodes.replacements import ReplacementGuard
 from .oidc_kubeconfig import oidc_kubeconfig
-from .plan import Plan, check_changes, filled_secrets, validation_error
+from .plan import Plan, filled_secrets, validation_error
+from .plan import check_changes as check_change_rules
 from .providers import talos_provider
 from .recovery import Recovery
 from .registry import current_program
 from .resources.node import LifecycleProvider
-from .rollout.dependencies import MachineOrder
+from .rollout.dependencies import MachineOrder, NodeOrder
 from .rollout.hooks import Rollout
 from .rollout.machine_change import PowerBehavior
 from .rollout.migration_order import MigrationOrder
@@ -106,7 +108,7 @@ class Cluster(pulumi.ComponentResource):
             self._register(name, plan, None, opts)
             raise state_check_result(run_blocking(self.unplannable_changes()))
         self._register(name, plan, _foundation_network(plan.topology), opts)
-        run_blocking(self._create_children())
+        run_blocking(self._run_phases())
 
     @cached_property
     def kubeconfig(self) -> pulumi.Output[str]:
@@ -114,299 +116,341 @@ class Cluster(pulumi.ComponentResource):
 
         The update fails if they are not healthy within ``rollout.timeout``.
         """
-        return when_healthy(self.outputs["kubeconfig"], self._plan.topology, self._secrets.credentials)
+        return when_healthy(self.outputs["kubeconfig"], self._plan.topology, self._credentials)
 
     def _register(
         self, name: str, plan: Plan, network: FoundationNetwork | None, opts: pulumi.ResourceOptions | None
     ) -> None:
         """Register the components whose state migrations read the state."""
-        self._previous, self._renewal, self._addresses = (
-            PreviousState(),
-            CertRenewal(),
-            AddressMapping(plan.topology),
-        )
-        migrations = pulumi.ResourceOptions(
-            state_migrations=[self._previous.read_during(self._renewal.migrate, self._addresses.read)]
-        )
+        state, renewal, addresses = PreviousState(), CertRenewal(), AddressMapping(plan.topology)
+        migrations = pulumi.ResourceOptions(state_migrations=[state.read_during(renewal.migrate, addresses.read)])
         super().__init__("talos-stacks:index:Cluster", name, None, pulumi.ResourceOptions.merge(opts, migrations))
         current_program().cluster_name = name
+        deployed = DeployedState()
+        parent = BringUpParent("bring-up", deployed, pulumi.ResourceOptions(parent=self))
         self._plan, self._network = plan, network
-        self._schematic_ids = {
-            node.name: installed_schematic(plan.topology.image_of(node)) for node in plan.topology.nodes
-        }
-        self._platform_module = PLATFORMS[self._plan.topology.platform.kind]()
-        self._record = DeployedState()
-        self._bring_up = BringUp("bring-up", self._record, pulumi.ResourceOptions(parent=self))
+        self._readers = StateReaders(parent, state, deployed, renewal, addresses)
+
+    async def _run_phases(self) -> None:
+        plan, readers = self._plan, self._readers
+        module = PLATFORMS[plan.topology.platform.kind]()
+        previous = await read_previous(plan, readers)
+        change = await check_changes(self, plan, module, previous)
+        shared = await create_shared(self, change, readers.bring_up, self._network)
+        machines = await create_machines(self, change, shared)
+        self._set_outputs(shared, bring_up(readers.bring_up, change, shared, machines))
 
     async def bring_up(self) -> None:
         """Register the resources after the deprecated ``Cluster(plan, ground)``, whose ``nodes`` is a plain list."""
         if "outputs" not in vars(self):
-            await self._create_children()
-            vars(self).update(nodes=self._node_table(), kubeconfig=self.outputs["kubeconfig"])
+            await self._run_phases()
+            vars(self).update(nodes=_node_table(self._plan), kubeconfig=self.outputs["kubeconfig"])
 
     async def unplannable_changes(self) -> list[str]:
         """Wait for the state migrations, and describe what this update does that an update plan cannot hold."""
-        await self._bring_up.urn.future()
+        previous = await read_previous(self._plan, self._readers)
         changes = {
-            "renews a client certificate": self._renewal.has_renewed,
+            "renews a client certificate": previous.has_renewed_certificate,
             # A plan records the import ID, which is a path of the process that made the plan.
-            "imports the machine secrets": self._secrets_to_import is not None,
+            "imports the machine secrets": previous.secrets_to_import is not None,
             # A preview shows the current secrets, and the update passes new ones to every node.
-            "rotates secrets": is_rotation_due(self._plan.topology, self._record),
+            "rotates secrets": is_rotation_due(self._plan.topology, previous.deployed),
         }
         return [description for description, is_due in changes.items() if is_due]
 
-    @property
-    def _secrets_to_import(self) -> SecretsSource | None:
-        """The source of the machine secrets, or None once the state has them.
-
-        After a rename, this component has no state. The applied configurations do, and they depend on the secrets.
-        """
-        return None if self._previous.has_secrets or self._record.nodes else self._plan.secrets_source
-
-    async def _create_children(self) -> None:
-        """Compare the topology with the state, then register the shared resources, the machines and the rollout.
-
-        Raises ``pulumi.RunError`` before anything is changed if the running cluster cannot make the requested change.
-        """
-        await self._bring_up.urn.future()
-        if self._renewal.has_renewed:
-            pulumi.log.info("renewing a client certificate in the state: less than a third of its lifetime is left")
-        if self._platform_module.creates_machines and self._record.nodes and not self._previous.resources:
-            # A component that is not named after its cluster has an old name that only the user knows.
-            is_renamed = self._record.cluster_name != self._plan.topology.name
-            raise renamed_cluster_error(
-                str(await self.urn.future()), self._record.cluster_name if is_renamed else "OLD_NAME"
-            )
-        require_refresh_after_failure(self._previous.resources)
-        self._machines = machines_by_node(self._previous.resources)
-        self._record.machines = set(self._machines)
-        self._record.protected_machines = {name for name, machine in self._machines.items() if machine.get("protect")}
-        check_changes(
-            StackChange(self._record, self._plan, self._platform_module, self._plan.secrets_source),
-            [
-                *check_platform_trust(self._plan.topology, self._previous.resources, os.environ),
-                *check_disk_sizes(self._platform_module, self._plan.topology, self._previous.resources),
-                *self._platform_module.check_changes(self._plan.topology, self._previous.resources),
-            ],
-        )
-        source = self._secrets_to_import
-        if source and not self._record.is_bootstrapped and (errors := check_importable(source)):
-            raise validation_error(errors)
-        recovery = Recovery.from_topology(self._plan.topology, self._plan.config)
-        if recovery and not self._record.is_bootstrapped:
-            await recovery.check()
-        # A protection that comes from the user's own options stays, and so blocks the retirement.
-        protected = [] if self._protect else protected_retiring_nodes(self._plan.topology, self._previous.resources)
-        self._create_shared_resources()
-        self._create_platform(protected)
-        await self._check_deletions()
-        self._create_rollout()
-        for node in protected:
-            self._unprotect(node)
-        retained = retain_components(
-            self._previous.resources, self._plan.topology, cluster=self, platform=self._platform
-        )
-        move = self._plan.topology.move
-        self._migration = MigrationOrder(self._plan.topology, move) if move else None
-        machines, configurations = {}, {}
-        for node in self._plan.topology.nodes:
-            machines[node.name] = self._provision(node)
-            configurations[node.name] = self._machine_config(node)
-            await _yield_in_preview()
-        machine_resources = [resource for machine in machines.values() for resource in machine.resources]
-        self._adoption.fail_preview_on_changes(machine_resources)
-        self._guard.rejections.fail_preview(machine_resources)
-        self._obstacles.rejections.fail_preview(machine_resources)
-        self._reboots.warn_after_preview(machine_resources)
-        self._bring_up.run(
-            BringUpArgs(
-                self._plan,
-                self._secrets.client_configuration,
-                self._secrets.credentials,
-                self._secrets.bundle.apply(lambda bundle: bundle.os),
-                machines=machines,
-                configurations=configurations,
-                schematics=self._schematic_ids,
-                leaving=self._leaving,
-                takeover=self._migration,
-                rollout=self._rollout,
-                causes=SourceLookup(self._plan, pulumi.get_stack()),
-                recovery=recovery,
-                provider=self._talos_provider,
-                own_provider=self._lifecycle_provider,
-                everything=[
-                    self._images,
-                    self._platform,
-                    *(component for machine in machines.values() for component in machine.dependencies),
-                    *retained,
-                ],
-                secrets={**self._platform_module.kubernetes_secrets(self._platform), **filled_secrets(self._plan)},
-            )
-        )
-        if not pulumi.runtime.is_dry_run():
-            _: pulumi.Output[None] = pulumi.Output.from_input(self._finish_rollout())  # Pulumi awaits outputs
-        self._set_outputs()
-
-    async def _finish_rollout(self) -> None:
-        await self._bring_up.kubeconfig.future()
-        if self._machines and self._record.is_bootstrapped:
-            await self._rollout.remove_leftover_cordons()
-        await self._rollout.report_faults()
-
-    def _set_outputs(self) -> None:
-        self.endpoint = pulumi.Output.from_input(self._plan.topology.endpoint.url)
-        self.nodes = pulumi.Output.from_input(self._node_table())
-        self.talosconfig = self._bring_up.talosconfig
-        original = self._bring_up.kubeconfig
-        kubeconfig = self._addresses.kubeconfig(self._rotation.kubeconfig(original) if self._rotation else original)
+    def _set_outputs(self, shared: "SharedResources", admin: AdminConfigs) -> None:
+        topology, secrets = self._plan.topology, shared.secrets
+        self._credentials = secrets.credentials
+        self.endpoint = pulumi.Output.from_input(topology.endpoint.url)
+        self.nodes = pulumi.Output.from_input(_node_table(self._plan))
+        self.talosconfig = admin.talosconfig
+        newest = secrets.kubeconfig(admin.kubeconfig) if isinstance(secrets, SecretsRotation) else admin.kubeconfig
+        kubeconfig = self._readers.addresses.kubeconfig(newest)
         self.outputs = {
             "endpoint": self.endpoint,
             "nodes": self.nodes,
             "kubeconfig": kubeconfig,
             "talosconfig": self.talosconfig,
         }
-        topology = self._plan.topology
         if topology.talos_access and (oidc := topology.api_server.oidc):
-            self.outputs = {**self.outputs, "oidcKubeconfig": oidc_kubeconfig(topology, oidc, self._secrets.bundle)}
+            self.outputs = {**self.outputs, "oidcKubeconfig": oidc_kubeconfig(topology, oidc, secrets.bundle)}
         # The commands read it here, because a program need not export it.
         self.register_outputs({"kubeconfig": kubeconfig})
 
-    def _create_shared_resources(self) -> None:
-        """Register the resources that all nodes share, in the order in which they are needed."""
-        plan, topology = self._plan, self._plan.topology
-        child = pulumi.ResourceOptions(parent=self)
-        self._talos_provider = talos_provider("talos", topology.image_factory, self)
-        with_talos = pulumi.ResourceOptions(parent=self, provider=self._talos_provider)
-        secrets_args = MachineSecretsArgs.with_source(topology, self._secrets_to_import)
-        initial_secrets = MachineSecrets("machine-secrets", secrets_args, with_talos)
-        self._rotation = self._create_rotation(initial_secrets) if topology.secrets.rotations else None
-        self._secrets = self._rotation or initial_secrets
-        # Registered early, so that its plugin starts while the rest is registered.
-        self._lifecycle_provider = LifecycleProvider(
-            "machines",
-            self._secrets.credentials,
-            child,
-            with_kubeadm_access=topology.move is not None,
-            cloud=self._platform_module.cloud(topology, plan.config),
-        )
 
-    def _create_rollout(self) -> None:
-        """Set up the gates and the order of the nodes' changes."""
-        topology, module = self._plan.topology, self._platform_module
-        power = PowerBehavior(
-            lambda update: bool(
-                reboot_causes(update.old_inputs, update.new_inputs, module.reboots, update.old_outputs)
-            ),
-            module.starts_stopped_machines,
-            self._obstacles.is_running,
-            self._obstacles.check_update,
-        )
-        self._rollout = Rollout(
-            topology, self._schematic_ids, self._secrets.credentials, self._leaving, self._record, power=power
-        )
-        self._reboots = RebootWarnings(topology, module.reboots)
-        gates = prepend_hook(self._reboots.hook, self._rollout.machine_gates)
-        self._machine_gates = prepend_hook(self._obstacles.hook, gates)
-        self._machine_order = MachineOrder(topology, self._rollout, self._record.nodes if module.reboots else ())
-        self._blank_machines = blank_machines(topology, self._record.configured)
+@dataclass(frozen=True)
+class StateReaders:
+    """The state migrations of ``Cluster`` and ``BringUp``. All have run once the URN of ``bring_up`` resolves."""
 
-    def _create_platform(self, retiring: Sequence[Node]) -> None:
-        """Register the boot images and the platform's shared resources, also for these retiring nodes."""
-        plan, topology = self._plan, self._plan.topology
-        schematics = {**plan.schematics, **{node.name: Schematic.of(topology.image_of(node)) for node in retiring}}
-        with_talos = pulumi.ResourceOptions(parent=self, provider=self._talos_provider)
-        self._images = BootImages(
-            "boot-images", BootImagesArgs(schematics.values(), topology.image_factory), with_talos
-        )
-        self._adoption = ResourceImporter(self._previous.resources)
-        failed_creates = replace_failed_creates(self._previous.resources, [node.name for node in retiring])
-        state = self._previous.resources
-        self._guard = ReplacementGuard(state, set(self._platform_module.replaced_nodes(topology, state)))
-        self._platform = self._platform_module.Platform(
-            topology.platform.kind,
-            PlatformArgs(
-                topology.model_copy(update={"nodes": (*topology.nodes, *retiring)}) if retiring else topology,
-                {name: schematic.id for name, schematic in schematics.items()},
-                self._images.registered,
-                plan.config,
-                self._previous.resources,
-                self._network,
-            ),
-            pulumi.ResourceOptions(parent=self, transformations=[self._guard.transform, failed_creates]),
-        )
-        self._obstacles = ObstacleCheck(self._platform_module, self._platform)
+    bring_up: BringUpParent
+    state: PreviousState
+    deployed: DeployedState
+    renewal: CertRenewal
+    addresses: AddressMapping
 
-    async def _check_deletions(self) -> None:
-        """Stop if the platform would keep a machine whose node this update resets. A command can ask about all."""
-        if os.environ.get(CHECK_DELETION):
-            raise pulumi.RunError(DELETION_PREFIX + json.dumps(await self._obstacles.to_deletion(self._machines)))
-        retiring = self._machines.keys() & {node.name for node in self._plan.topology.retiring}
-        self._obstacles.rejections.raise_for(await self._obstacles.to_deletion(retiring | self._guard.requested))
 
-    def _create_rotation(self, initial_secrets: MachineSecrets) -> SecretsRotation:
-        """Return the rotated secrets. Their parent is ``BringUp``, so that its state migration reads them."""
-        options = pulumi.ResourceOptions(parent=self._bring_up)
-        return SecretsRotation(self._plan.topology, initial_secrets, self._record, options)
+@dataclass(frozen=True)
+class Previous:
+    """What the previous update left in the Pulumi state."""
+
+    resources: Sequence[Resource]
+    deployed: DeployedState
+    machines: Mapping[str, Resource]
+    secrets_to_import: SecretsSource | None
+    """The source of the machine secrets, or None once the state has them."""
+    has_renewed_certificate: bool
+
+
+async def read_previous(plan: Plan, readers: StateReaders) -> Previous:
+    """Wait until Pulumi has passed in the state."""
+    await readers.bring_up.urn.future()
+    resources = readers.state.resources
+    machines = machines_by_node(resources)
+    protected = {name for name, machine in machines.items() if machine.get("protect")}
+    deployed = replace(readers.deployed, machines=set(machines), protected_machines=protected)
+    # After a rename, the cluster has no state. The applied configurations do, and they depend on the secrets.
+    source = None if readers.state.has_secrets or deployed.nodes else plan.secrets_source
+    return Previous(resources, deployed, machines, source, readers.renewal.has_renewed)
+
+
+@dataclass(frozen=True)
+class CheckedChange:
+    """A plan that the deployed cluster can take."""
+
+    plan: Plan
+    module: PlatformModule
+    previous: Previous
+    recovery: Recovery | None
+    unprotected: Sequence[Node]
+    """The retiring nodes whose machines only lose their protection in this update."""
 
     @property
-    def _leaving(self) -> list[Node | KubeadmNode]:
+    def schematic_ids(self) -> dict[str, str]:
+        """The ID of the schematic to install, by node name."""
+        topology = self.plan.topology
+        return {node.name: installed_schematic(topology.image_of(node)) for node in topology.nodes}
+
+    @property
+    def leaving(self) -> list[Node | KubeadmNode]:
         """The control planes that retire at the end of this update, and the remaining kubeadm control planes."""
-        topology, record = self._plan.topology, self._record
-        retiring = [node for node in topology.retiring if node.is_controlplane and node.name in record.memberships]
+        topology, deployed = self.plan.topology, self.previous.deployed
+        retiring = [node for node in topology.retiring if node.is_controlplane and node.name in deployed.memberships]
         kubeadm_nodes = topology.move.control_planes if topology.move else ()
-        return [*retiring, *(node for node in kubeadm_nodes if node.name not in record.removed_kubeadm_nodes)]
+        return [*retiring, *(node for node in kubeadm_nodes if node.name not in deployed.removed_kubeadm_nodes)]
 
-    def _provision(self, node: Node) -> ProvisionedNode:
-        is_blank = node.name in self._blank_machines
-        protected = node.is_controlplane and not is_blank and node.name not in self._record.memberships
-        args = NodeArgs(
-            self._plan.topology,
-            node,
-            self._platform,
-            protected,
-            self._machine_gates,
-            self._adoption,
-            (self._talos_provider, self._lifecycle_provider),
-            self._migration.machine_dependencies(node) if self._migration else (),
-            blank_machine=self._machines.get(node.name, {}) if is_blank else {},
-        )
-        options = pulumi.ResourceOptions(
-            parent=self._platform, depends_on=self._machine_order.machine_dependencies(node)
-        )
-        machine = self._platform_module.provision(node.name, args, options)
-        has_no_vm = bool(machine.resources) and node.name not in self._machines and not getattr(node, "adopt", None)
-        return replace(machine, succeeds_lost_machine=has_no_vm and node.name in self._record.memberships)
 
-    def _unprotect(self, node: Node) -> None:
-        """Register a retiring node's machine once more, which is the only way to lift its protection."""
-        pulumi.log.warn(
-            f"{node.name}: its VM is protected in the state, so this update only lifts the protection; run `up` once"
-            " more to delete the VM"
-        )
-        providers = (self._talos_provider, self._lifecycle_provider)
-        args = NodeArgs(
-            self._plan.topology, node, self._platform, False, pulumi.ResourceHookBinding(), self._adoption, providers
-        )
-        options = pulumi.ResourceOptions(parent=self._platform, transformations=[keep_unchanged])
-        self._platform_module.provision(node.name, args, options)
+async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, previous: Previous) -> CheckedChange:
+    """Raise ``pulumi.RunError`` before anything is changed if the running cluster cannot make the requested change."""
+    topology, resources, deployed = plan.topology, previous.resources, previous.deployed
+    if previous.has_renewed_certificate:
+        pulumi.log.info("renewing a client certificate in the state: less than a third of its lifetime is left")
+    if module.creates_machines and deployed.nodes and not resources:
+        # A component that is not named after its cluster has an old name that only the user knows.
+        old_name = deployed.cluster_name if deployed.cluster_name != topology.name else "OLD_NAME"
+        raise renamed_cluster_error(str(await cluster.urn.future()), old_name)
+    require_refresh_after_failure(resources)
+    platform_errors = [
+        *check_platform_trust(topology, resources, os.environ),
+        *check_disk_sizes(module, topology, resources),
+        *module.check_changes(topology, resources),
+    ]
+    check_change_rules(StackChange(deployed, plan, module, plan.secrets_source), platform_errors)
+    source = previous.secrets_to_import
+    if source and not deployed.is_bootstrapped and (errors := check_importable(source)):
+        raise validation_error(errors)
+    recovery = Recovery.from_topology(topology, plan.config)
+    if recovery and not deployed.is_bootstrapped:
+        await recovery.check()
+    # A protection that comes from the user's own options stays, and so blocks the retirement.
+    unprotected = [] if cluster._protect else protected_retiring_nodes(topology, resources)
+    return CheckedChange(plan, module, previous, recovery, unprotected)
 
-    def _machine_config(self, node: Node) -> pulumi.Output[str]:
-        plan = self._plan
-        return config_text(MachineConfigArgs(plan.topology, node, self._secrets.bundle, plan.filled_patches(node)))
 
-    def _node_table(self) -> list[NodeInfo]:
-        topology = self._plan.topology
-        return [
-            NodeInfo(
-                name=node.name,
-                role=node.role,
-                address=str(node.address),
-                image=node.image,
-                installer=effective_installer(self._plan, node),
-            )
-            for node in topology.nodes
-        ]
+@dataclass(frozen=True)
+class SharedResources:
+    """The resources that all nodes share, and the guards of the platform's machines."""
+
+    talos_provider: talos.Provider
+    secrets: MachineSecrets | SecretsRotation
+    lifecycle_provider: LifecycleProvider
+    images: BootImages
+    platform: pulumi.ComponentResource
+    importer: ResourceImporter
+    replacements: ReplacementGuard
+    obstacles: ObstacleCheck
+
+
+async def create_shared(
+    cluster: Cluster, change: CheckedChange, bring_up_parent: BringUpParent, network: FoundationNetwork | None
+) -> SharedResources:
+    """Register the providers, the secrets, the boot images and the platform, in the order in which they are needed."""
+    plan, topology, module, previous = change.plan, change.plan.topology, change.module, change.previous
+    provider = talos_provider("talos", topology.image_factory, cluster)
+    with_talos = pulumi.ResourceOptions(parent=cluster, provider=provider)
+    secrets_args = MachineSecretsArgs.with_source(topology, previous.secrets_to_import)
+    initial = MachineSecrets("machine-secrets", secrets_args, with_talos)
+    # The parent of a rotation is BringUp, so that its state migration reads the counters.
+    below_bring_up = pulumi.ResourceOptions(parent=bring_up_parent)
+    secrets = (
+        SecretsRotation(topology, initial, previous.deployed, below_bring_up) if topology.secrets.rotations else initial
+    )
+    # Registered early, so that its plugin starts while the rest is registered.
+    lifecycle = LifecycleProvider(
+        "machines",
+        secrets.credentials,
+        pulumi.ResourceOptions(parent=cluster),
+        with_kubeadm_access=topology.move is not None,
+        cloud=module.cloud(topology, plan.config),
+    )
+    state, retiring = previous.resources, change.unprotected
+    schematics = {**plan.schematics, **{node.name: Schematic.of(topology.image_of(node)) for node in retiring}}
+    images = BootImages("boot-images", BootImagesArgs(schematics.values(), topology.image_factory), with_talos)
+    importer = ResourceImporter(state)
+    failed_creates = replace_failed_creates(state, [node.name for node in retiring])
+    guard = ReplacementGuard(state, set(module.replaced_nodes(topology, state)))
+    platform = module.Platform(
+        topology.platform.kind,
+        PlatformArgs(
+            topology.model_copy(update={"nodes": (*topology.nodes, *retiring)}) if retiring else topology,
+            {name: schematic.id for name, schematic in schematics.items()},
+            images.registered,
+            plan.config,
+            state,
+            network,
+        ),
+        pulumi.ResourceOptions(parent=cluster, transformations=[guard.transform, failed_creates]),
+    )
+    obstacles = ObstacleCheck(module, platform)
+    # Stop if the platform would keep a machine whose node this update resets. A command can ask about all.
+    if os.environ.get(CHECK_DELETION):
+        raise pulumi.RunError(DELETION_PREFIX + json.dumps(await obstacles.to_deletion(previous.machines)))
+    deleted = previous.machines.keys() & {node.name for node in topology.retiring}
+    obstacles.rejections.raise_for(await obstacles.to_deletion(deleted | guard.requested))
+    return SharedResources(provider, secrets, lifecycle, images, platform, importer, guard, obstacles)
+
+
+@dataclass(frozen=True)
+class Machines:
+    """The machine and the machine config of each node, and the rollout that decides when they may change."""
+
+    provisioned: Mapping[str, ProvisionedNode]
+    configs: Mapping[str, pulumi.Output[str]]
+    rollout: Rollout
+    order: NodeOrder | MigrationOrder
+    retained: Sequence[pulumi.Resource]
+    """The empty components that nodes from earlier releases keep."""
+
+
+async def create_machines(cluster: Cluster, change: CheckedChange, shared: SharedResources) -> Machines:
+    """Register each node's machine behind the rollout's gates, and generate its machine config."""
+    plan, topology, module, previous = change.plan, change.plan.topology, change.module, change.previous
+    deployed, rollout = previous.deployed, _create_rollout(change, shared)
+    reboots = RebootWarnings(topology, module.reboots)
+    gates = prepend_hook(shared.obstacles.hook, prepend_hook(reboots.hook, rollout.machine_gates))
+    migration = MigrationOrder(topology, topology.move) if topology.move else None
+    node_order = NodeOrder(plan, rollout, deployed)
+    existing = deployed.nodes if module.reboots else ()
+    machine_order = MachineOrder(topology, rollout, existing, None if migration else node_order)
+    blank = blank_machines(topology, deployed.configured)
+    for node in change.unprotected:
+        _unprotect(node, change, shared)
+    retained = retain_components(previous.resources, topology, cluster=cluster, platform=shared.platform)
+    machines, configs = {}, {}
+    for node in topology.nodes:
+        name, is_member = node.name, node.name in deployed.memberships
+        args = replace(
+            _node_args(node, topology, shared, gates),
+            protected=node.is_controlplane and name not in blank and not is_member,
+            kubeadm_removals=migration.machine_dependencies(node) if migration else (),
+            blank_machine=previous.machines.get(name, {}) if name in blank else {},
+        )
+        options = pulumi.ResourceOptions(parent=shared.platform, depends_on=machine_order.machine_dependencies(node))
+        machine = module.provision(name, args, options)
+        has_no_vm = bool(machine.resources) and name not in previous.machines and not getattr(node, "adopt", None)
+        machines[name] = replace(machine, succeeds_lost_machine=has_no_vm and is_member)
+        configs[name] = config_text(MachineConfigArgs(topology, node, shared.secrets.bundle, plan.filled_patches(node)))
+        await _yield_in_preview()
+    resources = [resource for machine in machines.values() for resource in machine.resources]
+    shared.importer.fail_preview_on_changes(resources)
+    shared.replacements.rejections.fail_preview(resources)
+    shared.obstacles.rejections.fail_preview(resources)
+    reboots.warn_after_preview(resources)
+    return Machines(machines, configs, rollout, migration or node_order, retained)
+
+
+def bring_up(parent: BringUpParent, change: CheckedChange, shared: SharedResources, machines: Machines) -> AdminConfigs:
+    """Register the resources that upgrade and configure the machines, bootstrap etcd and sync the manifests."""
+    plan, previous, secrets = change.plan, change.previous, shared.secrets
+    components = (component for machine in machines.provisioned.values() for component in machine.dependencies)
+    args = BringUpArgs(
+        plan,
+        secrets.client_configuration,
+        secrets.credentials,
+        secrets.bundle.apply(lambda bundle: bundle.os),
+        machines=machines.provisioned,
+        configurations=machines.configs,
+        schematics=change.schematic_ids,
+        leaving=change.leaving,
+        order=machines.order,
+        rollout=machines.rollout,
+        causes=SourceLookup(plan, pulumi.get_stack()),
+        recovery=change.recovery,
+        provider=shared.talos_provider,
+        lifecycle_provider=shared.lifecycle_provider,
+        protected_components=[shared.images, shared.platform, *components, *machines.retained],
+        secrets={**change.module.kubernetes_secrets(shared.platform), **filled_secrets(plan)},
+    )
+    admin = register_bring_up(parent, previous.deployed, args)
+
+    async def finish_rollout() -> None:
+        await admin.kubeconfig.future()
+        if previous.machines and previous.deployed.is_bootstrapped:
+            await machines.rollout.remove_leftover_cordons()
+        await machines.rollout.report_faults()
+
+    if not pulumi.runtime.is_dry_run():
+        _: pulumi.Output[None] = pulumi.Output.from_input(finish_rollout())  # Pulumi awaits outputs
+    return admin
+
+
+def _create_rollout(change: CheckedChange, shared: SharedResources) -> Rollout:
+    module, credentials, deployed = change.module, shared.secrets.credentials, change.previous.deployed
+    power = PowerBehavior(
+        lambda update: bool(reboot_causes(update.old_inputs, update.new_inputs, module.reboots, update.old_outputs)),
+        module.starts_stopped_machines,
+        shared.obstacles.is_running,
+        shared.obstacles.check_update,
+    )
+    return Rollout(change.plan.topology, change.schematic_ids, credentials, change.leaving, deployed, power=power)
+
+
+def _node_args(node: Node, topology: Topology, shared: SharedResources, hooks: pulumi.ResourceHookBinding) -> NodeArgs:
+    providers = (shared.talos_provider, shared.lifecycle_provider)
+    return NodeArgs(topology, node, shared.platform, False, hooks, shared.importer, providers)
+
+
+def _unprotect(node: Node, change: CheckedChange, shared: SharedResources) -> None:
+    """Register a retiring node's machine once more, which is the only way to lift its protection."""
+    pulumi.log.warn(
+        f"{node.name}: its VM is protected in the state, so this update only lifts the protection; run `up` once"
+        " more to delete the VM"
+    )
+    args = _node_args(node, change.plan.topology, shared, pulumi.ResourceHookBinding())
+    options = pulumi.ResourceOptions(parent=shared.platform, transformations=[keep_unchanged])
+    change.module.provision(node.name, args, options)
+
+
+def _node_table(plan: Plan) -> list[NodeInfo]:
+    return [
+        NodeInfo(
+            name=node.name,
+            role=node.role,
+            address=str(node.address),
+            image=node.image,
+            installer=effective_installer(plan, node),
+        )
+        for node in plan.topology.nodes
+    ]
 
 
 def state_check_result(changes: Sequence[str]) -> pulumi.RunError:

@@ -1,6 +1,7 @@
 """The names and constructors that earlier releases had. ``talos_stacks.deprecated`` forwards to them."""
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from typing import Any, cast
 
 import pulumi
@@ -15,6 +16,7 @@ from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import Node, Topology
 
+from .bring_up import BringUpArgs, BringUpParent, register_bring_up
 from .images import BootImages, BootImagesArgs
 from .machine_config import MachineConfig, MachineConfigArgs
 from .machine_secrets import MachineSecrets, MachineSecretsArgs
@@ -22,8 +24,10 @@ from .recovery import Recovery
 from .relay.server import Relay
 from .relay.trust import NodeTrust
 from .rollout.amendment import Amendment
+from .rollout.dependencies import NodeOrder
 from .rollout.upgrade_config import with_extensions
 from .state.address_mapping import AddressMapping
+from .state.deployed import DeployedState
 
 _NEEDS_REBOOT = "can't be applied in immediate mode"
 
@@ -44,6 +48,22 @@ class BootstrapRelay:
         """Start the relay and return its address, which is unknown in a preview."""
         endpoint: Any = pulumi.UNKNOWN if pulumi.runtime.is_dry_run() else self._relay.address()
         return pulumi.Output.from_input(endpoint)
+
+
+class BringUp(BringUpParent):
+    """A ``BringUp`` that registers its own children."""
+
+    kubeconfig: pulumi.Output[str]
+    talosconfig: pulumi.Output[str]
+
+    def __init__(self, name: str, record: DeployedState, opts: pulumi.ResourceOptions | None = None) -> None:
+        super().__init__(name, record, opts)
+        self._deployed = record
+
+    def run(self, args: BringUpArgs) -> None:
+        """Register the children. Without a kubeadm migration, the order in ``args`` is None."""
+        order = args.order or NodeOrder(args.plan, args.rollout, self._deployed)
+        vars(self).update(vars(register_bring_up(self, self._deployed, replace(args, order=order))))
 
 
 class EndpointMigration(AddressMapping):

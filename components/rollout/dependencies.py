@@ -28,8 +28,11 @@ class MachineOrder:
     be what it needs, and an upgrade does not start without it.
     """
 
-    def __init__(self, topology: Topology, rollout: Rollout, existing: Collection[str]) -> None:
-        """``existing`` names the nodes whose machines the platform has already created, and may change."""
+    def __init__(
+        self, topology: Topology, rollout: Rollout, existing: Collection[str], node_order: "NodeOrder | None" = None
+    ) -> None:
+        """``existing`` names the machines that may change. A kubeadm migration has no ``node_order``."""
+        self._node_order = node_order
         self._workers = {node.name: node for node in topology.workers if node.name in existing}
         # In a kubeadm migration, the last control plane joins after the workers, so it cannot go before them.
         early = takewhile(lambda node: node.is_controlplane, topology.move.order) if topology.move else topology.nodes
@@ -48,8 +51,8 @@ class MachineOrder:
         await _wait_for(
             resource for name in self._control_planes for resource in self._registry.machines[name].resources
         )
-        if self._registry.wait_for_control_planes and not await self._survey.is_unhealthy(node):
-            await self._registry.wait_for_control_planes()
+        if self._node_order and not await self._survey.is_unhealthy(node):
+            await self._node_order.wait_for_last_steps()
         if names := frozenset[str]().union(*await self._survey.predecessors_of(node)):
             urns = (resource.urn.future() for name in names for resource in self._registry.machines[name].resources)
             # A head start is enough. They may be stuck in a drain that needs this worker's change.
@@ -70,14 +73,13 @@ class NodeOrder:
         self._state = state
         self._upgrade_window = asyncio.Semaphore(2 * plan.topology.rollout.workers_at_once)
         self._kubernetes_changes = Once(self._compare_kubernetes_images)
-        self._registry.wait_for_control_planes = self._wait_for_last_steps
 
     def release_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:
         """Return the dependencies of a Release. A worker's waits for the control planes' steps before Kubernetes."""
 
         async def resolve() -> Sequence[pulumi.Resource]:
             if await self._follows_control_planes(node):
-                last_steps = await self._wait_for_last_steps()
+                last_steps = await self.wait_for_last_steps()
                 await self._queue_for_upgrade(node, static, until=last_steps[node.name])
             return list(static)
 
@@ -107,7 +109,7 @@ class NodeOrder:
         etcd_exists = await self._rollout.etcd_exists()
         return self._state.is_bootstrapped if etcd_exists is None else etcd_exists
 
-    async def _wait_for_last_steps(self) -> Mapping[str, pulumi.Resource]:
+    async def wait_for_last_steps(self) -> Mapping[str, pulumi.Resource]:
         """Wait for the control planes' last steps before Kubernetes changes, and return those steps of all nodes."""
         last_steps = self._registry.releases if await self._kubernetes_changes() else self._registry.applies
         await self._wait_for_control_planes(last_steps)

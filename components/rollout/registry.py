@@ -1,6 +1,5 @@
 """The resources of each node, for the code that orders them."""
 
-from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 import pulumi
@@ -23,8 +22,6 @@ class NodeRegistry:
     applies: dict[str, pulumi.CustomResource] = field(default_factory=dict)
     kubernetes: pulumi.Resource | None = None
     """The Kubernetes resource of a running cluster. None in a new cluster, where it comes after the applies."""
-    wait_for_control_planes: Callable[[], Awaitable[object]] | None = None
-    """Waits for the steps of the control planes that precede those of the workers. None in a kubeadm migration."""
 
     async def config_of(self, name: str) -> str:
         """Return a node's desired config, or an empty string if it has none."""

@@ -150,6 +150,7 @@ NAMES = {
     "talos_stacks.cli.import_.rendered.machines_from_config": "talos_stacks.deprecated.retired.machines_from_config",
     "talos_stacks.cli.import_.rendered.read_yaml_map": "talos_stacks.deprecated.retired.read_yaml_map",
     "talos_stacks.clients.talos.pool.Machine": "talos_stacks.clients.talos.pool.Addressable",
+    "talos_stacks.components.bring_up.BringUp": "talos_stacks.components.deprecated.BringUp",
     "talos_stacks.components.bootstrap_relay.BootstrapRelay": "talos_stacks.components.deprecated.BootstrapRelay",
     "talos_stacks.components.nodes.bare_metal.WORDS": "talos_stacks.components.nodes.bare_metal.MODULE.messages",
     "talos_stacks.components.nodes.bare_metal.disks": "talos_stacks.components.nodes.bare_metal.MODULE.disks",

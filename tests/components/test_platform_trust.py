@@ -6,7 +6,6 @@ from unittest.mock import Mock
 import pulumi
 import pytest
 
-from components.cluster import Cluster
 from components.state.previous import PreviousState
 from talos_stacks.pulumi_state import MEMBERSHIP_TYPE
 from talos_stacks.topology import load
@@ -61,7 +60,7 @@ def test_another_platform_needs_confirmation_but_a_new_stack_does_not(kind: str)
 
 def test_program_stops_before_it_creates_a_provider(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(PreviousState, "resources", state(kind))
-    monkeypatch.setattr(Cluster, "_create_shared_resources", Mock(side_effect=AssertionError))
+    monkeypatch.setattr("talos_stacks.components.cluster.create_shared", Mock(side_effect=AssertionError))
     with pytest.raises(
         pulumi.RunError, match=f"{NEW} would receive the platform's credential, but the state has {OLD}"
     ):

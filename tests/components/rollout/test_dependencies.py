@@ -70,8 +70,11 @@ async def test_machine_of_a_worker_follows_the_control_planes(probe, is_healthy)
     worker = topology.workers[0]
     probe.unhealthy |= set() if is_healthy else {worker.name}
     machines = {node.name: SimpleNamespace(resources=[resource(resized)]) for node in topology.controlplanes}
-    rollout = fake_rollout(probe, machines=machines, wait_for_control_planes=upgraded.wait)
-    registered = resolve(MachineOrder(topology, rollout, {*machines, worker.name}).machine_dependencies(worker))
+    rollout = fake_rollout(probe, machines=machines)
+    node_order = SimpleNamespace(wait_for_last_steps=upgraded.wait)
+    registered = resolve(
+        MachineOrder(topology, rollout, {*machines, worker.name}, node_order).machine_dependencies(worker)
+    )
     await settle()
     assert not registered.done()
     resized.set()
