@@ -50,7 +50,6 @@ DEFAULT_TALOS = Version(1, 13, 9)
 OLDEST_GENERATOR = _v1(13)
 """The Talos version whose library generates the configs of all older contracts."""
 OLDEST_CONTRACT = _v1(0)
-ENCRYPTION_IN_STEPS = _v1(14)
 
 # Source: etcd's upgrade guides, and the etcd of each Talos patch release.
 ETCD_UPGRADE_FROM: dict[Contract, tuple[Version, Version]] = {

@@ -97,7 +97,7 @@ def test_version_rule_knows_each_notation(code):
 
 def test_only_image_ref_splits_image_references():
     """The port of Talos's validation keeps Talos's own, looser parsing."""
-    split = re.compile(r'(?:image|installer)\w*\)?\.r?(?:partition|split)\("[@:]"')
+    split = re.compile(r'(?:image|installer)[^.\n]*\.r?(?:partition|split)\("[@:]"')
     found = {name for name, text in sources() if split.search(text)}
     assert found == {"talos_stacks/versions.py", "talos_stacks/machinery/validate.py"}
 

@@ -6,9 +6,9 @@ Control planes change one at a time but share one etcd, so each must be able to 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from talos_stacks.compatibility import ENCRYPTION_IN_STEPS
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machinery.encryption import IDENTITY, provider_names
+from talos_stacks.talos_features import encrypts_in_steps
 from talos_stacks.topology import Node, Topology
 from talos_stacks.versions import read_version
 
@@ -134,6 +134,6 @@ def _upgrade_needs_encryption(change: StackChange, keys: _Providers) -> bool:
     """Return whether the node has no encryption, and is upgraded to a Talos version that rejects such a config."""
     installed = change.state.releases.get(keys.node.name)
     running = read_version(installed.version) if installed else None
-    runs_older = running is not None and running.contract < ENCRYPTION_IN_STEPS
-    gets_newer = change.topology.talos_of(keys.node).contract >= ENCRYPTION_IN_STEPS
+    runs_older = running is not None and not encrypts_in_steps(running)
+    gets_newer = encrypts_in_steps(change.topology.talos_of(keys.node))
     return runs_older and gets_newer and keys.old == (IDENTITY,)

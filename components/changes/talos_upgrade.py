@@ -34,8 +34,8 @@ def check_kubernetes_support(change: StackChange) -> Iterator[Finding]:
         kubelet = read_version(kubelet_tag)
         if support is None or kubelet is None or old.version == new.version:
             continue
-        if not support.kubernetes_from <= kubelet.contract <= support.kubernetes_to:
-            affected[kubelet_tag, new.version, f"{support.kubernetes_from} to {support.kubernetes_to}"].append(node)
+        if not support.can_run(kubelet):
+            affected[kubelet_tag, new.version, support.kubernetes_range].append(node)
     for (kubernetes, talos, supported), nodes in affected.items():
         message = f"does not support Kubernetes {kubernetes}, which runs on {node_list(nodes)} (supported: {supported})"
         hint = "change to a supported Kubernetes version first, in a separate update"

@@ -12,6 +12,7 @@ from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery.values import get
 from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.versions import ImageRef
 
 
 def check_managed_fields(final: FinalConfig) -> Iterator[Finding]:
@@ -68,7 +69,7 @@ def _normalize(path: Path, text: str) -> str:
 
 def _tag(image: object) -> str:
     """Return the tag of an image reference, or "" if it has none."""
-    return str(image or "").partition("@")[0].rpartition("/")[2].partition(":")[2]
+    return ImageRef.parse(str(image or "")).tag
 
 
 def _network(text: str) -> str:
