@@ -15,7 +15,7 @@ import pulumi
 
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.pulumi_cli.replace_targets import is_targeted, replace_targets
-from talos_stacks.pulumi_state import Resource, reveal
+from talos_stacks.pulumi_state import StateResource, reveal
 from talos_stacks.topology import Node
 
 from ..state.deployed import DeployedState
@@ -67,10 +67,10 @@ class RelayEndpoints:
             return _stored_endpoint(resource)
         return pulumi.Output.from_input(self._route(node, address))
 
-    def _is_kept(self, resource: Resource) -> bool:
+    def _is_kept(self, resource: StateResource) -> bool:
         """Return whether Pulumi leaves a resource alone if its inputs are unchanged."""
-        is_marked = any(resource.get(mark) for mark in ("pendingReplacement", "taint", "initErrors"))
-        return not is_marked and not is_targeted(resource["urn"], self._targets)
+        is_marked = resource.is_pending_replacement or resource.is_tainted or resource.init_errors
+        return not is_marked and not is_targeted(resource.urn, self._targets)
 
     async def _route(self, node: Node, address: pulumi.Input[str]) -> Any:
         if known := await pulumi.Output.from_input(address).future():
@@ -98,17 +98,17 @@ class RelayEndpoints:
             )
 
 
-def _stored(resource: Resource, name: str) -> Any:
+def _stored(resource: StateResource, name: str) -> Any:
     """Return the value that the provider compares an input with."""
-    return reveal({**resource["inputs"], **(resource.get("outputs") or {})}.get(name))
+    return reveal({**resource.inputs, **resource.outputs}.get(name))
 
 
-def _stored_endpoint(resource: Resource) -> str | None:
-    endpoint: str | None = reveal(resource["inputs"].get("endpoint"))
+def _stored_endpoint(resource: StateResource) -> str | None:
+    endpoint: str | None = resource.input("endpoint")
     return endpoint
 
 
-def _expires_soon(kubeconfig: Resource) -> bool:
+def _expires_soon(kubeconfig: StateResource) -> bool:
     client = _stored(kubeconfig, "kubernetesClientConfiguration") or {}
     try:
         expiry = certificate_expiry(base64.b64decode(client.get("clientCertificate", "")).decode())

@@ -21,9 +21,7 @@ class NodeTrust:
         self.replaced = set(state.replaced_nodes)
         """The nodes whose Membership is replaced: the old machine has left the cluster. It grows during an update."""
         # By address, because a renamed node keeps its machine.
-        self._configured = {
-            applied.address for applied in state.nodes.values() if not applied.resource.get("pendingReplacement")
-        }
+        self._configured = {applied.address for applied in state.nodes.values() if applied.resource.exists}
         is_first_update = state.kubeconfig is None
         self._is_recovering = is_first_update and topology.bootstrap_given is not None
         has_imported_secrets = is_first_update and bool(topology.secrets.import_from)

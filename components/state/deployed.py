@@ -1,7 +1,7 @@
 """The deployed cluster according to the Pulumi state, read before an update registers anything. See ADR 21."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
@@ -15,11 +15,11 @@ from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machinery import Configuration, parse_configuration
 from talos_stacks.machinery.secrets import encode_pem
-from talos_stacks.pulumi_state import Resource, resource_kind, reveal, urn_name
+from talos_stacks.pulumi_state import MIGRATED as MIGRATED
+from talos_stacks.pulumi_state import DeployedCluster, StateIndex, StateResource, tokens, urn_name
 from talos_stacks.topology import Node
 
-MIGRATED = "kubeadm"
-"""The ``bootstrap`` output of ``BringUp`` for a cluster that was migrated from kubeadm, and so never bootstrapped."""
+_NO_RESOURCE = StateResource.of({})
 _ROLE = re.compile(r"^machine:\n    type: (\S+)$", re.MULTILINE)
 
 
@@ -74,8 +74,14 @@ class AppliedConfig:
     """The provider's timeout for an update."""
     mode: str = "auto"
     """The provider's apply mode."""
-    resource: Resource = field(default_factory=dict, repr=False, compare=False)
-    """The resource as it is in the state."""
+    resource: StateResource = field(default=_NO_RESOURCE, repr=False, compare=False)
+
+    @classmethod
+    def of(cls, resource: StateResource) -> "AppliedConfig":
+        """Read a ConfigurationApply resource."""
+        address, text = _string(resource.input("node")), _string(resource.input("machineConfigurationInput"))
+        timeout = _string((resource.input("timeouts") or {}).get("update"))
+        return cls(resource.urn, address, text, timeout, _string(resource.input("applyMode")) or "auto", resource)
 
     @property
     def name(self) -> str:
@@ -131,107 +137,63 @@ class InstalledTalos:
 
 
 @dataclass
-class DeployedState:
-    """The cluster as the last update or refresh left it. It is empty for a new cluster.
+class DeployedState(DeployedCluster):
+    """The deployed cluster with what only an update needs: the decrypted configs, the versions and the rotations.
 
-    `read` fills it from the state of ``BringUp`` and its children. Node names are the keys of all mappings and sets,
-    except for the rotation counters.
+    Node names are the keys of all mappings and sets, except for the rotation counters.
     """
 
-    nodes: dict[str, AppliedConfig] = field(default_factory=dict)
-    releases: dict[str, InstalledTalos] = field(default_factory=dict)
+    nodes: Mapping[str, AppliedConfig] = field(default_factory=dict)
+    releases: Mapping[str, InstalledTalos] = field(default_factory=dict)
     """The installed Talos of each node that has a Release."""
-    kubernetes: dict[str, dict[str, str]] = field(default_factory=dict)
+    kubernetes: Mapping[str, dict[str, str]] = field(default_factory=dict)
     """The image of each Kubernetes component on each node."""
-    memberships: set[str] = field(default_factory=set)
-    """The nodes with a Membership, which are drained and reset when they are removed."""
-    replaced_nodes: set[str] = field(default_factory=set)
-    """The nodes whose old machine has left the cluster in a replacement that then failed or was interrupted."""
-    machines: set[str] = field(default_factory=set)
-    """The nodes that have a VM. ``Cluster`` fills this in, because the VMs are not children of ``BringUp``."""
-    protected_machines: set[str] = field(default_factory=set)
-    """Those of ``machines`` whose VM is protected."""
-    reset_nodes: set[str] = field(default_factory=set)
-    """The nodes that a refresh found reset or reverted to kubeadm. They rejoin as new machines."""
-    removed_kubeadm_nodes: set[str] = field(default_factory=set)
+    removed_kubeadm_nodes: Set[str] = frozenset()
     """The kubeadm nodes that were removed, and that no refresh found back in the cluster."""
-    kubeadm_control_planes: set[str] = field(default_factory=set)
+    kubeadm_control_planes: Set[str] = frozenset()
     """The kubeadm control planes that the last update knew of, including those that were removed."""
-    is_bootstrapped: bool = False
-    """Whether etcd was bootstrapped. ``BringUp`` records this too, because the bootstrap node may be retired."""
-    is_migrated: bool = False
-    """Whether the cluster was created by kubeadm, so that this program never bootstrapped it."""
-    contract: str = ""
-    """The Talos version contract of the configs. Empty if the state predates this output."""
-    recover_from: str = ""
-    """The value of ``bootstrap.recoverFrom`` in the last update."""
-    import_from: str = ""
-    """The value of ``secrets.importFrom`` in the last update."""
-    architecture: str = ""
-    """The architecture that the nodes were installed for. Empty if the state predates this output."""
-    bootstrap_address: str = ""
-    """The address of the node on which etcd was bootstrapped."""
     kubeconfig: tuple[str, str] | None = None
     """The URN of the kubeconfig resource, and the API server URL in it."""
-    kubeconfig_resource: Resource = field(default_factory=dict, repr=False)
-    """The kubeconfig resource as it is in the state."""
-    started_rotations: dict[str, int] = field(default_factory=dict)
+    kubeconfig_resource: StateResource | None = field(default=None, repr=False)
+    started_rotations: Mapping[str, int] = field(default_factory=dict)
     """For each key of ``secrets.rotations``, how many new secrets were generated."""
-    completed_rotations: dict[str, int] = field(default_factory=dict)
+    completed_rotations: Mapping[str, int] = field(default_factory=dict)
     """For each key of ``secrets.rotations``, how many new secrets have reached all nodes."""
+
+    @classmethod
+    def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedState":
+        """Read the state of ``BringUp`` and its children. ``platform`` is the state of ``Cluster``, with the VMs."""
+        departures = state.recorded(tokens.DEPARTURE)
+        kubeconfig, rotated = state.only(tokens.KUBECONFIG), state.only(tokens.ROTATED_SECRETS)
+        return cls(
+            nodes={name: AppliedConfig.of(item) for name, item in state.recorded(tokens.CONFIGURATION_APPLY).items()},
+            releases={
+                name: InstalledTalos(_string(item.output("version")), _string(item.output("schematic")))
+                for name, item in state.recorded(tokens.RELEASE).items()
+            },
+            kubernetes={
+                node["node"]: node["images"]
+                for item in state.recorded(tokens.KUBERNETES).values()
+                # A node that joined after the last upgrade is only in the inputs.
+                for node in (*(item.inputs.get("nodes") or ()), *(item.outputs.get("nodes") or ()))
+            },
+            removed_kubeadm_nodes=frozenset(name for name, item in departures.items() if not item.outputs.get(BACK)),
+            kubeadm_control_planes=frozenset(
+                node["node"]
+                for item in (*state.recorded(tokens.MEMBERSHIP).values(), *departures.values())
+                for node in item.inputs.get("controlPlanes") or ()
+                if node.get("kubeadm")
+            ),
+            kubeconfig=(kubeconfig.urn, _server_url(kubeconfig)) if kubeconfig else None,
+            kubeconfig_resource=kubeconfig,
+            started_rotations=_rotation_counts(rotated.inputs if rotated else {}),
+            completed_rotations=_rotation_counts(state.outputs(tokens.ROTATION)),
+            **vars(DeployedCluster.of(state, platform)),
+        )
 
     def read(self, args: pulumi.StateMigrationArgs) -> None:
         """Read the state. This is a state migration that changes nothing."""
-        for resource in args.old_state:
-            urn, inputs, outputs = resource["urn"], resource.get("inputs") or {}, resource.get("outputs") or {}
-            name = urn_name(urn)
-            match resource_kind(resource):
-                case "ConfigurationApply":
-                    config = _string(inputs.get("machineConfigurationInput"))
-                    timeout = _string((inputs.get("timeouts") or {}).get("update"))
-                    mode = _string(inputs.get("applyMode")) or "auto"
-                    self.nodes[name] = AppliedConfig(urn, _string(inputs.get("node")), config, timeout, mode, resource)
-                case "Release":
-                    version, schematic = _string(outputs.get("version")), _string(outputs.get("schematic"))
-                    self.releases[name] = InstalledTalos(version, schematic)
-                case "Kubernetes":
-                    # A node that joined after the last upgrade is only in the inputs.
-                    for node in (*(inputs.get("nodes") or ()), *(outputs.get("nodes") or ())):
-                        self.kubernetes[node["node"]] = node["images"]
-                case "Membership" | "Departure" as kind:
-                    if kind == "Membership":
-                        self.memberships.add(name)
-                        self.replaced_nodes |= {name} if resource.get("pendingReplacement") else set()
-                        self.reset_nodes |= {name} if outputs.get("stage") else set()
-                    elif not outputs.get(BACK):
-                        self.removed_kubeadm_nodes.add(name)
-                    control_planes = inputs.get("controlPlanes") or ()
-                    self.kubeadm_control_planes |= {node["node"] for node in control_planes if node.get("kubeadm")}
-                case kind:
-                    self._read_cluster_resource(kind, resource, inputs, outputs)
-
-    def _read_cluster_resource(
-        self, kind: str, resource: Resource, inputs: Mapping[str, Any], outputs: Mapping[str, Any]
-    ) -> None:
-        match kind:
-            case "BringUp":
-                self.contract = outputs.get("contract", "")
-                self.is_bootstrapped |= "bootstrap" in outputs
-                self.is_migrated = outputs.get("bootstrap") == MIGRATED
-                self.recover_from = outputs.get("recoverFrom", "")
-                self.import_from = outputs.get("importFrom", "")
-                self.architecture = outputs.get("architecture", "")
-            case "RotatedSecrets":
-                self.started_rotations = _rotation_counts(inputs)
-            case "Rotation":
-                self.completed_rotations = _rotation_counts(outputs)
-            case "Bootstrap":
-                self.is_bootstrapped = True
-                self.bootstrap_address = _string(inputs.get("node"))
-            case "Kubeconfig":
-                client = reveal(outputs.get("kubernetesClientConfiguration")) or {}
-                self.kubeconfig_resource = resource
-                self.kubeconfig = (resource["urn"], _string(client.get("host")))
+        vars(self).update(vars(self.of(StateIndex(args.old_state))))
 
     @property
     def ca_certificates(self) -> frozenset[str]:
@@ -264,10 +226,12 @@ def _rotation_counts(properties: Mapping[str, Any]) -> dict[str, int]:
     return {kind: int(properties[kind]) for kind in KINDS if kind in properties}
 
 
+def _server_url(kubeconfig: StateResource) -> str:
+    return _string((kubeconfig.output("kubernetesClientConfiguration") or {}).get("host"))
+
+
 def _string(value: Any) -> str:
-    """Return a string property that may be a secret, or an empty string if it has no value."""
-    revealed = reveal(value)
-    return revealed if isinstance(revealed, str) else ""
+    return value if isinstance(value, str) else ""
 
 
 def _search(pattern: re.Pattern[str], text: str) -> str:

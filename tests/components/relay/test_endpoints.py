@@ -11,6 +11,7 @@ from components.relay.endpoints import RelayEndpoints
 from components.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import encode_pem
+from talos_stacks.pulumi_state import StateResource
 
 NODE, RELAY, STALE = SimpleNamespace(name="a"), "127.0.0.1:2", "127.0.0.1:1"
 INPUTS = {"node": "fd00::1", "machineConfigurationInput": "old"}
@@ -22,7 +23,7 @@ def endpoints(monkeypatch):
     monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: False)
 
     def build(endpoint=STALE, **fields):
-        resource = {"urn": "urn::a", "inputs": {**INPUTS, "endpoint": endpoint}, **fields}
+        resource = StateResource.of({"urn": "urn::a", "inputs": {**INPUTS, "endpoint": endpoint}, **fields})
         state = DeployedState({"a": AppliedConfig("urn::a", "", "", resource=resource)}, kubeconfig_resource=resource)
         return RelayEndpoints(Mock(address=AsyncMock(return_value=RELAY)), Mock(), state)
 

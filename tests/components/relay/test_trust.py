@@ -8,6 +8,7 @@ import pytest
 from components.relay.trust import NodeTrust
 from components.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.clients.talos.reconfigure import RECONFIGURE
+from talos_stacks.pulumi_state import StateResource
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
 
@@ -16,7 +17,7 @@ IMPORT = {"secrets": {"importFrom": "machineSecrets"}}
 
 
 def applied(name=NODE.name, **resource):
-    return {name: AppliedConfig(f"urn::{name}", str(NODE.address), "", resource=resource)}
+    return {name: AppliedConfig(f"urn::{name}", str(NODE.address), "", resource=StateResource.of(resource))}
 
 
 async def is_allowed(state, kind="bare-metal", **keys):

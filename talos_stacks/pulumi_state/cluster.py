@@ -1,0 +1,65 @@
+"""What the state says about a cluster."""
+
+from collections.abc import Set
+from dataclasses import dataclass
+
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.index import StateIndex
+
+MIGRATED = "kubeadm"
+"""The ``bootstrap`` output of ``BringUp`` for a cluster that was migrated from kubeadm, and so never bootstrapped."""
+
+
+@dataclass(kw_only=True)
+class DeployedCluster:
+    """The cluster as the last update or refresh left it. It is empty for a new cluster. The sets hold node names."""
+
+    applied_nodes: Set[str] = frozenset()
+    """The nodes that have a machine config in the state."""
+    memberships: Set[str] = frozenset()
+    """The nodes with a Membership, which are drained and reset when they are removed."""
+    replaced_nodes: Set[str] = frozenset()
+    """The nodes whose old machine has left the cluster in a replacement that then failed or was interrupted."""
+    reset_nodes: Set[str] = frozenset()
+    """The nodes that a refresh found reset or reverted to kubeadm. They rejoin as new machines."""
+    machines: Set[str] = frozenset()
+    """The nodes that have a VM."""
+    protected_machines: Set[str] = frozenset()
+    """Those of ``machines`` whose VM is protected."""
+    is_bootstrapped: bool = False
+    """Whether etcd was bootstrapped. ``BringUp`` records this too, because the bootstrap node may be retired."""
+    is_migrated: bool = False
+    """Whether the cluster was created by kubeadm, so that this program never bootstrapped it."""
+    bootstrap_address: str = ""
+    """The address of the node on which etcd was bootstrapped."""
+    contract: str = ""
+    """The Talos version contract of the configs. Empty if the state predates this output."""
+    recover_from: str = ""
+    """The value of ``bootstrap.recoverFrom`` in the last update."""
+    import_from: str = ""
+    """The value of ``secrets.importFrom`` in the last update."""
+    architecture: str = ""
+    """The architecture that the nodes were installed for. Empty if the state predates this output."""
+
+    @classmethod
+    def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedCluster":
+        """Read a state. ``platform`` has the VMs, if ``state`` has only ``BringUp`` and its children."""
+        state = state.cluster
+        machines = (platform or state).machines
+        memberships, facts = state.recorded(tokens.MEMBERSHIP), state.outputs(tokens.BRING_UP)
+        bootstrap = state.only(tokens.BOOTSTRAP)
+        return cls(
+            applied_nodes=frozenset(state.recorded(tokens.CONFIGURATION_APPLY)),
+            memberships=frozenset(memberships),
+            replaced_nodes=frozenset(name for name, item in memberships.items() if item.is_pending_replacement),
+            reset_nodes=frozenset(name for name, item in memberships.items() if item.outputs.get("stage")),
+            machines=frozenset(machines),
+            protected_machines=frozenset(name for name, machine in machines.items() if machine.is_protected),
+            is_bootstrapped="bootstrap" in facts or any(item.type == tokens.BOOTSTRAP for item in state),
+            is_migrated=facts.get("bootstrap") == MIGRATED,
+            bootstrap_address=(bootstrap.input("node") or "") if bootstrap else "",
+            contract=facts.get("contract", ""),
+            recover_from=facts.get("recoverFrom", ""),
+            import_from=facts.get("importFrom", ""),
+            architecture=facts.get("architecture", ""),
+        )

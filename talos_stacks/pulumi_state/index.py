@@ -1,0 +1,84 @@
+"""Look up the resources in a state."""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import cached_property
+from typing import Any
+
+from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.resource import Resource, StateResource
+from talos_stacks.pulumi_state.secrets import replace_strings, reveal
+
+
+class StateIndex:
+    """The resources in a state. A query takes a type token, or a kind such as ``Port``.
+
+    A replacement that failed or was interrupted leaves one of two things, so a reader must choose its query:
+
+    - If it creates first, the old resource stays beside its successor, with the same URN. Only iteration yields it.
+      Iterate to learn what the stack owns, such as the IDs that are not orphans.
+    - If it deletes first, the entry of the deleted resource stays. `recorded` has it, because Pulumi compares the next
+      inputs with it. `existing` does not, because it holds no data, address or quota on the platform.
+    """
+
+    def __init__(self, entries: Iterable[Resource] = ()) -> None:
+        self._entries = tuple(entries)
+        self._resources = tuple(map(StateResource.of, self._entries))
+        self._recorded: dict[str, dict[str, StateResource]] = {}
+        for resource in self._resources:
+            for key in () if resource.is_superseded else (resource.type, resource.kind):
+                self._recorded.setdefault(key, {})[resource.name] = resource
+
+    @classmethod
+    def of_deployment(cls, deployment: Mapping[str, Any]) -> "StateIndex":
+        """Decode the ``deployment`` of an exported state."""
+        return cls(deployment.get("resources") or ())
+
+    def __iter__(self) -> Iterator[StateResource]:
+        return iter(self._resources)
+
+    def __len__(self) -> int:
+        return len(self._resources)
+
+    def recorded(self, kind: str) -> Mapping[str, StateResource]:
+        """Return the resources of one type that Pulumi compares the program with, by name."""
+        return self._recorded.get(kind, {})
+
+    def existing(self, kind: str) -> Mapping[str, StateResource]:
+        """Return the resources of one type that are in use on the platform, by name."""
+        return {name: resource for name, resource in self.recorded(kind).items() if resource.exists}
+
+    def only(self, kind: str) -> StateResource | None:
+        """Return the recorded resource of a type that a cluster has at most once."""
+        return next(iter(self.recorded(kind).values()), None)
+
+    def outputs(self, kind: str) -> Mapping[str, Any]:
+        """Return the revealed outputs of the only resource of a type, or nothing if there is none."""
+        return reveal(resource.outputs) if (resource := self.only(kind)) else {}
+
+    def of_package(self, package: str) -> "StateIndex":
+        """Return the part of the state that one provider manages."""
+        return self._where(lambda resource: resource.package == package)
+
+    @cached_property
+    def cluster(self) -> "StateIndex":
+        """The state without what a program has declared beside its ``Cluster``, such as other Talos resources."""
+        return self._where(lambda item: item.is_within(tokens.CLUSTER)) if self.recorded(tokens.CLUSTER) else self
+
+    @cached_property
+    def machines(self) -> Mapping[str, StateResource]:
+        """The existing VM of each node that has one."""
+        return {resource.name: resource for resource in self if resource.is_machine and resource.exists}
+
+    def provider_inputs(self, resource: StateResource) -> Mapping[str, Any]:
+        """Return the inputs of a resource's provider, in which Pulumi stores every plain value as a string."""
+        return next((item.inputs for item in self if f"{item.urn}::{item.id}" == resource.provider), {})
+
+    def with_strings_replaced(self, replacements: Mapping[str, str]) -> list[Any]:
+        """Return the entries for the result of a state migration. Pulumi does not allow migrating a provider."""
+        return [
+            entry if resource.type.startswith(tokens.PROVIDER_PREFIX) else replace_strings(entry, replacements)
+            for entry, resource in zip(self._entries, self, strict=True)
+        ]
+
+    def _where(self, is_kept: Callable[[StateResource], bool]) -> "StateIndex":
+        return StateIndex(entry for entry, resource in zip(self._entries, self, strict=True) if is_kept(resource))

@@ -1,0 +1,44 @@
+"""The type tokens that this project registers or looks for. They are part of URNs, so none may change."""
+
+STACK = "pulumi:pulumi:Stack"
+PROVIDER_PREFIX = "pulumi:providers:"
+
+# Components
+BARE_METAL_NODE = "talos-stacks:bare-metal:Node"
+BARE_METAL_PLATFORM = "talos-stacks:bare-metal:Platform"
+BOOT_IMAGES = "talos-stacks:index:BootImages"
+BRING_UP = "talos-stacks:index:BringUp"
+CLUSTER = "talos-stacks:index:Cluster"
+DATABASE = "talos-stacks:scaleway:Database"
+FOUNDATION = "talos-stacks:scaleway:Foundation"
+MACHINE_CONFIG = "talos-stacks:index:MachineConfig"
+MACHINE_SECRETS = "talos-stacks:index:MachineSecrets"
+OPENSTACK_NODE = "talos-stacks:openstack:Node"
+OPENSTACK_PLATFORM = "talos-stacks:openstack:Platform"
+PROXMOX_NODE = "talos-stacks:proxmox:Node"
+PROXMOX_PLATFORM = "talos-stacks:proxmox:Platform"
+SCALEWAY_NODE = "talos-stacks:scaleway:Node"
+SCALEWAY_PLATFORM = "talos-stacks:scaleway:Platform"
+SECRETS_ROTATION = "talos-stacks:index:SecretsRotation"
+
+# The talos-lifecycle provider
+DEPARTURE = "talos-lifecycle:index:Departure"
+GUARD = "talos-lifecycle:index:Guard"
+IMAGE_FILE = "talos-lifecycle:index:ImageFile"
+KUBERNETES = "talos-lifecycle:index:Kubernetes"
+MANIFESTS = "talos-lifecycle:index:Manifests"
+MANIFEST_SECRETS = "talos-lifecycle:index:ManifestSecrets"
+MEMBERSHIP = "talos-lifecycle:index:Membership"
+PASSWORD = "talos-lifecycle:index:Password"  # noqa: S105
+RELEASE = "talos-lifecycle:index:Release"
+ROTATED_SECRETS = "talos-lifecycle:index:RotatedSecrets"
+ROTATION = "talos-lifecycle:index:Rotation"
+TALOS_ACCESS = "talos-lifecycle:index:TalosAccess"
+
+# Other providers
+BOOTSTRAP = "talos:machine/bootstrap:Bootstrap"
+CONFIGURATION_APPLY = "talos:machine/configurationApply:ConfigurationApply"
+KUBECONFIG = "talos:cluster/kubeconfig:Kubeconfig"
+SCALEWAY_DATABASE = "scaleway:databases/instance:Instance"
+SCALEWAY_NETWORK_PREFIX = "scaleway:network/"
+SECRETS = "talos:machine/secrets:Secrets"
