@@ -24,7 +24,7 @@ def test_recover_from_warns_only_if_added_after_the_bootstrap():
         " is restored; remove the key; if etcd has permanently lost quorum, use `talos-stacks etcd restore`"
     ]
     change = change_of(recover)
-    change.state.recover_from = "one.db.age"
+    change = replace(change, state=replace(change.state, recover_from="one.db.age"))
     assert warnings(change) == []
 
 

@@ -109,7 +109,7 @@ def test_note_suggests_deleting_the_entry_of_a_retired_node():
 
 def test_entry_must_stay_while_the_vm_is_left():
     change = change_of(edit_node(1, retire=True), deployed=lab_plan(without("lab-controlplane-02")))
-    change.state.machines.add("lab-controlplane-02")
+    change = replace(change, state=replace(change.state, machines={"lab-controlplane-02"}))
     (note,) = notes(change)
     assert note.endswith("still has a VM: keep its entry until that is deleted")
 

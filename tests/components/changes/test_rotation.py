@@ -1,5 +1,7 @@
 """Changing the counters in ``secrets.rotations``."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.components.changes.support import change_of, errors, notes
@@ -9,9 +11,9 @@ def rotation(counters, *, generated=None, completed=None, **options):
     """Return the change to these counters. By default, all ``generated`` secrets have reached all nodes."""
     secrets = {"generate": True, **({"rotations": counters} if counters else {})}
     change = change_of(lambda cluster: cluster.update(secrets=secrets), **options)
-    change.state.started_rotations = generated or {}
-    change.state.completed_rotations = change.state.started_rotations if completed is None else completed
-    return change
+    started = generated or {}
+    completed = started if completed is None else completed
+    return replace(change, state=replace(change.state, started_rotations=started, completed_rotations=completed))
 
 
 def test_ca_rotation_note_includes_the_follow_up():

@@ -82,9 +82,8 @@ def test_imported_vm_without_a_membership_cannot_retire():
     cluster = small_cluster("proxmox")
     worker = cluster["nodes"][1] | {"adopt": True, "vmId": 222, "retire": True}
     plan = make_plan(cluster | {"nodes": [cluster["nodes"][0], worker]}, patches=ROOT / "patches")
-    state = DeployedState()
-    state.machines = {worker["name"]}
+    state = DeployedState(machines={worker["name"]})
     assert list(check_retiring_nodes(StackChange(state, plan, PLATFORM, None))) == []  # it has left the cluster
-    state.protected_machines = {worker["name"]}
+    state = DeployedState(machines={worker["name"]}, protected_machines={worker["name"]})
     (error,) = check_retiring_nodes(StackChange(state, plan, PLATFORM, None))
     assert "the state has no Membership resource" in str(error)

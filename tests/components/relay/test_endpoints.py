@@ -39,7 +39,10 @@ async def test_endpoint_changes_only_with_another_input(endpoints, stored):
 
 @pytest.mark.parametrize("mark", ["pendingReplacement", "taint", "initErrors"])
 async def test_apply_that_pulumi_repeats_uses_the_relay(endpoints, mark):
-    assert await endpoints(**{mark: True}).for_apply(NODE, INPUTS, []).future() == RELAY
+    assert (
+        await endpoints(**{mark: ["failed"] if mark == "initErrors" else True}).for_apply(NODE, INPUTS, []).future()
+        == RELAY
+    )
 
 
 @pytest.mark.parametrize("stored", [None, STALE])
