@@ -13,7 +13,7 @@ from pulumiverse_talos import cluster, machine
 from talos_stacks.clients.talos import Credentials, address_map
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.deprecated import renamed
-from talos_stacks.lifecycle.node.task_inputs import ControlPlaneInputs, control_plane_inputs
+from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, talosconfig
@@ -30,7 +30,7 @@ from .relay.server import Relay
 from .relay.trust import NodeTrust
 from .resources.kubernetes import Kubernetes
 from .resources.manifests import Manifests, visible_manifests
-from .resources.node import LifecycleProvider, Membership, Release
+from .resources.node import LifecycleProvider, Membership, Release, machine_input
 from .resources.secrets import ManifestSecrets
 from .resources.talos_access import TalosAccess
 from .rollout.apply_mode import choose_apply_mode
@@ -178,9 +178,7 @@ class _Children:
         """Register the nodes in migration order, and return the Kubernetes resource and the kubeadm node removals."""
         args, preflight = self._args, self._args.rollout.kubeadm_removal_gate()
         # Already the first Talos node may need the Secrets, so a kubeadm control plane takes them.
-        secrets = self._add_secrets(
-            control_plane_inputs((*args.leaving, *args.topology.controlplanes)), hooks=preflight
-        )
+        secrets = self._add_secrets((*args.leaving, *args.topology.controlplanes), hooks=preflight)
         for node in order.nodes_in_order(self._lifecycle_options(hooks=preflight), *secrets):
             self._add_release(node)
             order.add_apply(node, self._add_apply(node))
@@ -195,13 +193,13 @@ class _Children:
             delete_before_replace=True,
             hooks=self._membership_hooks,
         )
-        control_planes = [*self._control_planes, *control_plane_inputs(migration.control_planes if migration else ())]
+        control_planes = [*self._control_planes, *(migration.control_planes if migration else ())]
         self._registry.memberships[node.name] = Membership(self._args.topology, provisioned, control_planes, options)
 
     @cached_property
-    def _control_planes(self) -> ControlPlaneInputs:
+    def _control_planes(self) -> ControlPlanes:
         machines = (self._args.machines[node.name] for node in self._args.topology.controlplanes)
-        return [{"node": provisioned.name, "address": provisioned.address} for provisioned in machines]
+        return [machine_input(provisioned) for provisioned in machines]
 
     def _add_release(self, node: Node) -> None:
         """A Release precedes the apply, because a node accepts a config for a newer Talos only once it runs that."""
@@ -209,7 +207,7 @@ class _Children:
         if not args.topology.installs(node):
             return
         provisioned, membership = args.machines[node.name], self._registry.memberships[node.name]
-        control_planes = [*self._control_planes, *control_plane_inputs(args.leaving)]
+        control_planes = [*self._control_planes, *args.leaving]
         options = self._lifecycle_options(
             replace_with=[membership],
             depends_on=self._order.release_dependencies(node, *provisioned.dependencies, membership),
@@ -275,7 +273,7 @@ class _Children:
             args.plan, args.machines, args.configurations, self._deployed.is_bootstrapped, options, secrets=args.secrets
         )
 
-    def _add_secrets(self, control_planes: ControlPlaneInputs, **options: Any) -> list[ManifestSecrets]:
+    def _add_secrets(self, control_planes: ControlPlanes, **options: Any) -> list[ManifestSecrets]:
         """A stack without Secrets has no such resource."""
         args = self._args
         if not args.secrets:

@@ -9,6 +9,7 @@ from pulumiverse_scaleway import network as vpc
 from pulumiverse_scaleway import object as storage
 
 from talos_stacks.deprecated import renamed
+from talos_stacks.lifecycle.foundation_guard.spec import GuardedNetwork
 from talos_stacks.topology import TopologyError
 from talos_stacks.topology.platforms.scaleway import foundation
 from talos_stacks.topology.platforms.scaleway.foundation.settings import bucket_name
@@ -19,6 +20,7 @@ from ..nodes.scaleway.provider import Locality, ScalewayLifecycleProvider, provi
 from ..plan import default_config, validation_error
 from ..providers import PACKAGE
 from ..registry import current_program
+from ..resources.node import deferred
 from ..sdk_patches import run_blocking
 from ..state.failed_updates import require_refresh_after_failure
 from ..state.previous import PreviousState
@@ -35,8 +37,9 @@ class Guard(pulumi.CustomResource):
     def __init__(
         self, name: str, network: pulumi.Input[str], gateway: pulumi.Input[str] | None, opts: pulumi.ResourceOptions
     ) -> None:
-        """The properties are defined in ``talos_stacks.lifecycle.foundation_guard``."""
-        super().__init__(f"{PACKAGE}:index:Guard", name, {"network": network, "gateway": gateway}, opts)
+        """``gateway`` is the ID of the gateway's attachment to the network."""
+        inputs = GuardedNetwork(deferred(network), deferred(gateway) if gateway else None)
+        super().__init__(f"{PACKAGE}:index:Guard", name, inputs.properties(), opts)
 
 
 @renamed(ground="network")

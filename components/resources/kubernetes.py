@@ -4,11 +4,13 @@ from collections.abc import Mapping
 
 import pulumi
 
+from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.topology import Topology
 
 from ..nodes.base import ProvisionedNode
 from ..providers import PACKAGE
 from ..state.deployed import kubernetes_images
+from .node import deferred, machine_input
 
 
 class Kubernetes(pulumi.CustomResource):
@@ -26,20 +28,14 @@ class Kubernetes(pulumi.CustomResource):
         opts: pulumi.ResourceOptions,
     ) -> None:
         """Read the desired images from each node's config. ``is_bootstrapped`` refers to the start of this update."""
-        nodes = [
-            {
-                "node": node.name,
-                "address": machines[node.name].address,
-                "machineType": node.machine_type,
+        members = tuple(
+            NodeImages(
+                machine_input(machines[node.name]),
+                node.is_controlplane,
                 # The config as a whole is a secret, but image names are not.
-                "images": pulumi.Output.unsecret(configs[node.name].apply(kubernetes_images)),
-            }
+                deferred(pulumi.Output.unsecret(configs[node.name].apply(kubernetes_images))),
+            )
             for node in topology.nodes
-        ]
-        properties = {
-            "version": str(topology.versions.kubernetes),
-            "nodes": nodes,
-            "timeout": topology.rollout.timeout,
-            "living": is_bootstrapped,
-        }
-        super().__init__(f"{PACKAGE}:index:Kubernetes", "kubernetes", properties, opts)
+        )
+        inputs = KubernetesTarget(str(topology.versions.kubernetes), members, topology.rollout.timeout, is_bootstrapped)
+        super().__init__(f"{PACKAGE}:index:Kubernetes", "kubernetes", inputs.properties(), opts)

@@ -4,11 +4,11 @@ import hashlib
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
-from typing import Any
 
 import pulumi
 
 from talos_stacks.clients.talos.manifests import declared
+from talos_stacks.lifecycle.manifests import spec
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
 from talos_stacks.machineconfig.placeholder import with_all_markers
@@ -16,6 +16,7 @@ from talos_stacks.machineconfig.redaction import looks_secret, manifest_looks_se
 
 from ..nodes.base import ProvisionedNode
 from ..providers import PACKAGE
+from .node import deferred, machine_input
 
 _SECRET_KIND = re.compile(r"(?:^|[{,])[\s-]*[\"']?kind[\"']?\s*:\s*[\"']?Secret\b", re.MULTILINE)
 """Matches a Secret object, which is hidden whatever its values look like."""
@@ -39,16 +40,16 @@ class Manifests(pulumi.CustomResource):
         names = [node.name for node in topology.controlplanes]
         # The configs as a whole are secrets, but manifests that the patches contain in plaintext may be shown.
         texts = pulumi.Output.unsecret(pulumi.Output.all(*(configs[name] for name in names)))
-        properties: dict[str, pulumi.Input[Any]] = {
-            "controlPlanes": [{"node": name, "address": machines[name].address} for name in names],
-            "talos": str(topology.versions.talos),
-            "settings": texts.apply(_settings_digest),
-            "manifests": texts.apply(partial(_manifest_inputs, visible_manifests(plan))),
-            "timeout": topology.rollout.timeout,
-            "living": is_bootstrapped,
-            "secrets": sorted(secrets) or None,  # those of the ManifestSecrets resource, which are not pruned
-        }
-        super().__init__(f"{PACKAGE}:index:Manifests", "manifests", properties, opts)
+        inputs = spec.Manifests(
+            control_planes=tuple(machine_input(machines[name]) for name in names),
+            texts=deferred(texts.apply(partial(_manifest_inputs, visible_manifests(plan)))),
+            timeout=topology.rollout.timeout,
+            secrets=sorted(secrets),
+            talos=str(topology.versions.talos),
+            settings=deferred(texts.apply(_settings_digest)),
+            cluster_exists=is_bootstrapped,
+        )
+        super().__init__(f"{PACKAGE}:index:Manifests", "manifests", inputs.properties(), opts)
 
 
 def visible_manifests(plan: Plan) -> dict[str, str]:
@@ -73,14 +74,15 @@ def _can_show_manifest(text: str) -> bool:
     return with_all_markers(text) == text and not _SECRET_KIND.search(text) and not manifest_looks_secret(text)
 
 
-def _manifest_inputs(visible: Mapping[str, str], configs: Sequence[str]) -> dict[str, pulumi.Input[str]]:
+def _manifest_inputs(visible: Mapping[str, str], configs: Sequence[str]) -> dict[str, str]:
     """Return each manifest's text by name. A hidden text becomes a secret digest, and a hidden name a number."""
     manifests = {name: text for config in reversed(configs) for name, text in declared(config).manifests.items()}
     hidden_names = sorted(manifests.keys() - visible.keys())
-    inputs: dict[str, pulumi.Input[str]] = {}
+    inputs: dict[str, str] = {}
     for name, text in manifests.items():
         key = name if name in visible else f"(secret {hidden_names.index(name) + 1})"
-        inputs[key] = text if text and visible.get(name) == text else pulumi.Output.secret(_digest((name, text)))
+        is_visible = text and visible.get(name) == text
+        inputs[key] = text if is_visible else deferred(pulumi.Output.secret(_digest((name, text))))
     return inputs
 
 

@@ -1,17 +1,34 @@
 """The talos-lifecycle provider, and its resources for a single node."""
 
 import json
-from typing import Any
+from dataclasses import replace
+from typing import TypeVar, cast
 
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, address_map
-from talos_stacks.lifecycle.node.task_inputs import ControlPlaneInputs, task_inputs
+from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval as KubeadmRemovalInputs
+from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.task_inputs import ControlPlanes, outage_fields, task_fields
+from talos_stacks.lifecycle.node_removal.spec import Membership as MembershipInputs
+from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..nodes.base import ProvisionedNode
 from ..providers import PACKAGE
+
+T = TypeVar("T")
+
+
+def deferred(value: pulumi.Input[T]) -> T:
+    """Let an output stand for its value in a resource's inputs. ``properties()`` passes it to Pulumi unchanged."""
+    return cast(T, value)
+
+
+def machine_input(machine: ProvisionedNode) -> Machine:
+    """Return a node with its platform's address, which is known only once the machine exists."""
+    return Machine(machine.name, deferred(machine.address))
 
 
 class LifecycleProvider(pulumi.ProviderResource):
@@ -65,14 +82,13 @@ class Release(pulumi.CustomResource):
         topology: Topology,
         machine: ProvisionedNode,
         schematic: str,
-        control_planes: ControlPlaneInputs,
+        control_planes: ControlPlanes,
         opts: pulumi.ResourceOptions,
     ) -> None:
         """``schematic`` is the schematic ID. ``control_planes`` includes those that are leaving."""
         node = topology.node(machine.name)
-        # The platform's address may differ from the topology's, and is known only once the machine exists.
-        properties = {**upgrade_inputs(topology, node, schematic, control_planes), "address": machine.address}
-        super().__init__(f"{PACKAGE}:index:Release", node.name, properties, opts)
+        inputs = replace(talos_installation(topology, node, schematic, control_planes), machine=machine_input(machine))
+        super().__init__(f"{PACKAGE}:index:Release", node.name, inputs.properties(), opts)
 
 
 class Membership(pulumi.CustomResource):
@@ -86,19 +102,18 @@ class Membership(pulumi.CustomResource):
         self,
         topology: Topology,
         machine: ProvisionedNode,
-        control_planes: ControlPlaneInputs,
+        control_planes: ControlPlanes,
         opts: pulumi.ResourceOptions,
     ) -> None:
         """``control_planes`` does not include those that are retiring."""
         node, reset = topology.node(machine.name), topology.rollout.reset
-        properties = {
-            **task_inputs(topology, node, control_planes),
-            "address": machine.address,
-            "systemLabelsToWipe": list(reset.system_labels_to_wipe),
-            "reboot": reset.reboot,
-            "newMachine": machine.succeeds_lost_machine or None,
-        }
-        super().__init__(f"{PACKAGE}:index:Membership", node.name, properties, opts)
+        inputs = MembershipInputs(
+            **task_fields(topology, node, control_planes) | {"machine": machine_input(machine)},
+            labels=tuple(reset.system_labels_to_wipe),
+            reboot=reset.reboot,
+            is_new_machine=machine.succeeds_lost_machine,
+        )
+        super().__init__(f"{PACKAGE}:index:Membership", node.name, inputs.properties(), opts)
 
 
 class KubeadmRemoval(pulumi.CustomResource):
@@ -109,28 +124,24 @@ class KubeadmRemoval(pulumi.CustomResource):
         topology: Topology,
         node: KubeadmNode,
         successor: Node,
-        control_planes: ControlPlaneInputs,
+        control_planes: ControlPlanes,
         opts: pulumi.ResourceOptions,
     ) -> None:
         """``control_planes`` are the other kubeadm and Talos control planes at the time of the removal."""
-        properties = {
-            **task_inputs(topology, node, control_planes),
-            "successor": {"node": successor.name, "address": str(successor.address)},
-            "server": node.server or "",
-        }
-        super().__init__(f"{PACKAGE}:index:Departure", node.name, properties, opts)
+        inputs = KubeadmRemovalInputs(
+            **task_fields(topology, node, control_planes), successor=Machine.of(successor), server=node.server or ""
+        )
+        super().__init__(f"{PACKAGE}:index:Departure", node.name, inputs.properties(), opts)
 
 
-def upgrade_inputs(
-    topology: Topology, node: Node, schematic: str, control_planes: ControlPlaneInputs
-) -> dict[str, Any]:
-    """Return the properties of a node's Release."""
-    return {
-        **task_inputs(topology, node, control_planes),
-        "version": str(topology.talos_of(node)),
-        "schematic": schematic,
-        "image": NodeFacts(topology, node).installer,
-        "staged": topology.rollout.staged,
-        **({"powerCycle": True} if topology.rollout.reboot_mode == "powercycle" else {}),
-        "acceptQuorumLoss": topology.rollout.accept_quorum_loss,
-    }
+def talos_installation(
+    topology: Topology, node: Node, schematic: str, control_planes: ControlPlanes
+) -> TalosInstallation:
+    """Return the inputs of a node's Release, with the topology's address."""
+    return TalosInstallation(
+        **outage_fields(topology, node, control_planes),
+        version=str(topology.talos_of(node)),
+        schematic=schematic,
+        image=NodeFacts(topology, node).installer,
+        staged=topology.rollout.staged,
+    )

@@ -3,15 +3,17 @@
 import json
 from collections.abc import Collection
 from functools import partial
-from typing import Any
 
 import pulumi
 
 from talos_stacks.clients.talos.manifests import declared, parse_objects
-from talos_stacks.lifecycle.node.task_inputs import ControlPlaneInputs
+from talos_stacks.lifecycle.manifests.spec import Secrets
+from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 
 from ..nodes.base import SecretInputs
 from ..providers import PACKAGE
+from .node import deferred
 
 
 class ManifestSecrets(pulumi.CustomResource):
@@ -21,22 +23,19 @@ class ManifestSecrets(pulumi.CustomResource):
         self,
         secrets: SecretInputs,
         config: pulumi.Output[str],
-        control_planes: ControlPlaneInputs,
+        control_planes: ControlPlanes,
         timeout: int,
         opts: pulumi.ResourceOptions,
     ) -> None:
         """``config`` is a control plane's machine config, whose manifests have the namespaces of the Secrets."""
         namespaces = {key.partition("/")[0] for key in secrets}
-        properties: dict[str, pulumi.Input[Any]] = {
-            "controlPlanes": control_planes,
-            "secrets": {
-                key: pulumi.Output.secret(pulumi.Output.json_dumps(secret, sort_keys=True))
-                for key, secret in secrets.items()
-            },
-            "namespaces": pulumi.Output.secret(config.apply(partial(_namespaces_json, namespaces))),
-            "timeout": timeout,
+        texts = {
+            key: deferred(pulumi.Output.secret(pulumi.Output.json_dumps(secret, sort_keys=True)))
+            for key, secret in secrets.items()
         }
-        super().__init__(f"{PACKAGE}:index:ManifestSecrets", "manifest-secrets", properties, opts)
+        namespaces_text = deferred(pulumi.Output.secret(config.apply(partial(_namespaces_json, namespaces))))
+        inputs = Secrets(tuple(map(Machine.of, control_planes)), texts, namespaces_text, timeout)
+        super().__init__(f"{PACKAGE}:index:ManifestSecrets", "manifest-secrets", inputs.properties(), opts)
 
 
 def _namespaces_json(names: Collection[str], config: str) -> str:

@@ -1,10 +1,10 @@
 """The resource that gives Kubernetes groups credentials for the Talos API."""
 
-from typing import Any
-
 import pulumi
 
-from talos_stacks.lifecycle.node.task_inputs import ControlPlaneInputs
+from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
+from talos_stacks.lifecycle.talos_access import spec
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import Topology
 from talos_stacks.topology.port_forwards import permanent_forward
@@ -16,18 +16,18 @@ class TalosAccess(pulumi.CustomResource):
     """The Kubernetes objects of the stack key ``talosAccess``. Deleting the resource deletes them."""
 
     def __init__(
-        self, topology: Topology, control_planes: ControlPlaneInputs, has_leaving: bool, opts: pulumi.ResourceOptions
+        self, topology: Topology, control_planes: ControlPlanes, has_leaving: bool, opts: pulumi.ResourceOptions
     ) -> None:
         """``has_leaving`` is true if a control plane retires at the end of this update."""
         endpoints = map(str, topology.talosconfig_endpoints)
-        properties: dict[str, pulumi.Input[Any]] = {
-            "controlPlanes": control_planes,
-            "cluster": topology.name,
-            "endpoints": [permanent_forward(topology, address, TALOS_API_PORT) or address for address in endpoints],
-            "nodes": [str(address) for address in topology.talosconfig_nodes],
-            "groups": {role: list(groups) for role, groups in topology.talos_access_groups.items()},
+        inputs = spec.TalosAccess(
+            control_planes=tuple(map(Machine.of, control_planes)),
+            cluster=topology.name,
+            endpoints=[permanent_forward(topology, address, TALOS_API_PORT) or address for address in endpoints],
+            nodes=[str(address) for address in topology.talosconfig_nodes],
+            groups={role: list(groups) for role, groups in topology.talos_access_groups.items()},
             # One control plane issues all Secrets, and it may be one that keeps its old config during this update.
-            "waits": topology.rollout.apply_mode != "staged" and not has_leaving,
-            "timeout": topology.rollout.timeout,
-        }
-        super().__init__(f"{PACKAGE}:index:TalosAccess", "talos-access", properties, opts)
+            waits=topology.rollout.apply_mode != "staged" and not has_leaving,
+            timeout=topology.rollout.timeout,
+        )
+        super().__init__(f"{PACKAGE}:index:TalosAccess", "talos-access", inputs.properties(), opts)

@@ -5,7 +5,6 @@ from collections.abc import Iterator, Sequence
 
 import pulumi
 
-from talos_stacks.lifecycle.node.task_inputs import control_plane_inputs
 from talos_stacks.topology import KubeadmNode, Migration, Node, Topology
 
 from ..resources.node import KubeadmRemoval
@@ -74,6 +73,6 @@ class MigrationOrder:
         if old in self._etcd_members:
             self._etcd_members.remove(old)
         options = pulumi.ResourceOptions.merge(self._removal_options, pulumi.ResourceOptions(depends_on=after))
-        removal = KubeadmRemoval(self._topology, old, successor, control_plane_inputs(self._etcd_members), options)
+        removal = KubeadmRemoval(self._topology, old, successor, self._etcd_members, options)
         self.removals.append(removal)
         return removal

@@ -16,7 +16,7 @@ from typing import Any
 
 import pulumi
 
-from components.resources.node import upgrade_inputs
+from components.resources.node import talos_installation
 from components.rollout.hooks import Rollout
 from talos_stacks.clients.kubernetes import nodes
 from talos_stacks.clients.talos import Credentials
@@ -24,12 +24,10 @@ from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.lifecycle.node.task_inputs import control_plane_inputs
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
-from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.impact import effects_of_texts
@@ -74,9 +72,8 @@ class Update:
         leaving = [node for node in topology.retiring if node.is_controlplane and node.name in self._state]
         self._control_planes = (*topology.controlplanes, *leaving)
         schematics = {name: schematic.id for name, schematic in plan.schematics.items()}
-        control_planes = control_plane_inputs(self._control_planes)
         self._installations = {
-            node.name: TalosInstallation.of(upgrade_inputs(topology, node, schematics[node.name], control_planes))
+            node.name: talos_installation(topology, node, schematics[node.name], self._control_planes)
             for node in topology.nodes
         }
         self._rollout = Rollout(topology, schematics, pulumi.Output.from_input(self._credentials), leaving)

@@ -9,11 +9,13 @@ from pulumiverse_scaleway import block, instance
 from pulumiverse_scaleway import object as storage
 
 from talos_stacks.lifecycle.foundation_guard.spec import tags_for_stack
+from talos_stacks.lifecycle.images import spec
 from talos_stacks.machineconfig import disk_image
 from talos_stacks.pulumi_state import resource_kind, resource_name
 from talos_stacks.topology import Node
 
 from ...providers import PACKAGE
+from ...resources.node import deferred
 from ..base import PlatformArgs
 from .provider import ScalewayLifecycleProvider, locality_of, object_storage_url, settings_of
 
@@ -27,9 +29,9 @@ class ImageFile(pulumi.CustomResource):
     bucket: pulumi.Output[str]
     key: pulumi.Output[str]
 
-    def __init__(self, name: str, properties: Mapping[str, Any], opts: pulumi.ResourceOptions) -> None:
-        """The properties are defined in ``talos_stacks/lifecycle/images/spec.py``."""
-        super().__init__(f"{PACKAGE}:index:ImageFile", name, dict(properties), opts)
+    def __init__(self, name: str, inputs: spec.ImageFile, opts: pulumi.ResourceOptions) -> None:
+        """Upload the image when the resource is created."""
+        super().__init__(f"{PACKAGE}:index:ImageFile", name, inputs.properties(), opts)
 
 
 class Images:
@@ -78,14 +80,14 @@ class Images:
         root_sizes = (settings_of(topology).root_volume_of(node).size for node in topology.nodes)
         file = ImageFile(
             name,
-            {
-                "url": url,
-                "endpoint": object_storage_url(locality),
-                "region": locality.region,
-                "bucket": self._bucket.name,
-                "key": name,
-                "largest": min(root_sizes) * _GB,
-            },
+            spec.ImageFile(
+                url=deferred(url),
+                endpoint=object_storage_url(locality),
+                region=locality.region,
+                bucket=deferred(self._bucket.name),
+                key=name,
+                largest=min(root_sizes) * _GB,
+            ),
             pulumi.ResourceOptions(parent=self._opts.parent, provider=self._storage),
         )
         snapshot = block.Snapshot(

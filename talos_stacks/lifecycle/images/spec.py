@@ -1,32 +1,26 @@
 """Inputs of the ImageFile resource, a boot image in a bucket."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, Self
+from typing import Any
 
-from talos_stacks.lifecycle.provider.inputs import PropertyTypes, check_inputs
+from talos_stacks.lifecycle.provider.inputs import ResourceInputs, check_inputs, wire
 
-_TYPES: PropertyTypes = {"url": str, "endpoint": str, "region": str, "bucket": str, "key": str, "largest": int}
 LOCATION_KEYS = ("endpoint", "bucket", "key")
 """The properties that locate the file. The key identifies the image, so a new URL is only a new source for it."""
 
 
 @dataclass(frozen=True)
-class ImageFile:
+class ImageFile(ResourceInputs):
     """An image to upload. ``url`` is its source. ``largest`` is the size in bytes of the smallest disk that uses it."""
 
-    url: str
-    endpoint: str
-    region: str
-    bucket: str
-    key: str
-    largest: int
-
-    @classmethod
-    def of(cls, values: Mapping[str, Any]) -> Self:
-        """Build it from the resource's properties."""
-        return cls(**{name: values[name] for name in _TYPES})
+    url: str = field(metadata=wire("url", str))
+    endpoint: str = field(metadata=wire("endpoint", str))
+    region: str = field(metadata=wire("region", str))
+    bucket: str = field(metadata=wire("bucket", str))
+    key: str = field(metadata=wire("key", str))
+    largest: int = field(metadata=wire("largest", int))
 
     @property
     def location(self) -> str:
@@ -34,7 +28,7 @@ class ImageFile:
         return f"s3://{self.bucket}/{self.key}"
 
 
-failures = partial(check_inputs, kinds=_TYPES, resource="ImageFile")
+failures = partial(check_inputs, kinds=ImageFile.property_types(), resource="ImageFile")
 """Yields the property and the reason for each invalid input."""
 
 

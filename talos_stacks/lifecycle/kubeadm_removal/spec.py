@@ -1,12 +1,18 @@
 """Inputs of the Departure resource, which removes one machine of a kubeadm cluster."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any
+from typing import Any, Self
 
-from talos_stacks.lifecycle.node.spec import TASK_INPUTS, KubeadmMachine, Machine, Task, parse_task
-from talos_stacks.lifecycle.provider.inputs import PropertyTypes, check_inputs
+from talos_stacks.lifecycle.node.spec import (
+    KubeadmMachine,
+    Machine,
+    Task,
+    read_machine,
+    write_machine,
+)
+from talos_stacks.lifecycle.provider.inputs import check_inputs, wire
 
 BACK = "back"
 """The output that a refresh sets if the removed kubeadm machine is running again."""
@@ -20,17 +26,15 @@ class KubeadmRemoval(Task):
     ``server`` is its OpenStack server ID, or empty if the operator has to power it off.
     """
 
-    successor: Machine
-    server: str = ""
+    successor: Machine = field(metadata=wire("successor", dict, decode=read_machine, encode=write_machine))
+    server: str = field(default="", metadata=wire("server", str))
 
     @classmethod
-    def of(cls, inputs: Mapping[str, Any]) -> "KubeadmRemoval":
-        """Build it from validated inputs."""
-        fields = parse_task(inputs)
-        if fields["is_control_plane"]:
-            fields["machine"] = KubeadmMachine(inputs["node"], inputs["address"])
-        successor = Machine(inputs["successor"]["node"], inputs["successor"]["address"])
-        return cls(**fields, successor=successor, server=inputs["server"])
+    def of(cls, values: Mapping[str, Any]) -> Self:
+        """Parse validated inputs or a state. The machine is marked as kubeadm's if it is a control plane."""
+        removal = super().of(values)
+        machine = KubeadmMachine(removal.machine.name, removal.machine.address)
+        return replace(removal, machine=machine) if removal.is_control_plane else removal
 
     @property
     def address_is_kept(self) -> bool:
@@ -38,6 +42,5 @@ class KubeadmRemoval(Task):
         return self.successor.address == self.machine.address
 
 
-_TYPES: PropertyTypes = {**TASK_INPUTS, "successor": dict, "server": str}
-failures = partial(check_inputs, kinds=_TYPES, resource="Departure")
+failures = partial(check_inputs, kinds=KubeadmRemoval.property_types(), resource="Departure")
 """Yields the property and the reason for each invalid input."""

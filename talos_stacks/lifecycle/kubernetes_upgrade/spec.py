@@ -1,45 +1,41 @@
 """Inputs of the Kubernetes resource, and how they are compared with the state."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
-from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.lifecycle.provider.inputs import PropertyTypes, check_inputs
+from talos_stacks.lifecycle.node.spec import NodeInputs
+from talos_stacks.lifecycle.provider.inputs import ResourceInputs, check_inputs, wire, wire_seconds
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 from talos_stacks.versions import read_version
 
 
 @dataclass(frozen=True)
-class NodeImages:
+class NodeImages(NodeInputs):
     """A node and its target images, by component name."""
 
-    machine: Machine
-    is_control_plane: bool
-    images: Mapping[str, str]
+    images: Mapping[str, str] = field(metadata=wire("images", dict))
 
 
 @dataclass(frozen=True)
-class KubernetesTarget:
+class KubernetesTarget(ResourceInputs):
     """The target Kubernetes version of a cluster. ``timeout`` is in seconds, for each step.
 
     ``cluster_exists`` means that the cluster already exists. A new cluster gets its version with the first machine
     configs.
     """
 
-    version: str
-    members: tuple[NodeImages, ...]
-    timeout: float
-    cluster_exists: bool
-
-    @classmethod
-    def of(cls, inputs: Mapping[str, Any]) -> "KubernetesTarget":
-        """Build it from validated inputs."""
-        members = (
-            NodeImages(Machine(node["node"], node["address"]), node["machineType"] == "controlplane", node["images"])
-            for node in inputs["nodes"]
+    version: str = field(metadata=wire("version", str))
+    members: tuple[NodeImages, ...] = field(
+        metadata=wire(
+            "nodes",
+            list,
+            decode=lambda nodes: tuple(map(NodeImages.of, nodes)),
+            encode=lambda members: [member.properties() for member in members],
         )
-        return cls(inputs["version"], tuple(members), float(inputs["timeout"]), bool(inputs["living"]))
+    )
+    timeout: float = field(metadata=wire_seconds("timeout"))
+    cluster_exists: bool = field(metadata=wire("living", bool))
 
     @property
     def control_planes(self) -> tuple[NodeImages, ...]:
@@ -52,12 +48,9 @@ class KubernetesTarget:
         return (*self.control_planes, *(member for member in self.members if not member.is_control_plane))
 
 
-_TYPES: PropertyTypes = {"version": str, "nodes": list, "timeout": (int, float), "living": bool}
-
-
 def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield the property and the reason for each invalid input. Unknown values pass."""
-    yield from check_inputs(inputs, _TYPES, "Kubernetes")
+    yield from check_inputs(inputs, KubernetesTarget.property_types(), "Kubernetes")
     version = inputs.get("version")
     if isinstance(version, str) and read_version(version) is None:
         yield "version", f"{version} is not a version such as v1.35.4"

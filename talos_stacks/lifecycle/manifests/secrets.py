@@ -68,7 +68,7 @@ class _Writer:
         listing = DesiredManifests({}, prunes=False)
         if missing - known.keys() and all(map(has_talos, self._secrets.control_planes)):
             # Only Talos knows the content of a manifest URL.
-            manifests = Manifests(self._secrets.control_planes, frozenset(), self._secrets.timeout)
+            manifests = Manifests(self._secrets.control_planes, {}, self._secrets.timeout)
             listing = await read_desired_manifests(manifests, self._client_pool, self._wait_options)
             known = _namespaces(listing) | known
         for name in sorted(missing & known.keys()):

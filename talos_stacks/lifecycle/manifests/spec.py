@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from talos_stacks.lifecycle.node.spec import Machine, control_planes
-from talos_stacks.lifecycle.provider.inputs import PropertyTypes, check_inputs
+from talos_stacks.lifecycle.node.spec import CONTROL_PLANES, Machine
+from talos_stacks.lifecycle.provider.inputs import ResourceInputs, check_inputs, wire, wire_seconds
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
 ADDED, CHANGED, REMOVED = "added", "changed", "removed"
@@ -17,57 +17,58 @@ STAGED = "has different manifests staged for its next boot"
 
 
 @dataclass(frozen=True)
-class Manifests:
-    """The control planes to read manifests from. ``timeout`` is in seconds, for each step.
+class Manifests(ResourceInputs):
+    """The manifests to sync.
 
-    ``names`` are the manifest names that are safe to show in messages. ``secrets`` has the ``namespace/name`` of
-    each Secret that the ManifestSecrets resource writes.
+    Attributes:
+        control_planes: The nodes to read the manifests from.
+        texts: The text or the digest of each manifest, by a name that is safe to show in messages.
+        timeout: The seconds to wait for each step.
+        secrets: The ``namespace/name`` of each Secret that the ManifestSecrets resource writes. They are not pruned.
+        talos: The Talos version, whose change starts a sync.
+        settings: The digest of the settings that Talos builds its own manifests from.
+        cluster_exists: Whether the cluster was bootstrapped before this update.
     """
 
-    control_planes: tuple[Machine, ...]
-    names: frozenset[str]
-    timeout: float
-    secrets: Sequence[str] = ()
+    control_planes: tuple[Machine, ...] = field(metadata=CONTROL_PLANES)
+    texts: Mapping[str, str] = field(repr=False, metadata=wire("manifests", dict))
+    timeout: float = field(metadata=wire_seconds("timeout"))
+    secrets: Sequence[str] = field(default=(), metadata=wire("secrets", list, optional=True))
+    talos: str = field(default="", metadata=wire("talos", str))
+    settings: str = field(default="", repr=False, metadata=wire("settings", str))
+    cluster_exists: bool = field(default=True, metadata=wire("living", bool))
 
-    @classmethod
-    def of(cls, inputs: Mapping[str, Any]) -> "Manifests":
-        """Build it from validated inputs."""
-        machines, names = control_planes(inputs["controlPlanes"]), frozenset(inputs["manifests"])
-        return cls(machines, names, float(inputs["timeout"]), inputs.get("secrets", ()))
+    @property
+    def names(self) -> frozenset[str]:
+        """The manifest names that are safe to show in messages."""
+        return frozenset(self.texts)
 
 
 @dataclass(frozen=True)
-class Secrets:
-    """The Secrets to write, in the order of their names, and their Namespaces as the inline manifests have them."""
+class Secrets(ResourceInputs):
+    """The Secrets to write by ``namespace/name``, and the list of their Namespaces. Both are JSON."""
 
-    control_planes: tuple[Machine, ...]
-    objects: Sequence[Mapping[str, Any]] = field(repr=False)
-    namespaces: Sequence[Mapping[str, Any]] = field(repr=False)
-    timeout: float
+    control_planes: tuple[Machine, ...] = field(metadata=CONTROL_PLANES)
+    texts: Mapping[str, str] = field(repr=False, metadata=wire("secrets", dict))
+    namespaces_text: str = field(repr=False, metadata=wire("namespaces", str))
+    timeout: float = field(metadata=wire_seconds("timeout"))
 
-    @classmethod
-    def of(cls, inputs: Mapping[str, Any]) -> "Secrets":
-        """Build it from validated inputs."""
-        objects = [json.loads(text) for _, text in sorted(inputs["secrets"].items())]
-        machines = control_planes(inputs["controlPlanes"])
-        return cls(machines, objects, json.loads(inputs["namespaces"]), float(inputs["timeout"]))
+    @property
+    def objects(self) -> list[dict[str, Any]]:
+        """The Secrets, in the order of their names."""
+        return [json.loads(text) for _, text in sorted(self.texts.items())]
+
+    @property
+    def namespaces(self) -> list[dict[str, Any]]:
+        """The Namespaces as the inline manifests have them."""
+        return list(json.loads(self.namespaces_text))
 
 
-_TYPES: PropertyTypes = {
-    "controlPlanes": list,
-    "talos": str,
-    "settings": str,
-    "manifests": dict,
-    "timeout": (int, float),
-    "living": bool,
-    "secrets": (list, type(None)),
-}
 _COMPARED = ("talos", "settings", "secrets")
-_SECRETS_TYPES: PropertyTypes = {"controlPlanes": list, "secrets": dict, "namespaces": str, "timeout": (int, float)}
 
-failures = partial(check_inputs, kinds=_TYPES, resource="Manifests")
+failures = partial(check_inputs, kinds=Manifests.property_types(), resource="Manifests")
 """Yields the property and the reason for each invalid input."""
-secrets_failures = partial(check_inputs, kinds=_SECRETS_TYPES, resource="ManifestSecrets")
+secrets_failures = partial(check_inputs, kinds=Secrets.property_types(), resource="ManifestSecrets")
 
 
 def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dict[str, str]:

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from talos_stacks.lifecycle.provider.inputs import PropertyTypes
+from talos_stacks.lifecycle.provider.inputs import ResourceInputs, WireFormat, wire, wire_seconds
 
 if TYPE_CHECKING:
     from talos_stacks.clients.talos.pool import Addressable as Node  # slow to import, and a preview does not need it
@@ -24,6 +24,8 @@ class Machine:
     @staticmethod
     def of(node: "Node") -> "Machine":
         """Convert a node of a topology, or a kubeadm machine."""
+        if isinstance(node, Machine):
+            return node
         kind = Machine if getattr(node, "has_talos", True) else KubeadmMachine
         return kind(node.name, str(node.address), getattr(node, "retire", False))
 
@@ -35,8 +37,17 @@ class KubeadmMachine(Machine):
     has_talos: ClassVar[bool] = False
 
 
-def control_planes(entries: Iterable[Mapping[str, Any]]) -> tuple[Machine, ...]:
-    """Convert the ``controlPlanes`` input, in which ``kubeadm`` marks the machines without Talos."""
+def read_machine(values: Mapping[str, Any]) -> Machine:
+    """Return the node that the properties ``node`` and ``address`` name."""
+    return Machine(values["node"], values["address"])
+
+
+def write_machine(machine: Machine) -> dict[str, Any]:
+    """Return the properties ``node`` and ``address``."""
+    return {"node": machine.name, "address": machine.address}
+
+
+def _read_control_planes(entries: Iterable[Mapping[str, Any]]) -> tuple[Machine, ...]:
     return tuple(
         (KubeadmMachine if entry.get("kubeadm") else Machine)(
             entry["node"], entry["address"], bool(entry.get("retire"))
@@ -45,8 +56,36 @@ def control_planes(entries: Iterable[Mapping[str, Any]]) -> tuple[Machine, ...]:
     )
 
 
+def _write_control_planes(machines: Iterable[Machine]) -> list[dict[str, Any]]:
+    return [write_machine(machine) | _leaving_flag(machine) for machine in machines]
+
+
+def _leaving_flag(machine: Machine) -> dict[str, bool]:
+    if isinstance(machine, KubeadmMachine):
+        return {"kubeadm": True}
+    return {"retire": True} if machine.retire else {}
+
+
+CONTROL_PLANES = wire("controlPlanes", list, decode=_read_control_planes, encode=_write_control_planes)
+
+
 @dataclass(frozen=True)
-class Task:
+class NodeInputs(ResourceInputs):
+    """A node and its machine type."""
+
+    machine: Machine = field(metadata={"wire": WireFormat({"node": str, "address": str}, read_machine, write_machine)})
+    is_control_plane: bool = field(
+        metadata=wire(
+            "machineType",
+            str,
+            decode=lambda machine_type: machine_type == "controlplane",
+            encode=lambda is_control_plane: "controlplane" if is_control_plane else "worker",
+        )
+    )
+
+
+@dataclass(frozen=True)
+class Task(NodeInputs):
     """The settings of an operation that takes a node down or removes it. Times are in seconds.
 
     Attributes:
@@ -55,12 +94,10 @@ class Task:
         go_on_undrained: Continue if pods remain after the drain timeout.
     """
 
-    machine: Machine
-    is_control_plane: bool
-    control_planes: tuple[Machine, ...]
-    timeout: float
-    drain_timeout: float
-    go_on_undrained: bool
+    control_planes: tuple[Machine, ...] = field(metadata=CONTROL_PLANES)
+    timeout: float = field(metadata=wire_seconds("timeout"))
+    drain_timeout: float = field(metadata=wire_seconds("drainTimeout"))
+    go_on_undrained: bool = field(metadata=wire("goOnUndrained", bool))
 
 
 @dataclass(frozen=True)
@@ -71,29 +108,5 @@ class Outage(Task):
     through the firmware rather than with kexec.
     """
 
-    accept_quorum_loss: bool
-    power_cycle: bool = field(default=False, kw_only=True)
-
-
-TASK_INPUTS: PropertyTypes = {
-    "node": str,
-    "address": str,
-    "machineType": str,
-    "controlPlanes": list,
-    "timeout": (int, float),
-    "drainTimeout": (int, float),
-    "goOnUndrained": bool,
-}
-"""The input types of a resource that describes a Task."""
-
-
-def parse_task(inputs: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields of a Task from validated inputs."""
-    return {
-        "machine": Machine(inputs["node"], inputs["address"]),
-        "is_control_plane": inputs["machineType"] == "controlplane",
-        "control_planes": control_planes(inputs["controlPlanes"]),
-        "timeout": float(inputs["timeout"]),
-        "drain_timeout": float(inputs["drainTimeout"]),
-        "go_on_undrained": bool(inputs["goOnUndrained"]),
-    }
+    accept_quorum_loss: bool = field(metadata=wire("acceptQuorumLoss", bool))
+    power_cycle: bool = field(default=False, kw_only=True, metadata=wire("powerCycle", bool, optional=True))

@@ -1,12 +1,73 @@
-"""Input validation that all resources share."""
+"""Describe the inputs of a resource once, for the program that sends them and the provider that reads them."""
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import MISSING, dataclass, fields
+from types import NoneType
+from typing import Any, Self
 
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
 PropertyTypes = Mapping[str, type | tuple[type, ...]]
 """The allowed types of each property."""
+
+
+@dataclass(frozen=True)
+class WireFormat:
+    """The properties that store one field. ``read`` gets all properties, and ``write`` returns the field's."""
+
+    types: PropertyTypes
+    read: Callable[[Mapping[str, Any]], Any]
+    write: Callable[[Any], Mapping[str, Any]]
+
+
+def wire(
+    name: str,
+    *types: type,
+    decode: Callable[[Any], Any] = lambda value: value,
+    encode: Callable[[Any], Any] = lambda value: value,
+    optional: bool = False,
+) -> dict[str, WireFormat]:
+    """Return the metadata of a field that is stored in the property ``name``. An empty optional one is omitted."""
+    return {
+        "wire": WireFormat(
+            {name: (*types, NoneType) if optional else types},
+            lambda values: decode(values[name]),
+            lambda value: {} if optional and not value else {name: encode(value)},
+        )
+    }
+
+
+def wire_seconds(name: str) -> dict[str, WireFormat]:
+    """Return the metadata of a duration."""
+    return wire(name, int, float, decode=float)
+
+
+@dataclass(frozen=True)
+class ResourceInputs:
+    """The base class of a resource's inputs. The metadata of each field has its wire format.
+
+    Property names are in users' states, so they never change. A new field needs a default, for older states.
+    """
+
+    @classmethod
+    def property_types(cls) -> PropertyTypes:
+        """Return the allowed types of each property."""
+        return {name: types for item in fields(cls) for name, types in item.metadata["wire"].types.items()}
+
+    @classmethod
+    def of(cls, values: Mapping[str, Any]) -> Self:
+        """Parse validated inputs or a state. Outputs are ignored."""
+        stored = (
+            item
+            for item in fields(cls)
+            if item.default is MISSING or any(values.get(name) is not None for name in item.metadata["wire"].types)
+        )
+        return cls(**{item.name: item.metadata["wire"].read(values) for item in stored})
+
+    def properties(self) -> dict[str, Any]:
+        """Return the properties to register the resource with."""
+        written = (item.metadata["wire"].write(getattr(self, item.name)) for item in fields(self))
+        return {name: value for properties in written for name, value in properties.items()}
 
 
 def check_inputs(inputs: Mapping[str, Any], kinds: PropertyTypes, resource: str) -> Iterator[tuple[str, str]]:

@@ -1,17 +1,17 @@
 """Inputs of the TalosAccess resource, and how they are compared with the state."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from talos_stacks.lifecycle.node.spec import Machine
-from talos_stacks.lifecycle.provider.inputs import PropertyTypes, check_inputs
+from talos_stacks.lifecycle.node.spec import CONTROL_PLANES, Machine
+from talos_stacks.lifecycle.provider.inputs import ResourceInputs, check_inputs, wire, wire_seconds
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
 
 @dataclass(frozen=True)
-class TalosAccess:
+class TalosAccess(ResourceInputs):
     """The groups that may use a cluster's Talos API.
 
     Attributes:
@@ -24,41 +24,19 @@ class TalosAccess:
         timeout: The seconds to wait for each step.
     """
 
-    control_planes: tuple[Machine, ...]
-    cluster: str
-    endpoints: Sequence[str]
-    nodes: Sequence[str]
-    groups: Mapping[str, Sequence[str]]
-    waits: bool
-    timeout: float
-
-    @classmethod
-    def of(cls, inputs: Mapping[str, Any]) -> "TalosAccess":
-        """Build it from validated inputs."""
-        return cls(
-            tuple(Machine(node["node"], node["address"]) for node in inputs["controlPlanes"]),
-            inputs["cluster"],
-            inputs["endpoints"],
-            inputs["nodes"],
-            inputs["groups"],
-            inputs["waits"],
-            float(inputs["timeout"]),
-        )
+    control_planes: tuple[Machine, ...] = field(metadata=CONTROL_PLANES)
+    cluster: str = field(metadata=wire("cluster", str))
+    endpoints: Sequence[str] = field(metadata=wire("endpoints", list))
+    nodes: Sequence[str] = field(metadata=wire("nodes", list))
+    groups: Mapping[str, Sequence[str]] = field(metadata=wire("groups", dict))
+    waits: bool = field(metadata=wire("waits", bool))
+    timeout: float = field(metadata=wire_seconds("timeout"))
 
 
 _PUBLISHED = ("cluster", "endpoints", "nodes", "groups")
 """The properties that end up in Kubernetes objects."""
-_TYPES: PropertyTypes = {
-    "controlPlanes": list,
-    "cluster": str,
-    "endpoints": list,
-    "nodes": list,
-    "groups": dict,
-    "waits": bool,
-    "timeout": (int, float),
-}
 
-failures = partial(check_inputs, kinds=_TYPES, resource="TalosAccess")
+failures = partial(check_inputs, kinds=TalosAccess.property_types(), resource="TalosAccess")
 """Yields the property and the reason for each invalid input."""
 
 

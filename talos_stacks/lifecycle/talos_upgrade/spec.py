@@ -1,13 +1,12 @@
 """Inputs of the Release resource, a node's Talos version and schematic, and how they are compared with the state."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
-from types import NoneType
+from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.compatibility import upgrade_path_error
-from talos_stacks.lifecycle.node.spec import TASK_INPUTS, Outage, parse_task
-from talos_stacks.lifecycle.provider.inputs import PropertyTypes, check_inputs
+from talos_stacks.lifecycle.node.spec import Outage
+from talos_stacks.lifecycle.provider.inputs import check_inputs, wire
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 from talos_stacks.versions import read_version
 
@@ -21,27 +20,14 @@ _COMPARED = ("address", "version", "schematic")
 class TalosInstallation(Outage):
     """A node's target version and schematic, and the settings for its upgrade."""
 
-    version: str
-    schematic: str
-    image: str
-    staged: bool
+    version: str = field(metadata=wire("version", str))
+    schematic: str = field(metadata=wire("schematic", str))
+    image: str = field(metadata=wire("image", str))
+    staged: bool = field(metadata=wire("staged", bool))
 
     def is_met_by(self, version: str, schematic: str) -> bool:
         """Return whether a node with this version and schematic needs no upgrade."""
         return is_installed((self.version, self.schematic), (version, schematic))
-
-    @classmethod
-    def of(cls, inputs: Mapping[str, Any]) -> "TalosInstallation":
-        """Build it from validated inputs."""
-        return cls(
-            **parse_task(inputs),
-            accept_quorum_loss=bool(inputs["acceptQuorumLoss"]),
-            power_cycle=bool(inputs.get("powerCycle")),
-            version=inputs["version"],
-            schematic=inputs["schematic"],
-            image=inputs["image"],
-            staged=bool(inputs["staged"]),
-        )
 
 
 def is_installed(target: tuple[str, str], running: tuple[str | None, str | None]) -> bool:
@@ -49,20 +35,9 @@ def is_installed(target: tuple[str, str], running: tuple[str | None, str | None]
     return running[0] == target[0] and target[1] in ("", running[1])
 
 
-_TYPES: PropertyTypes = {
-    **TASK_INPUTS,
-    "version": str,
-    "schematic": str,
-    "image": str,
-    "staged": bool,
-    "powerCycle": (bool, NoneType),
-    "acceptQuorumLoss": bool,
-}
-
-
 def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield the property and the reason for each invalid input. Unknown values pass."""
-    yield from check_inputs(inputs, _TYPES, "Release")
+    yield from check_inputs(inputs, TalosInstallation.property_types(), "Release")
     version, image = inputs.get("version"), inputs.get("image")
     if isinstance(version, str):
         if read_version(version) is None:

@@ -41,7 +41,7 @@ class Node:
 
     async def read(self):
         async with WAIT_OPTIONS.client_pool(self.lab.credentials()) as client_pool:
-            spec = Manifests((self.machine,), frozenset({"own"}), WAIT_OPTIONS.timeout)
+            spec = Manifests((self.machine,), {"own": ""}, WAIT_OPTIONS.timeout)
             return (await read_desired_manifests(spec, client_pool, WAIT_OPTIONS)).manifests
 
     async def problems(self, query=unloaded_manifests):

@@ -1,5 +1,6 @@
 """Syncing manifests from the control planes' lists to Kubernetes, and the cases in which nothing may be pruned."""
 
+import json
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 from typing import Any
@@ -79,7 +80,7 @@ class Cluster:
         """The resource's inputs, with the manifest names that are safe to show."""
         return Manifests(
             tuple(Machine(name, name) for name in self.control_planes),
-            frozenset({"own", "old"}),
+            {"own": "", "old": ""},
             timeout=60,
             secrets=self.secrets,
         )
@@ -236,7 +237,9 @@ def secret(value: str) -> Json:
 
 
 def secrets(cluster: Cluster, *namespaces: Json) -> Secrets:
-    return Secrets(cluster.manifests.control_planes, [secret("new")], namespaces, timeout=60)
+    return Secrets(
+        cluster.manifests.control_planes, {"web/key": json.dumps(secret("new"))}, json.dumps(namespaces), timeout=60
+    )
 
 
 async def write(cluster: Cluster, *namespaces: Json) -> dict[str, str]:

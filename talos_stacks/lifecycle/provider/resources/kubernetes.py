@@ -18,7 +18,7 @@ class KubernetesResource(Resource):
 
     async def create(self, inputs: Values, call: Call) -> Values:
         """Adopt an existing cluster, and upgrade it if it has other images."""
-        return await self._upgrade(inputs, call, adopt=True) if inputs["living"] else {}
+        return await self._upgrade(inputs, call, adopt=True) if KubernetesTarget.of(inputs).cluster_exists else {}
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Upgrade the nodes, or resume their upgrade."""

@@ -34,7 +34,7 @@ class ManifestsResource(Resource):
 
     async def create(self, inputs: Values, call: Call) -> Values:
         """Sync an existing cluster without pruning. In a new cluster, Talos creates the objects itself."""
-        return await self._sync(inputs, call, prunes=False) if inputs["living"] else {}
+        return await self._sync(inputs, call, prunes=False) if Manifests.of(inputs).cluster_exists else {}
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Sync the manifests, and prune the objects that none of them has anymore."""

@@ -7,7 +7,7 @@ from pulumi.provider.experimental.provider import DiffResponse
 
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import marker_in
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import read_machine
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 from talos_stacks.lifecycle.talos_upgrade import spec
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
@@ -48,7 +48,7 @@ class ReleaseResource(Resource):
         from talos_stacks.lifecycle.provider import refresh
         from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 
-        live = await refresh.release(Machine(state["node"], state["address"]), call.credentials)
+        live = await refresh.release(read_machine(state), call.credentials)
         if not live:
             return live
         if self._nodes is None:

@@ -99,7 +99,7 @@ async def _handle(session: BootSession, path: str, implementation: RpcHandler | 
         code = Status.INTERNAL.name
         raise
     finally:
-        machine.record(JournalEvent.CALL, method=path.rpartition("/")[2], code=code, **extra)
+        machine.record(JournalEvent.CALL, **Details(method=path.rpartition("/")[2], code=code) | extra)
     return None
 
 
