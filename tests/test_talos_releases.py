@@ -28,6 +28,7 @@ HAND_WRITTEN_TABLES = (
 OWNERS = (
     "talos_stacks/compatibility.py",
     "talos_stacks/talos_features.py",
+    "talos_stacks/deprecated/retired.py",  # It keeps the values of constants that earlier releases had.
     "talos_stacks/simulator/machine/releases.py",
     "talos_stacks/simulator/registry.py",
     "talos_stacks/simulator/fake_providers/",  # They describe a provider plugin, and the library that it embeds.
