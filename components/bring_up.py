@@ -91,9 +91,9 @@ class AdminConfigs:
 class BringUpParent(pulumi.ComponentResource):
     """The ``BringUp`` component. It is registered before its children, so that its state migration can read them."""
 
-    def __init__(self, name: str, record: DeployedState, opts: pulumi.ResourceOptions | None = None) -> None:
-        """Register the component. ``record`` is filled from the state by the time the URN resolves."""
-        migrations = pulumi.ResourceOptions(state_migrations=[record.read])
+    def __init__(self, name: str, state: DeployedState, opts: pulumi.ResourceOptions | None = None) -> None:
+        """Register the component. ``state`` is filled by the time the URN resolves."""
+        migrations = pulumi.ResourceOptions(state_migrations=[state.read])
         super().__init__("talos-stacks:index:BringUp", name, None, pulumi.ResourceOptions.merge(opts, migrations))
 
 

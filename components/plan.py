@@ -8,6 +8,7 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.machineconfig import PlanError, make_plan, plan
 from talos_stacks.machineconfig.checks.secret_values import check_secret_values
@@ -97,9 +98,10 @@ def default_config() -> pulumi.Config:
     return candidates[0]
 
 
+@renamed(beside="other_errors")
 def prepare(
     config: pulumi.Config,
-    beside: Sequence[str] = (),
+    other_errors: Sequence[str] = (),
     *,
     topology: Mapping[str, object] | None = None,
     opts: pulumi.ResourceOptions | None = None,
@@ -108,13 +110,16 @@ def prepare(
 
     Args:
         config: The config namespace with the secrets.
-        beside: Errors from other parts of the stack file, to report together with the cluster's.
+        other_errors: Errors from other parts of the stack file, to report together with the cluster's.
         topology: The topology in stack file form. By default it is read from the config key ``cluster``.
         opts: The cluster's resource options, which may hold the platform's provider.
     """
     raw = read_config_object(config, "cluster") if topology is None else topology
     validation = validate_stack(raw, PROJECT, _import_secrets(config))
-    rendered, errors = validation.plan, list[Finding | str]((*beside, *validation.errors, *check_lifecycle_plugin()))
+    rendered, errors = (
+        validation.plan,
+        list[Finding | str]((*other_errors, *validation.errors, *check_lifecycle_plugin())),
+    )
     if rendered is not None:
         platform_secrets, variables = _platform_requirements(rendered.topology, opts)
         errors += missing_secrets(config, {**rendered.secrets, **platform_secrets})
@@ -171,12 +176,13 @@ def _platform_requirements(
     return dict.fromkeys(KINDS[kind].secrets, needed_by), module.environment(topology)
 
 
-def check_changes(edits: StackChange, beside: Iterable[Finding]) -> None:
+@renamed(beside="other_errors")
+def check_changes(edits: StackChange, other_errors: Iterable[Finding]) -> None:
     """Raise one ``pulumi.RunError`` with all changes that the running cluster cannot make, or log warnings and notes.
 
-    ``beside`` holds the platform's errors.
+    ``other_errors`` holds the platform's errors.
     """
-    if errors := [*analyze(edits, ERRORS), *beside]:
+    if errors := [*analyze(edits, ERRORS), *other_errors]:
         raise validation_error(errors)
     for warning in analyze(edits, WARNINGS):
         pulumi.log.warn(str(warning))

@@ -6,7 +6,7 @@ Anyone on the network path can pose as such a machine, so nothing that the machi
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.reconfigure import is_confirmed
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import Node, Topology
 
 from ..state.deployed import DeployedState
@@ -43,7 +43,7 @@ class NodeTrust:
     async def _is_unregistered(self, node: Node, credentials: Credentials) -> bool | None:
         from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address  # not needed in a preview
 
-        nodes = await nodes_by_address([Machine.of(peer) for peer in self._topology.controlplanes], credentials)
+        nodes = await nodes_by_address([NodeRef.of(peer) for peer in self._topology.controlplanes], credentials)
         if nodes is None:
             return None
         registered = nodes.get(str(node.address))

@@ -8,7 +8,7 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials, address_map
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval as KubeadmRemovalInputs
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes, outage_fields, task_fields
 from talos_stacks.lifecycle.node_removal.spec import Membership as MembershipInputs
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
@@ -26,9 +26,9 @@ def deferred(value: pulumi.Input[T]) -> T:
     return cast(T, value)
 
 
-def machine_input(machine: ProvisionedNode) -> Machine:
+def machine_input(machine: ProvisionedNode) -> NodeRef:
     """Return a node with its platform's address, which is known only once the machine exists."""
-    return Machine(machine.name, deferred(machine.address))
+    return NodeRef(machine.name, deferred(machine.address))
 
 
 class LifecycleProvider(pulumi.ProviderResource):
@@ -129,7 +129,7 @@ class KubeadmRemoval(pulumi.CustomResource):
     ) -> None:
         """``control_planes`` are the other kubeadm and Talos control planes at the time of the removal."""
         inputs = KubeadmRemovalInputs(
-            **task_fields(topology, node, control_planes), successor=Machine.of(successor), server=node.server or ""
+            **task_fields(topology, node, control_planes), successor=NodeRef.of(successor), server=node.server or ""
         )
         super().__init__(f"{PACKAGE}:index:Departure", node.name, inputs.properties(), opts)
 

@@ -8,7 +8,7 @@ import pulumi
 
 from talos_stacks.clients.talos.manifests import declared, parse_objects
 from talos_stacks.lifecycle.manifests.spec import Secrets
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 
 from ..nodes.base import SecretInputs
@@ -34,7 +34,7 @@ class ManifestSecrets(pulumi.CustomResource):
             for key, secret in secrets.items()
         }
         namespaces_text = deferred(pulumi.Output.secret(config.apply(partial(_namespaces_json, namespaces))))
-        inputs = Secrets(tuple(map(Machine.of, control_planes)), texts, namespaces_text, timeout)
+        inputs = Secrets(tuple(map(NodeRef.of, control_planes)), texts, namespaces_text, timeout)
         super().__init__(f"{PACKAGE}:index:ManifestSecrets", "manifest-secrets", inputs.properties(), opts)
 
 

@@ -2,7 +2,7 @@
 
 import pulumi
 
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.lifecycle.talos_access import spec
 from talos_stacks.ports import TALOS_API_PORT
@@ -21,7 +21,7 @@ class TalosAccess(pulumi.CustomResource):
         """``has_leaving`` is true if a control plane retires at the end of this update."""
         endpoints = map(str, topology.talosconfig_endpoints)
         inputs = spec.TalosAccess(
-            control_planes=tuple(map(Machine.of, control_planes)),
+            control_planes=tuple(map(NodeRef.of, control_planes)),
             cluster=topology.name,
             endpoints=[permanent_forward(topology, address, TALOS_API_PORT) or address for address in endpoints],
             nodes=[str(address) for address in topology.talosconfig_nodes],

@@ -7,7 +7,7 @@ import pulumi
 
 from talos_stacks.clients.talos import vip
 from talos_stacks.clients.talos.polling import WaitOptions
-from talos_stacks.lifecycle.node.spec import Machine, Outage
+from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.topology import KubeadmNode, Node, Topology
@@ -55,7 +55,7 @@ class ConfigApplySteps:
         applied = self._applied.get(node.name)
         if applied is None or not applied.differs_by_installer_only(await config_in(inputs)):
             return False
-        return await has_config(Machine.of(node), applied.text, await self._credentials())
+        return await has_config(NodeRef.of(node), applied.text, await self._credentials())
 
     async def prepare(self, node: Node, inputs: ApplyInputs) -> None:
         """Check the new config, reboot into it if needed, and move the VIP away. The node must hold a rollout slot."""

@@ -7,7 +7,7 @@ from functools import partial
 import pulumi
 
 from talos_stacks.clients.talos.polling import WaitOptions
-from talos_stacks.lifecycle.node.spec import Machine, Outage
+from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -97,7 +97,7 @@ class MachineChangeSteps:
         from talos_stacks.lifecycle.node.leftover_cordons import remove_leftover_cordons
 
         addresses = {str(node.address) for node in self._topology.nodes}
-        control_planes = [Machine.of(node) for node in self._control_planes]
+        control_planes = [NodeRef.of(node) for node in self._control_planes]
         await remove_leftover_cordons(addresses, control_planes, await self._credentials(), self._wait_options.report)
 
     def _outage(self, node: Node) -> Outage:

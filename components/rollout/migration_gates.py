@@ -8,7 +8,7 @@ from talos_stacks.clients.talos.cluster import wait_to_join
 from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.polling import WaitOptions, poll_until
 from talos_stacks.clients.talos.pool import has_talos
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -78,15 +78,15 @@ class MigrationGates:
         """
         from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable  # not needed in a preview
 
-        async def find_reference() -> Machine | Unmet:
+        async def find_reference() -> NodeRef | Unmet:
             views = await etcd.views(client_pool, self._control_planes)
             if others := [view for view in views if view.up and view.address != str(node.address)]:
-                return Machine.of(min(others, key=has_talos))
+                return NodeRef.of(min(others, key=has_talos))
             return Unmet("none is up", "restore etcd quorum first", "another control plane to compare the node with")
 
         async with self._wait_options.client_pool(await self._credentials()) as client_pool:
             reference = await poll_until(node, find_reference, self._wait_options)
-            await wait_until_interoperable(reference, Machine.of(node), client_pool, self._wait_options)
+            await wait_until_interoperable(reference, NodeRef.of(node), client_pool, self._wait_options)
 
     async def _check_no_node_reverted(self) -> None:
         from .reverted_nodes import reject_reverted_nodes  # not needed in a preview
@@ -98,7 +98,7 @@ class MigrationGates:
         from .migration_preflight import require_preflight  # not needed in a preview
 
         await self.check_no_node_reverted()
-        kubeadm_first = [Machine.of(node) for node in sorted(self._control_planes, key=has_talos)]
+        kubeadm_first = [NodeRef.of(node) for node in sorted(self._control_planes, key=has_talos)]
         credentials = await self._credentials()
         async with require_preflight(self._topology, kubeadm_first, credentials, self._wait_options):
             await back_up_etcd(

@@ -12,7 +12,7 @@ from talos_stacks.clients.talos import Credentials, https
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.findings import FindingsError, Location
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.migration.kubeadm.objects import Object, from_api, served_certificate
 from talos_stacks.migration.kubeadm.preflight import LISTS, MigrationTarget, Report, Severity, preflight
 from talos_stacks.migration.kubeadm.preflight_inputs import read_evidence
@@ -29,7 +29,7 @@ _WAIVERS = Location(path=("kubeadm", "waivers"))
 
 @contextlib.asynccontextmanager
 async def require_preflight(
-    topology: Topology, control_planes: Sequence[Machine], credentials: Credentials, wait_options: WaitOptions
+    topology: Topology, control_planes: Sequence[NodeRef], credentials: Credentials, wait_options: WaitOptions
 ) -> AsyncIterator[None]:
     """Run the block only if the preflight passes, and record the pass once the block has succeeded.
 

@@ -6,7 +6,7 @@ from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node
 
 from ..plan import validation_error
@@ -27,7 +27,7 @@ async def reject_reverted_nodes(
 
     If no API server is ready, the check passes.
     """
-    machines = [Machine.of(node) for node in control_planes]
+    machines = [NodeRef.of(node) for node in control_planes]
     try:
         async with _WAIT.client_pool(credentials) as client_pool:
             client = await ready_api(client_pool, machines, machines[0], _WAIT)

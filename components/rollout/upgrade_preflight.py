@@ -8,7 +8,7 @@ import pulumi
 from talos_stacks.clients.talos import Credentials, NotReady, etcd
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.clients.talos.quorum import MemberOperation
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..once import Once
@@ -52,7 +52,7 @@ class UpgradePreflight:
         from talos_stacks.lifecycle.talos_upgrade.interrupted import unfinished  # not needed in a preview
 
         topology = self._topology
-        addresses = await unfinished([Machine.of(node) for node in topology.controlplanes], await self._credentials())
+        addresses = await unfinished([NodeRef.of(node) for node in topology.controlplanes], await self._credentials())
         return [node.name for node in (*topology.nodes, *topology.retiring) if str(node.address) in addresses]
 
     async def _run(self) -> list[str]:
@@ -67,7 +67,7 @@ class UpgradePreflight:
         if interrupted:  # The pods evicted from these nodes may have used up the budgets.
             pulumi.log.info("an earlier update left a Node cordoned, so only the drains check disruption budgets")
         else:
-            await self._wait_for_disruption_budgets([Machine.of(node) for node in outdated], credentials)
+            await self._wait_for_disruption_budgets([NodeRef.of(node) for node in outdated], credentials)
         if control_planes:
             await back_up_etcd(topology, topology.controlplanes, credentials, self._wait_options, before="upgrade")
         return interrupted
@@ -103,14 +103,14 @@ class UpgradePreflight:
         if errors:
             raise errors[0]
 
-    async def _wait_for_disruption_budgets(self, nodes: list[Machine], credentials: Credentials) -> None:
+    async def _wait_for_disruption_budgets(self, nodes: list[NodeRef], credentials: Credentials) -> None:
         drain = self._topology.rollout.drain
         if not drain.timeout:
             return
         # not needed in a preview
         from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_for_disruption_budgets
 
-        control_planes = [Machine.of(node) for node in self._topology.controlplanes]
+        control_planes = [NodeRef.of(node) for node in self._topology.controlplanes]
         wait_options = WaitOptions(timeout=drain.timeout, report=self._wait_options.report)
         try:
             await wait_for_disruption_budgets(nodes, control_planes, credentials, wait_options)

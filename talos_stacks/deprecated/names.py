@@ -185,6 +185,7 @@ NAMES = {
     "talos_stacks.components.state.endpoint_migration.talos_endpoint": (
         "talos_stacks.components.deprecated.talos_endpoint"
     ),
+    "talos_stacks.lifecycle.node.spec.Machine": "talos_stacks.lifecycle.node.spec.NodeRef",
     "talos_stacks.machineconfig.manifests.manifest_patches": "talos_stacks.deprecated.retired.manifest_patches",
     "talos_stacks.machineconfig.plan.render_stack": "talos_stacks.deprecated.retired.render_stack",
     "talos_stacks.machineconfig.templates.context.DOCUMENTS_CONTRACT": "talos_stacks.deprecated.retired.DOCUMENTS",

@@ -23,7 +23,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider import refresh
@@ -153,9 +153,9 @@ class Update:
     def _membership(self, name: str) -> Membership:
         entry, rollout = self._state[name], self._topology.rollout
         return Membership(
-            Machine(name, entry["address"]),
+            NodeRef(name, entry["address"]),
             entry["role"] == "controlplane",
-            tuple(map(Machine.of, self._control_planes)),
+            tuple(map(NodeRef.of, self._control_planes)),
             timeout=float(rollout.timeout),
             drain_timeout=float(rollout.drain.timeout),
             go_on_undrained=False,
@@ -176,7 +176,7 @@ class Update:
                 *(self._differences(client_pool, node) for node in self._topology.nodes)
             ):
                 problems += differences
-            control_planes = [Machine.of(node) for node in self._control_planes]
+            control_planes = [NodeRef.of(node) for node in self._control_planes]
             api = await ready_api(client_pool, control_planes, control_planes[0], WaitOptions(timeout=30))
             leftovers = {node.name: leftovers_on(node) for node in await nodes.nodes(api)}
         problems += [f"Node {name}: {items}" for name, items in leftovers.items() if items]

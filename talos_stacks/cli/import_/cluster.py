@@ -14,7 +14,7 @@ from talos_stacks.clients.kubernetes import Client as KubernetesClient
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Client, Credentials
 from talos_stacks.clients.talos.polling import WaitOptions
-from talos_stacks.lifecycle.node.spec import Machine as NodeRef
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.migration.talos import Machine, images_in
 from talos_stacks.versions import read_version

@@ -16,7 +16,7 @@ from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.findings import plural
 from talos_stacks.lifecycle.manifests.errors import describe_rejection
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.migration.kubeadm.leftovers import KINDS, PROXY, TOKENS, Leftovers
 from talos_stacks.migration.kubeadm.preflight.token import TYPE
 
@@ -41,7 +41,7 @@ async def inspect_migration(context: ClusterContext) -> MigrationProgress:
     control_planes = context.topology.controlplanes
     async with _QUICK_PROBE.client_pool(context.credentials) as client_pool:
         members = EtcdCluster.of(await etcd.views(client_pool, control_planes))
-        machines = [Machine(node.name, str(node.address)) for node in control_planes]
+        machines = [NodeRef(node.name, str(node.address)) for node in control_planes]
         try:
             api = await ready_api(client_pool, machines, machines[-1], _QUICK_PROBE)
             lists = {path: await _list_objects(api, path) for path in (*KINDS, PROXY)}
@@ -93,7 +93,7 @@ def _find_blockers(context: ClusterContext, members: EtcdCluster, leftovers: Lef
 
 async def clean_up(context: ClusterContext, progress: MigrationProgress) -> list[str]:
     """Delete the unused leftovers, encrypt existing Secrets, and return one line per action."""
-    control_planes = [Machine(node.name, str(node.address)) for node in context.topology.controlplanes]
+    control_planes = [NodeRef(node.name, str(node.address)) for node in context.topology.controlplanes]
     wait_options = context.wait_options
     actions = []
     async with wait_options.client_pool(context.credentials) as client_pool:

@@ -9,7 +9,7 @@ from talos_stacks.clients.openstack import CloudError, Session, require_success
 from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 
 _ACCESS_HINT = "check that the stack's OpenStack credentials allow this"
 _HINTS: Mapping[int | None, str] = {
@@ -24,7 +24,7 @@ class ServerNetwork:
     ``server`` is its OpenStack server ID. If that is empty, the operator has to free the port.
     """
 
-    def __init__(self, session: Session, machine: Machine, server: str, wait_options: WaitOptions) -> None:
+    def __init__(self, session: Session, machine: NodeRef, server: str, wait_options: WaitOptions) -> None:
         self._session = session
         self._machine = machine
         self._server = server

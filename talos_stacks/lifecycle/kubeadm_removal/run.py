@@ -16,7 +16,7 @@ from talos_stacks.lifecycle.kubeadm_removal.steps import KubeadmObservation, Kub
 from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 
 _JOIN_HINT = (
     "the node joins with kubeadm's bootstrap token, which may have expired, through an API server whose certificate"
@@ -83,7 +83,7 @@ class _Removal:
 
         A successor in maintenance mode does not count, because the old member and Node may still exist.
         """
-        successor = Machine(self._machine.name, self._machine.address)
+        successor = NodeRef(self._machine.name, self._machine.address)
         try:
             await (await self._client_pool.client(successor)).version()
         except TalosError:

@@ -7,7 +7,7 @@ from typing import Any, Self
 
 from talos_stacks.lifecycle.node.spec import (
     KubeadmMachine,
-    Machine,
+    NodeRef,
     Task,
     read_machine,
     write_machine,
@@ -26,7 +26,7 @@ class KubeadmRemoval(Task):
     ``server`` is its OpenStack server ID, or empty if the operator has to power it off.
     """
 
-    successor: Machine = field(metadata=wire("successor", dict, decode=read_machine, encode=write_machine))
+    successor: NodeRef = field(metadata=wire("successor", dict, decode=read_machine, encode=write_machine))
     server: str = field(default="", metadata=wire("server", str))
 
     @classmethod

@@ -5,7 +5,7 @@ from talos_stacks.clients.talos import CredentialsError, TalosError
 from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.polling import WaitOptions, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 
 _SECRETS = "/api/v1/namespaces/kube-system/secrets"
 _TOKEN = "/api/v1/namespaces/kube-system/serviceaccounts/default/token"  # noqa: S105 - a path
@@ -19,7 +19,7 @@ _ENCRYPTION_HINT = (
 
 
 async def wait_until_interoperable(
-    old: Machine, new: Machine, client_pool: ClientPool, wait_options: WaitOptions
+    old: NodeRef, new: NodeRef, client_pool: ClientPool, wait_options: WaitOptions
 ) -> None:
     """Wait until each API server accepts the other's tokens and reads the other's Secrets. Raises NotReady."""
     waiting_for = f"the API servers on {new.name} and {old.name} to interoperate"
@@ -37,7 +37,7 @@ async def wait_until_interoperable(
     await poll_until(new, probe, wait_options)
 
 
-async def _client(client_pool: ClientPool, machine: Machine) -> Client:
+async def _client(client_pool: ClientPool, machine: NodeRef) -> Client:
     return Client(client_pool.kubernetes_url(machine), await client_pool.kubernetes_context(machine))
 
 
@@ -50,7 +50,7 @@ async def _check_tokens(kubeadm: Client, talos: Client, old: str, new: str) -> t
     return None
 
 
-async def _check_secrets(kubeadm: Client, talos: Client, old: Machine, new: Machine) -> tuple[str, str] | None:
+async def _check_secrets(kubeadm: Client, talos: Client, old: NodeRef, new: NodeRef) -> tuple[str, str] | None:
     """Write a Secret through each server and read it through the other. Replaces one left by an interrupted check."""
     for writer, reader, names in ((kubeadm, talos, (old, new)), (talos, kubeadm, (new, old))):
         await _delete(writer)

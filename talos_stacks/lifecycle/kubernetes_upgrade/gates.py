@@ -12,7 +12,7 @@ from talos_stacks.clients.talos.polling import WaitOptions, wait
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.talos_features import restarts_scheduler_alone
 from talos_stacks.versions import read_version
 
@@ -67,7 +67,7 @@ class Gates:
         release = read_version((await (await self._client_pool.client(member.machine)).version()).tag)
         return release is None or not restarts_scheduler_alone(release)  # None for a prerelease
 
-    def _peers(self, member: NodeImages) -> list[Machine]:
+    def _peers(self, member: NodeImages) -> list[NodeRef]:
         return [machine for machine in self._machines if machine != member.machine]
 
     async def _kubelet(self, member: NodeImages, image: str) -> Unmet | None:

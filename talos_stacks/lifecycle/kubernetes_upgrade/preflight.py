@@ -15,7 +15,7 @@ from talos_stacks.kubernetes_removals import removed_in, resources_removed_by
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.versions import Contract, read_version
 
 
@@ -93,7 +93,7 @@ class Preflight:
                 problems.append(f"{resource}: objects exist that Kubernetes {self._version} cannot read; {hint}")
         return problems
 
-    async def _check_requested_apis(self, machine: Machine) -> list[str]:
+    async def _check_requested_apis(self, machine: NodeRef) -> list[str]:
         """Report the removed APIs that clients have requested from one API server since it started."""
         release = self._version.removeprefix("v").rpartition(".")[0]
         try:

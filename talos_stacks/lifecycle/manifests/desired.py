@@ -12,7 +12,7 @@ from talos_stacks.clients.talos.manifests import declared, describe_manifest, na
 from talos_stacks.clients.talos.polling import WaitOptions, all_of, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.manifests.spec import Manifests
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.talos_features import has_manifest_inventory
 from talos_stacks.versions import read_version
 
@@ -73,7 +73,7 @@ async def read_desired_manifests(
 
 
 async def _query(
-    node: Machine, manifests: Manifests, client_pool: ClientPool, wait_options: WaitOptions
+    node: NodeRef, manifests: Manifests, client_pool: ClientPool, wait_options: WaitOptions
 ) -> DesiredManifests:
     async def probe() -> DesiredManifests | Unmet:
         try:

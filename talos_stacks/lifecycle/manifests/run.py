@@ -16,7 +16,7 @@ from talos_stacks.lifecycle.manifests.errors import describe_rejection
 from talos_stacks.lifecycle.manifests.prune import Pruner
 from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, ready_api
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 
 MANUAL = "docs/how-to/manifests.md#object-ownership"
 REJECTED_HINT = (
@@ -133,7 +133,7 @@ class _Sync:
 
 
 async def retry_with_api(
-    control_planes: Sequence[Machine],
+    control_planes: Sequence[NodeRef],
     client_pool: ClientPool,
     wait_options: WaitOptions,
     waiting_for: str,

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from talos_stacks.lifecycle.node.spec import CONTROL_PLANES, Machine
+from talos_stacks.lifecycle.node.spec import CONTROL_PLANES, NodeRef
 from talos_stacks.lifecycle.provider.inputs import ResourceInputs, check_inputs, wire, wire_seconds
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
@@ -30,7 +30,7 @@ class Manifests(ResourceInputs):
         cluster_exists: Whether the cluster was bootstrapped before this update.
     """
 
-    control_planes: tuple[Machine, ...] = field(metadata=CONTROL_PLANES)
+    control_planes: tuple[NodeRef, ...] = field(metadata=CONTROL_PLANES)
     texts: Mapping[str, str] = field(repr=False, metadata=wire("manifests", dict))
     timeout: float = field(metadata=wire_seconds("timeout"))
     secrets: Sequence[str] = field(default=(), metadata=wire("secrets", list, optional=True))
@@ -48,7 +48,7 @@ class Manifests(ResourceInputs):
 class Secrets(ResourceInputs):
     """The Secrets to write by ``namespace/name``, and the list of their Namespaces. Both are JSON."""
 
-    control_planes: tuple[Machine, ...] = field(metadata=CONTROL_PLANES)
+    control_planes: tuple[NodeRef, ...] = field(metadata=CONTROL_PLANES)
     texts: Mapping[str, str] = field(repr=False, metadata=wire("secrets", dict))
     namespaces_text: str = field(repr=False, metadata=wire("namespaces", str))
     timeout: float = field(metadata=wire_seconds("timeout"))

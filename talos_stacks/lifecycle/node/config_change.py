@@ -7,7 +7,7 @@ from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.errors import NO_RESPONSE
 from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
-from talos_stacks.lifecycle.node.spec import Machine, Outage
+from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.versions import Version, read_version
@@ -91,7 +91,7 @@ class ConfigChange:
             return await poll_until(machine, query, self._wait_options)
 
 
-async def has_config(machine: Machine, config: str, credentials: Credentials) -> bool:
+async def has_config(machine: NodeRef, config: str, credentials: Credentials) -> bool:
     """Return whether the node responds, and runs exactly this config."""
     try:
         async with _QUICK_PROBE.client_pool(credentials) as client_pool:

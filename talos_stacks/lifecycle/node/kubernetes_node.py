@@ -15,7 +15,7 @@ from talos_stacks.clients.talos.polling import FAST_BACKOFF, HEARTBEAT_INTERVAL,
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, marker_in
-from talos_stacks.lifecycle.node.spec import Machine, Task
+from talos_stacks.lifecycle.node.spec import NodeRef, Task
 
 T = TypeVar("T")
 
@@ -183,7 +183,7 @@ async def operation_context(
 
 
 async def ready_api(
-    client_pool: ClientPool, control_planes: Sequence[Machine], machine: Machine, wait_options: WaitOptions
+    client_pool: ClientPool, control_planes: Sequence[NodeRef], machine: NodeRef, wait_options: WaitOptions
 ) -> Client:
     """Wait for a ready API server and return its client. ``machine`` is tried last, because it is about to go down."""
     within = min(_READYZ_TIMEOUT, wait_options.timeout / (len(control_planes) + 1))  # leaves time to try them all
@@ -200,7 +200,7 @@ async def ready_api(
     return await poll_until(machine, probe, wait_options)
 
 
-async def _client_if_ready(client_pool: ClientPool, node: Machine, within: float) -> Client | str:
+async def _client_if_ready(client_pool: ClientPool, node: NodeRef, within: float) -> Client | str:
     """Return a client if a control plane's API server is ready within the timeout, and otherwise why it is not."""
     try:
         async with asyncio.timeout(within):

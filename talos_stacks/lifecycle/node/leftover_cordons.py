@@ -6,13 +6,13 @@ from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.polling import Report, WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import lift_own_cordon, marker_and_cordon, ready_api
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 
 _QUICK_PROBE = WaitOptions(timeout=5)
 
 
 async def remove_leftover_cordons(
-    addresses: Collection[str], control_planes: Sequence[Machine], credentials: Credentials, report: Report
+    addresses: Collection[str], control_planes: Sequence[NodeRef], credentials: Credentials, report: Report
 ) -> None:
     """Uncordon the Nodes at these addresses that have our cordon, unless their Talos upgrade is unfinished.
 

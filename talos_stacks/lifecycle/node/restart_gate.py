@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from talos_stacks.clients.talos.conditions import WORKER, control_plane_checks
 from talos_stacks.clients.talos.polling import WaitOptions, wait
 from talos_stacks.clients.talos.propagation import SETTLE
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater
 
 
@@ -15,8 +15,8 @@ class RollingRestart:
 
     def __init__(
         self,
-        control_planes: Sequence[Machine],
-        workers: Sequence[Machine],
+        control_planes: Sequence[NodeRef],
+        workers: Sequence[NodeRef],
         machines: ConfigUpdater,
         wait_options: WaitOptions,
     ) -> None:
@@ -34,7 +34,7 @@ class RollingRestart:
             if await self._apply(machine, change, message):
                 await self._wait_for_control_planes()
 
-    async def change_worker(self, worker: Machine, change: Change, message: str) -> None:
+    async def change_worker(self, worker: NodeRef, change: Change, message: str) -> None:
         """Change a worker and wait for its new kubelet, also if an interrupted run has changed it."""
         await self._apply(worker, change, message)
         checks = [(machine, WORKER) for machine in self._machines.running([worker])]
@@ -46,7 +46,7 @@ class RollingRestart:
         for worker in self._machines.running(self._workers):
             await self.change_worker(worker, change, message)
 
-    async def _apply(self, machine: Machine, change: Change, message: str) -> bool:
+    async def _apply(self, machine: NodeRef, change: Change, message: str) -> bool:
         changed = await self._machines.apply_change(machine, change, message)
         if changed:
             await asyncio.sleep(SETTLE)

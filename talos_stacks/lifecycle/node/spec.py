@@ -14,7 +14,7 @@ MAINTENANCE = "maintenance"
 
 
 @dataclass(frozen=True)
-class Machine:
+class NodeRef:
     """A node's name in the stack file and its address. ``retire`` means that it is being removed from the cluster."""
 
     name: str
@@ -22,45 +22,45 @@ class Machine:
     retire: bool = field(default=False, compare=False)
 
     @staticmethod
-    def of(node: "Node") -> "Machine":
+    def of(node: "Node") -> "NodeRef":
         """Convert a node of a topology, or a kubeadm machine."""
-        if isinstance(node, Machine):
+        if isinstance(node, NodeRef):
             return node
-        kind = Machine if getattr(node, "has_talos", True) else KubeadmMachine
+        kind = NodeRef if getattr(node, "has_talos", True) else KubeadmMachine
         return kind(node.name, str(node.address), getattr(node, "retire", False))
 
 
 @dataclass(frozen=True)
-class KubeadmMachine(Machine):
+class KubeadmMachine(NodeRef):
     """A control plane of the kubeadm cluster that is being migrated."""
 
     has_talos: ClassVar[bool] = False
 
 
-def read_machine(values: Mapping[str, Any]) -> Machine:
+def read_machine(values: Mapping[str, Any]) -> NodeRef:
     """Return the node that the properties ``node`` and ``address`` name."""
-    return Machine(values["node"], values["address"])
+    return NodeRef(values["node"], values["address"])
 
 
-def write_machine(machine: Machine) -> dict[str, Any]:
+def write_machine(machine: NodeRef) -> dict[str, Any]:
     """Return the properties ``node`` and ``address``."""
     return {"node": machine.name, "address": machine.address}
 
 
-def _read_control_planes(entries: Iterable[Mapping[str, Any]]) -> tuple[Machine, ...]:
+def _read_control_planes(entries: Iterable[Mapping[str, Any]]) -> tuple[NodeRef, ...]:
     return tuple(
-        (KubeadmMachine if entry.get("kubeadm") else Machine)(
+        (KubeadmMachine if entry.get("kubeadm") else NodeRef)(
             entry["node"], entry["address"], bool(entry.get("retire"))
         )
         for entry in entries
     )
 
 
-def _write_control_planes(machines: Iterable[Machine]) -> list[dict[str, Any]]:
+def _write_control_planes(machines: Iterable[NodeRef]) -> list[dict[str, Any]]:
     return [write_machine(machine) | _leaving_flag(machine) for machine in machines]
 
 
-def _leaving_flag(machine: Machine) -> dict[str, bool]:
+def _leaving_flag(machine: NodeRef) -> dict[str, bool]:
     if isinstance(machine, KubeadmMachine):
         return {"kubeadm": True}
     return {"retire": True} if machine.retire else {}
@@ -73,7 +73,7 @@ CONTROL_PLANES = wire("controlPlanes", list, decode=_read_control_planes, encode
 class NodeInputs(ResourceInputs):
     """A node and its machine type."""
 
-    machine: Machine = field(metadata={"wire": WireFormat({"node": str, "address": str}, read_machine, write_machine)})
+    machine: NodeRef = field(metadata={"wire": WireFormat({"node": str, "address": str}, read_machine, write_machine)})
     is_control_plane: bool = field(
         metadata=wire(
             "machineType",
@@ -94,7 +94,7 @@ class Task(NodeInputs):
         go_on_undrained: Continue if pods remain after the drain timeout.
     """
 
-    control_planes: tuple[Machine, ...] = field(metadata=CONTROL_PLANES)
+    control_planes: tuple[NodeRef, ...] = field(metadata=CONTROL_PLANES)
     timeout: float = field(metadata=wire_seconds("timeout"))
     drain_timeout: float = field(metadata=wire_seconds("drainTimeout"))
     go_on_undrained: bool = field(metadata=wire("goOnUndrained", bool))

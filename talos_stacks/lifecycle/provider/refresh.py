@@ -19,7 +19,7 @@ from talos_stacks.lifecycle.manifests.prune import Pruner
 from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests, Secrets
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
-from talos_stacks.lifecycle.node.spec import MAINTENANCE, Machine
+from talos_stacks.lifecycle.node.spec import MAINTENANCE, NodeRef
 from talos_stacks.lifecycle.node_removal.spec import KUBEADM, REMOVED, Membership
 
 _QUICK_PROBE = WaitOptions(timeout=10)
@@ -27,7 +27,7 @@ _MAX_CONCURRENT = 50
 
 
 async def release(
-    machine: Machine, credentials: Credentials, *, wait_options: WaitOptions = _QUICK_PROBE
+    machine: NodeRef, credentials: Credentials, *, wait_options: WaitOptions = _QUICK_PROBE
 ) -> dict[str, str]:
     """Return a node's version and schematic; nothing if it is unreachable."""
     async with wait_options.client_pool(credentials) as client_pool:

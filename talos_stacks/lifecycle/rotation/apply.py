@@ -13,7 +13,7 @@ from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.generate import Pairs
 from talos_stacks.machinery.identity import issue_identity
 from talos_stacks.machinery.secrets import KeyPair
@@ -54,16 +54,16 @@ class ConfigUpdater:
         """os:admin credentials that are signed by the newest CA and trust only that CA."""
         return credentials(self._authorities[-1], self._authorities[-1].crt)
 
-    async def detect_skipped(self, machines: Sequence[Machine]) -> None:
+    async def detect_skipped(self, machines: Sequence[NodeRef]) -> None:
         """Detect the nodes that ``running`` skips, without changing any."""
         for machine in self.running(machines):
             await self.apply_change(machine, lambda text: text, "")
 
-    def running(self, machines: Sequence[Machine]) -> list[Machine]:
+    def running(self, machines: Sequence[NodeRef]) -> list[NodeRef]:
         """Return the nodes that are not skipped for being in maintenance mode, or unreachable while being removed."""
         return [machine for machine in machines if machine.name not in self._skipped]
 
-    async def apply_change(self, machine: Machine, change: Change, message: str) -> bool:
+    async def apply_change(self, machine: NodeRef, change: Change, message: str) -> bool:
         """Apply a change until it is read back, and return whether the config had to change.
 
         If it had to, ``message`` is reported. Raises NotReady, TalosError and OperationError.
@@ -95,7 +95,7 @@ class ConfigUpdater:
             self._wait_options.report(f"{label(machine)}: {message}")
         return has_changed
 
-    async def _apply(self, machine: Machine, change: Change) -> bool:
+    async def _apply(self, machine: NodeRef, change: Change) -> bool:
         """Apply the change if the node needs it, and return whether it did."""
         client = await self._client(machine)
         configs = await client.machine_configurations()
@@ -108,7 +108,7 @@ class ConfigUpdater:
         await client.apply(changed, mode=ApplyMode.NO_REBOOT)
         return True
 
-    def _should_skip(self, machine: Machine, error: TalosError, silent: float) -> bool:
+    def _should_skip(self, machine: NodeRef, error: TalosError, silent: float) -> bool:
         longest = min(_SKIP_AFTER, self._wait_options.timeout / 4)
         if machine.name not in self._leaving or error.code not in INTERRUPTED or silent < longest:
             return False
@@ -117,7 +117,7 @@ class ConfigUpdater:
         )
         return True
 
-    async def _client(self, machine: Machine) -> Client:
+    async def _client(self, machine: NodeRef) -> Client:
         """Return a client with a certificate that the node accepts. Raises TalosError if it accepts none."""
         problem: TalosError | None = None
         for client_pool in self._pools:

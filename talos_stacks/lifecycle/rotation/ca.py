@@ -14,7 +14,7 @@ from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.clients.talos.polling import Report, WaitOptions, poll_until, wait
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import LIFETIME, Change, ConfigUpdater, credentials
 from talos_stacks.lifecycle.rotation.generate import CaHistory
 from talos_stacks.lifecycle.rotation.steps import CaKind, RotationStep, apply_step
@@ -26,8 +26,8 @@ from talos_stacks.machinery.secrets import KeyPair
 async def rotate(
     authorities: CaHistory,
     tokens: Sequence[str],
-    control_planes: Sequence[Machine],
-    workers: Sequence[Machine],
+    control_planes: Sequence[NodeRef],
+    workers: Sequence[NodeRef],
     timeout: float,
     report: Report,
     *,
@@ -60,8 +60,8 @@ class _CaRotation:
     def __init__(
         self,
         authorities: CaHistory,
-        control_planes: Sequence[Machine],
-        workers: Sequence[Machine],
+        control_planes: Sequence[NodeRef],
+        workers: Sequence[NodeRef],
         machines: ConfigUpdater,
         wait_options: WaitOptions,
     ) -> None:
@@ -101,10 +101,10 @@ class _CaRotation:
         for machine in control_planes:
             await self._wait_for_heartbeat(machine, machine, context)
 
-    def _running(self) -> list[Machine]:
+    def _running(self) -> list[NodeRef]:
         return self._machines.running((*self._control_planes, *self._workers))
 
-    async def _wait_for_heartbeat(self, machine: Machine, control_plane: Machine, context: ssl.SSLContext) -> None:
+    async def _wait_for_heartbeat(self, machine: NodeRef, control_plane: NodeRef, context: ssl.SSLContext) -> None:
         """Wait until the kubelet that runs now has renewed its Lease, read with a client certificate of the new CA."""
         client_pool = self._machines.newest
         hint = f"`talosctl -n {machine.address} logs kubelet` shows why; run `up` again to resume"

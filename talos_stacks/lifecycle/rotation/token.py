@@ -9,7 +9,7 @@ from talos_stacks.clients.talos.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.manifests.errors import describe_rejection
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from talos_stacks.lifecycle.rotation.steps import with_token
 from talos_stacks.machinery.secrets import encode_pem
@@ -22,8 +22,8 @@ _GROUP = "system:bootstrappers:nodes"
 
 async def rotate_token(
     tokens: Sequence[str],
-    control_planes: Sequence[Machine],
-    workers: Sequence[Machine],
+    control_planes: Sequence[NodeRef],
+    workers: Sequence[NodeRef],
     machines: ConfigUpdater,
     wait_options: WaitOptions,
 ) -> None:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from talos_stacks.lifecycle.node.spec import CONTROL_PLANES, Machine
+from talos_stacks.lifecycle.node.spec import CONTROL_PLANES, NodeRef
 from talos_stacks.lifecycle.provider.inputs import ResourceInputs, check_inputs, wire, wire_seconds
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 
@@ -24,7 +24,7 @@ class TalosAccess(ResourceInputs):
         timeout: The seconds to wait for each step.
     """
 
-    control_planes: tuple[Machine, ...] = field(metadata=CONTROL_PLANES)
+    control_planes: tuple[NodeRef, ...] = field(metadata=CONTROL_PLANES)
     cluster: str = field(metadata=wire("cluster", str))
     endpoints: Sequence[str] = field(metadata=wire("endpoints", list))
     nodes: Sequence[str] = field(metadata=wire("nodes", list))

@@ -7,13 +7,13 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 
 _HINT = "see `kubectl get pdb -A`; add replicas, wait until the pods are ready, or set rollout.drain"
 
 
 async def wait_for_disruption_budgets(
-    to_drain: Sequence[Machine], control_planes: Sequence[Machine], credentials: Credentials, wait_options: WaitOptions
+    to_drain: Sequence[NodeRef], control_planes: Sequence[NodeRef], credentials: Credentials, wait_options: WaitOptions
 ) -> None:
     """Wait until every budget allows an eviction from these nodes. Raises NotReady, naming the blocking budgets."""
     first = to_drain[0]

@@ -6,12 +6,12 @@ from talos_stacks.clients.kubernetes import KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import marker_and_cordon, ready_api
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 
 _QUICK_PROBE = WaitOptions(timeout=10)
 
 
-async def nodes_by_address(control_planes: Sequence[Machine], credentials: Credentials) -> dict[str, Node] | None:
+async def nodes_by_address(control_planes: Sequence[NodeRef], credentials: Credentials) -> dict[str, Node] | None:
     """Return all Nodes by address, or None if Kubernetes is unreachable."""
     try:
         async with _QUICK_PROBE.client_pool(credentials) as client_pool:
@@ -22,7 +22,7 @@ async def nodes_by_address(control_planes: Sequence[Machine], credentials: Crede
     return {address: node for node in all_nodes for address in node.addresses}
 
 
-async def unfinished(control_planes: Sequence[Machine], credentials: Credentials) -> set[str]:
+async def unfinished(control_planes: Sequence[NodeRef], credentials: Credentials) -> set[str]:
     """Return the addresses of the half-done nodes; none if Kubernetes is unreachable."""
     all_nodes = await nodes_by_address(control_planes, credentials) or {}
     return {address for address, node in all_nodes.items() if any(marker_and_cordon(node))}

@@ -12,7 +12,7 @@ from talos_stacks.clients.talos.manifest_status import manifest_faults, unloaded
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.manifests.desired import read_desired_manifests
 from talos_stacks.lifecycle.manifests.spec import Manifests
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.simulator.machine.lab import running, until
 
 WAIT_OPTIONS = WaitOptions(timeout=30)
@@ -32,7 +32,7 @@ def inline(value, kind="ConfigMap"):
 
 class Node:
     def __init__(self, lab, simulated):
-        self.lab, self.simulated, self.machine = lab, simulated, Machine("cp1", simulated.hardware.address)
+        self.lab, self.simulated, self.machine = lab, simulated, NodeRef("cp1", simulated.hardware.address)
 
     async def apply(self, *patches):
         documents = [patch for patch in patches if patch.startswith("{apiVersion")]

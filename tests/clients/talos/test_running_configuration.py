@@ -11,7 +11,7 @@ from talos_stacks.clients.talos.conditions import KUBERNETES, RUNS_KUBERNETES, W
 from talos_stacks.clients.talos.models import Resource
 from talos_stacks.clients.talos.polling import WaitOptions, wait
 from talos_stacks.clients.talos.propagation import is_pending
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery.pki import new_token
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.mini_apiserver import server as kubeapi
@@ -26,7 +26,7 @@ class Node:
 
     def __init__(self, lab, name):
         self.lab, self.simulated = lab, lab.named(name)
-        self.machine = Machine(name, self.simulated.hardware.address)
+        self.machine = NodeRef(name, self.simulated.hardware.address)
         self.role, self.gate = ("worker", WORKER) if name == "w1" else ("controlplane", RUNS_KUBERNETES)
 
     async def apply(self, *patches):

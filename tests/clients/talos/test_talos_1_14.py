@@ -10,7 +10,7 @@ from talos_stacks.clients.talos import NotReady, vip
 from talos_stacks.clients.talos.kubernetes_images import API_SERVER, SCHEDULER
 from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.clients.talos.test_running_configuration import WAIT_OPTIONS, Node
 from tests.simulator.machine.lab import etcd, running
 
@@ -50,7 +50,7 @@ async def test_scheduler_change_passes_without_a_new_api_server(node):
 @pytest.mark.parametrize(("component", "moves"), [(API_SERVER, True), (SCHEDULER, False)])
 async def test_kubernetes_upgrade_moves_the_vip_only_for_the_api_server(node, monkeypatch, component, moves):
     monkeypatch.setattr(vip, "hand_off", AsyncMock())
-    members = [NodeImages(machine, True, {}) for machine in (node.machine, Machine("cp2", f"{node.lab.network}.12"))]
+    members = [NodeImages(machine, True, {}) for machine in (node.machine, NodeRef("cp2", f"{node.lab.network}.12"))]
     async with WAIT_OPTIONS.client_pool(node.lab.credentials()) as client_pool:
         await Gates(members, node.lab.credentials(), client_pool, WAIT_OPTIONS).hand_off_vip(members[0], component)
     assert vip.hand_off.called is moves

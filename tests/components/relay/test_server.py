@@ -8,7 +8,7 @@ import pytest
 
 from components.relay.server import Relay
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, TalosError
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.simulator.fake_providers.talos.connect import call_in_any_mode
 from tests.impostor import impostor_at
@@ -31,7 +31,7 @@ async def relay(lab):
 
     secrets = map(pulumi.Output.secret, (lab.credentials(), lab.secrets.os))
     server = Relay(None, *secrets, SimpleNamespace(allows_unverified=allows_unverified), None)
-    server.add_node(handle.node, Machine("a", handle.node))
+    server.add_node(handle.node, NodeRef("a", handle.node))
     handle.endpoint = await server.address()
     yield handle
     server._server.close()

@@ -8,7 +8,7 @@ import pytest
 
 from components.rollout.upgrade_config import prepare_upgrade, with_extensions, with_installer_settings
 from talos_stacks.clients.talos.polling import WaitOptions
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets, parse_configuration
 from tests.simulator.machine.lab import Mode, running
 from tests.simulator.machine.test_kernel import installed
@@ -81,7 +81,7 @@ async def test_installer_settings_become_active_and_a_staged_config_stays_staged
         machine, environment = await installed(lab, grub("old")), "machine: {env: {WHO: me}}"
         staged, desired = (lab.configuration("a", "controlplane", grub(name), environment) for name in ("old", "fresh"))
         await lab.apply(machine, staged, Mode.STAGED)
-        node: Any = Machine("a", machine.hardware.address)
+        node: Any = NodeRef("a", machine.hardware.address)
         await prepare_upgrade(node, desired, staged, ["fresh"], lab.credentials(), WaitOptions(timeout=30))
         assert machine.session
         active, stored = str(machine.session.text), str(machine.disk.configuration)

@@ -22,7 +22,7 @@ from talos_stacks.clients.talos.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.clients.talos.test_conditions import ONE_POLL
 from tests.contract.openstack.recordings import NAMES, Call, is_login, load, replay, response_of
 
@@ -54,7 +54,7 @@ async def stop_and_wait(session: Session, case: "Case") -> str:
 
 def network(session: Session, case: "Case") -> ServerNetwork:
     server, address = case.server
-    return ServerNetwork(session, Machine("old", address), server, WaitOptions(timeout=60, backoff=case.backoff))
+    return ServerNetwork(session, NodeRef("old", address), server, WaitOptions(timeout=60, backoff=case.backoff))
 
 
 async def free(session: Session, case: "Case") -> None:

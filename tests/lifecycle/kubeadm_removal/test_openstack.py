@@ -13,7 +13,7 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server
 from talos_stacks.lifecycle.kubeadm_removal.power import Power
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.clients.talos.test_conditions import ONE_POLL
 from tests.lifecycle.kubeadm_removal.fake_openstack import POOL, SUBNET, cloud, server_resources
 
@@ -47,7 +47,7 @@ def server_of(config: str, identity: str = ID, address: str = ADDRESS) -> Server
 def network_of(config: str, server: str = ID, backoff: Backoff | None = None) -> ServerNetwork:
     return ServerNetwork(
         Session(Cloud.of(config)),
-        Machine("master-1", ADDRESS),
+        NodeRef("master-1", ADDRESS),
         server,
         WaitOptions(timeout=60, backoff=backoff or Backoff()),
     )
@@ -57,7 +57,7 @@ def power_of(config: str, server: str, monkeypatch: pytest.MonkeyPatch, *, is_li
     """Return the power state of a machine whose ports and Node are as given."""
     monkeypatch.setattr(f"{Power.__module__}._is_port_open", AsyncMock(return_value=is_listening))
     node = Mock(read=AsyncMock(return_value=Mock(ready=is_ready)))
-    removal = Mock(machine=Machine("master-1", ADDRESS), server=server)
+    removal = Mock(machine=NodeRef("master-1", ADDRESS), server=server)
     return Power(removal, node, WaitOptions(timeout=60, backoff=ONE_POLL), Session(Cloud.of(config)))
 
 

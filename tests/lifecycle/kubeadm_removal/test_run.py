@@ -21,7 +21,7 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.run import is_back, remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
-from talos_stacks.lifecycle.node.spec import KubeadmMachine, Machine
+from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider import refresh
@@ -90,7 +90,7 @@ async def test_successors_with_same_address_are_not_mistaken_for_members(
 ) -> None:
     without_talos(monkeypatch)
     old, creds, wait_options = machines(cluster), credentials(cluster), WaitOptions(timeout=20)
-    new = [Machine(machine.name, machine.address) for machine in old]
+    new = [NodeRef(machine.name, machine.address) for machine in old]
     await wait_for_other_control_planes(new[0], new, creds, wait_options=wait_options, leaving=old)
     place, recipients = SnapshotStorage("kept", tmp_path), [recipient_of(new_identity())]
     assert (await take_snapshot("old", [*new, *old], creds, place, recipients, wait_options=wait_options)).size
@@ -99,7 +99,7 @@ async def test_successors_with_same_address_are_not_mistaken_for_members(
 async def test_node_reverted_to_kubeadm_is_detected_and_not_reset(
     cluster: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    node, creds, messages = Machine("cp3", cluster.named("cp3").hardware.address), credentials(cluster), list[str]()
+    node, creds, messages = NodeRef("cp3", cluster.named("cp3").hardware.address), credentials(cluster), list[str]()
     removed = removal(cluster, "cp3", successor=node)
     membership = Membership(node, True, machines(cluster), 30.0, 5.0, False, labels=(), reboot=True)
     assert await is_back(removed, creds) is False, "the Node belongs to the successor"
@@ -172,7 +172,7 @@ async def test_removal_is_blocked_while_another_member_is_down(cluster: Lab) -> 
 
 
 async def test_removal_waits_for_the_successors_node(cluster: Lab) -> None:
-    absent = Machine("cp-9", "192.0.2.9")
+    absent = NodeRef("cp-9", "192.0.2.9")
     expected = r"cp-9 .*waited .* for the successor to accept pods; last seen: its Node is not registered"
     with stuck_on("its Node is not registered"), pytest.raises(OperationError, match=expected):
         await remove_kubeadm_machine(
@@ -208,7 +208,7 @@ async def test_removal_is_blocked_while_new_member_is_a_learner(cluster: Lab) ->
     joins = asyncio.create_task(rejoin(cluster, "cp3"))
     try:
         await until(lambda: len(cluster.events("etcd-member-added", "cp3")) > added, "a learner")
-        new = Machine("cp3", cluster.named("cp3").hardware.address)
+        new = NodeRef("cp3", cluster.named("cp3").hardware.address)
         with stuck_on("still a learner"), pytest.raises(NotReady, match=r"still a learner; .*logs etcd"):
             await wait_for_member(new, [new], credentials(cluster), wait_options=WaitOptions(timeout=8))
         cluster.faults.set("cp3", "etcd-slow", stalls=1)

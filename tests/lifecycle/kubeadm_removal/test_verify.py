@@ -12,10 +12,10 @@ from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.kubeadm_removal import verify
 from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
-from talos_stacks.lifecycle.node.spec import KubeadmMachine, Machine
+from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from tests.clients.talos.test_conditions import ONE_POLL
 
-OLD, NEW = KubeadmMachine("master-1", "192.0.2.11"), Machine("cp-1", "192.0.2.31")
+OLD, NEW = KubeadmMachine("master-1", "192.0.2.11"), NodeRef("cp-1", "192.0.2.31")
 
 
 @dataclass
@@ -49,10 +49,10 @@ async def run_check(monkeypatch: pytest.MonkeyPatch, new: Server) -> dict[str, s
     servers = {OLD: Server(etcd=new.etcd), NEW: new}
 
     @asynccontextmanager
-    async def opened(machine: Machine) -> Any:
+    async def opened(machine: NodeRef) -> Any:
         yield cast(Client, servers[machine])
 
-    async def client(client_pool: ClientPool, machine: Machine) -> Any:
+    async def client(client_pool: ClientPool, machine: NodeRef) -> Any:
         return opened(machine)
 
     monkeypatch.setattr(verify, "_client", client)

@@ -14,7 +14,7 @@ from talos_stacks.clients.talos.kubernetes_images import COMPONENTS, CONTROL_PLA
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages, changed
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from tests.lifecycle.stuck import stuck_on
@@ -48,7 +48,7 @@ class KubernetesUpgrade:
         components = COMPONENTS if name in PLANES else (KUBELET,)
         images = {component.name: f"registry.k8s.io/{component.name}:{self.version}" for component in components}
         images["kubelet"] = f"ghcr.io/siderolabs/kubelet:{self.version}"
-        return NodeImages(Machine(name, self.lab.named(name).hardware.address), name in PLANES, images)
+        return NodeImages(NodeRef(name, self.lab.named(name).hardware.address), name in PLANES, images)
 
     async def run(self, *, adopt: bool = False) -> None:
         """Run the upgrade, and record each image change in ``changes``."""
@@ -257,7 +257,7 @@ async def test_refresh_detects_drift_and_keeps_unreachable_nodes(cluster: Lab) -
     }
     assert changed({**inputs, "nodes": refreshed}, target) == ["nodes"]
     gone = KubernetesTarget(
-        upgrade.version, (NodeImages(Machine("gone", f"{cluster.network}.99"), False, {"kubelet": "k:v1"}),), 3, True
+        upgrade.version, (NodeImages(NodeRef("gone", f"{cluster.network}.99"), False, {"kubelet": "k:v1"}),), 3, True
     )
     assert await refresh.kubernetes(
         [{"node": "gone", "images": {"kubelet": "k:v1"}}], gone, upgrade.lab.credentials()

@@ -16,7 +16,7 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.run import sync_manifests
 from talos_stacks.lifecycle.manifests.secrets import write_secrets
 from talos_stacks.lifecycle.manifests.spec import Manifests, Secrets
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.provider import refresh
 from tests.clients.kubernetes.store import Json, Store
 
@@ -79,7 +79,7 @@ class Cluster:
     def manifests(self) -> Manifests:
         """The resource's inputs, with the manifest names that are safe to show."""
         return Manifests(
-            tuple(Machine(name, name) for name in self.control_planes),
+            tuple(NodeRef(name, name) for name in self.control_planes),
             {"own": "", "old": ""},
             timeout=60,
             secrets=self.secrets,
@@ -100,7 +100,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     async def api(*_: object) -> Client:
         return store.client()
 
-    async def client(client_pool: ClientPool, machine: Machine) -> ControlPlane:
+    async def client(client_pool: ClientPool, machine: NodeRef) -> ControlPlane:
         return fake.control_planes[machine.name]
 
     one_poll = Backoff(1000.0, 1.0, 1000.0)

@@ -10,7 +10,7 @@ from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node_removal.run import remove_node, remove_old_name
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider import refresh
@@ -45,8 +45,8 @@ class Removal:
         control_planes = tuple(self._machine_spec(node) for node in PLANES)
         self.membership = Membership(self._machine_spec(name), name in PLANES, control_planes, **fields)
 
-    def _machine_spec(self, name: str) -> Machine:
-        return Machine(name, self.lab.named(name).hardware.address)
+    def _machine_spec(self, name: str) -> NodeRef:
+        return NodeRef(name, self.lab.named(name).hardware.address)
 
     async def run(self) -> None:
         await remove_node(self.membership, self.lab.credentials(), self.messages.append)

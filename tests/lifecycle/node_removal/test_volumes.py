@@ -8,7 +8,7 @@ import pytest_asyncio
 
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node_removal.run import DESTROY, remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.machinery import GenerateArgs, generate_configuration
@@ -46,7 +46,7 @@ async def test_volumes_under_var_are_wiped_with_ephemeral(
     await until(lambda: lab.is_reachable(machine), "the Talos API")
     data = machine.directory / "etcd"
     data.mkdir(exist_ok=True)
-    node = Machine("cp1", machine.hardware.address)
+    node = NodeRef("cp1", machine.hardware.address)
     membership = Membership(node, True, (node,), 60.0, 0.0, False, labels=labels, reboot=True)
     await remove_node(membership, lab.credentials(), lambda _: None)
     assert [reset["labels"] for reset in lab.events("reset")] == [wiped]
@@ -68,7 +68,7 @@ async def test_node_that_is_not_installed_is_rebooted(lab: Lab, monkeypatch: pyt
     )
     await lab.apply(machine, generate_configuration(args))
     await until(lambda: lab.is_reachable(machine), "the Talos API")
-    node = Machine("cp1", machine.hardware.address)
+    node = NodeRef("cp1", machine.hardware.address)
     membership = Membership(node, True, (node,), 60.0, 0.0, False, labels=("STATE", "EPHEMERAL"), reboot=True)
     await remove_node(membership, lab.credentials(), lambda _: None)
     assert len(lab.events("maintenance")) == 2 and not lab.events("reset")
@@ -76,7 +76,7 @@ async def test_node_that_is_not_installed_is_rebooted(lab: Lab, monkeypatch: pyt
 
 async def test_removal_names_the_control_plane_whose_etcd_is_unknown(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("talos_stacks.lifecycle.node_removal.run._QUICK_PROBE", WaitOptions(timeout=0.1))
-    worker, control_plane = Machine("w1", f"{lab.network}.21"), Machine("cp1", f"{lab.network}.11")
+    worker, control_plane = NodeRef("w1", f"{lab.network}.21"), NodeRef("cp1", f"{lab.network}.11")
     membership = Membership(worker, False, (control_plane,), 0.1, 0.0, False, labels=(), reboot=True)
     with pytest.raises(OperationError, match=r"has been bootstrapped: cp1 .* run `up --refresh` again"):
         await remove_node(membership, lab.credentials(), lambda _: None)
@@ -90,7 +90,7 @@ async def test_silent_machine_may_have_another_address_after_its_reset(
     await lab.apply(machine, lab.configuration("cp1"))
     await until(lambda: lab.is_reachable(machine), "the Talos API")
     lab.faults.set("cp1", "never-back")
-    node = Machine("cp1", machine.hardware.address)
+    node = NodeRef("cp1", machine.hardware.address)
     membership = Membership(node, True, (node,), 6.0, 0.0, False, labels=("STATE",), reboot=True)
     await remove_node(membership, lab.credentials(), messages.append)
     assert "may be waiting at a DHCP address" in messages[-1]

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.lifecycle.node.spec import KubeadmMachine, Machine
+from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.lifecycle.node_removal import run
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider.resources.base import Call, Values
@@ -40,14 +40,14 @@ async def test_replaced_control_plane_is_removed_through_its_successor(used: lis
     resource = MembershipResource()
     await resource.create(properties(NEW, NEW), call())
     await resource.delete(properties(OLD, OLD), call())
-    assert used == [Machine("cp-1", "192.0.2.1"), Machine("cp-2", "192.0.2.2")]
+    assert used == [NodeRef("cp-1", "192.0.2.1"), NodeRef("cp-2", "192.0.2.2")]
 
 
 async def test_kubeadm_control_planes_are_used_only_while_in_the_stack(used: list[Any]) -> None:
     resource = MembershipResource()
     resource.diff(properties(NEW, NEW), properties(NEW, NEW))
     await resource.delete(properties(OLD, OLD, NEW, KUBEADM), call())
-    assert used == [Machine("cp-1", "192.0.2.1"), Machine("cp-2", "192.0.2.2")]
+    assert used == [NodeRef("cp-1", "192.0.2.1"), NodeRef("cp-2", "192.0.2.2")]
     used.clear()
     resource.diff(properties(NEW, NEW), properties(NEW, NEW, KUBEADM))
     await resource.delete(properties(OLD, OLD, NEW, KUBEADM), call())
@@ -56,4 +56,4 @@ async def test_kubeadm_control_planes_are_used_only_while_in_the_stack(used: lis
 
 async def test_destroy_uses_the_stored_control_planes(used: list[Any]) -> None:
     await MembershipResource().delete(properties(OLD, OLD, NEW), call())
-    assert used == [Machine("cp-1", "192.0.2.1"), Machine("cp-2", "192.0.2.2")]
+    assert used == [NodeRef("cp-1", "192.0.2.1"), NodeRef("cp-2", "192.0.2.2")]

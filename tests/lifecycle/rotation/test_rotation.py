@@ -13,7 +13,7 @@ import yaml
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.kubernetes_images import documents_in
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.ca import rotate
 from talos_stacks.lifecycle.rotation.generate import CaHistory, generate_secrets
 from talos_stacks.lifecycle.rotation.steps import CaKind, RotationStep, _ca_settings, apply_step, with_token
@@ -138,7 +138,7 @@ class Rotation:
         return cls(lab, (os, generate_talos_ca(NOW)), (k8s, generate_kubernetes_ca(NOW)), (token, new_token()))
 
     async def run(self, timeout: float = 60.0, leaving: Collection[str] = ()) -> None:
-        machines = [Machine(name, self.lab.named(name).hardware.address) for name in NAMES]
+        machines = [NodeRef(name, self.lab.named(name).hardware.address) for name in NAMES]
         authorities = CaHistory(self.talos, self.kubernetes)
         messages = self.messages.append
         await rotate(authorities, self.tokens, machines[:3], machines[3:], timeout, messages, leaving=leaving)

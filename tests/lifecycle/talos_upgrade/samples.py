@@ -4,17 +4,17 @@ from dataclasses import replace
 from typing import Any
 
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation
 
 TARGET = TalosInstallation(
-    machine=Machine("worker-01", "127.0.10.21"),
+    machine=NodeRef("worker-01", "127.0.10.21"),
     is_control_plane=False,
     version="v1.13.10",
     schematic="b" * 64,
     image=f"factory.example.net/metal-installer/{'b' * 64}:v1.13.10",
-    control_planes=(Machine("controlplane-01", "127.0.10.11"),),
+    control_planes=(NodeRef("controlplane-01", "127.0.10.11"),),
     timeout=10,
     drain_timeout=5,
     go_on_undrained=False,

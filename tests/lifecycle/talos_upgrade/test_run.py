@@ -12,7 +12,7 @@ import pytest
 from talos_stacks.clients import kubernetes
 from talos_stacks.clients.talos import Client
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.lifecycle.provider.resources.base import Call
 from talos_stacks.lifecycle.provider.resources.release import ReleaseResource
@@ -67,8 +67,8 @@ class TalosUpgrade:
         copy.release = replace(self.release, timeout=40.0)
         return copy
 
-    def _machine_spec(self, name: str) -> Machine:
-        return Machine(name, self.lab.named(name).hardware.address)
+    def _machine_spec(self, name: str) -> NodeRef:
+        return NodeRef(name, self.lab.named(name).hardware.address)
 
     async def run(self) -> None:
         await upgrade_node(self.release, self.lab.credentials(), self.messages.append, adopt=False)
@@ -345,4 +345,4 @@ async def test_preinstalled_node_joins_first_and_is_upgraded_later(
 
 async def test_refresh_of_unreachable_node_returns_nothing(cluster: Lab) -> None:
     upgrade = TalosUpgrade(cluster, "w1")
-    assert await refresh.release(Machine("gone", f"{cluster.network}.99"), upgrade.lab.credentials()) == {}
+    assert await refresh.release(NodeRef("gone", f"{cluster.network}.99"), upgrade.lab.credentials()) == {}

@@ -5,7 +5,7 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos import ApplyMode, Client, TalosError
 from talos_stacks.clients.talos.polling import WaitOptions, wait_for_api
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.simulator.machine.lab import Lab, insecure, until
 
 VERSION = "v1.12.11"
@@ -51,7 +51,7 @@ async def test_unparsable_configuration_is_not_an_invalid_argument(lab: Lab) -> 
 @pytest.mark.parametrize("version", ["v1.10.9", VERSION, "v1.13.9"])
 async def test_program_recognizes_maintenance_mode_and_reads_the_version(lab: Lab, version: str) -> None:
     address = (await lab.in_maintenance("a", 11, talos_version=version)).hardware.address
-    machine = Machine("a", address)
+    machine = NodeRef("a", address)
     assert await wait_for_api(machine, lab.credentials(), wait_options=WaitOptions()) is True
     async with Client(address, None) as client:
         assert (await client.version()).tag == version

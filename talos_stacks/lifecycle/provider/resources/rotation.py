@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from pulumi.provider.experimental.provider import DiffResponse
 
-from talos_stacks.lifecycle.node.spec import Machine
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 from talos_stacks.lifecycle.rotation.spec import changed
 
@@ -30,5 +30,5 @@ class RotationResource(Resource):
         return {}
 
 
-def _machines(listed: Iterable[Values]) -> Iterator[Machine]:
-    return (Machine(node["node"], node["address"]) for node in listed)
+def _machines(listed: Iterable[Values]) -> Iterator[NodeRef]:
+    return (NodeRef(node["node"], node["address"]) for node in listed)
