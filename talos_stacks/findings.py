@@ -151,7 +151,7 @@ class Finding:
     check: str = ""
     """The id of the reporting check, which a waiver can name. Empty if the finding cannot be waived."""
     also: tuple[Path, ...] = ()
-    """Other paths that the finding depends on, such as the second of two conflicting values."""
+    """Other paths that the finding depends on, such as the second of two conflicting values, or a document's title."""
 
     @classmethod
     @renamed(cure="hint")

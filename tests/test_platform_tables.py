@@ -61,8 +61,8 @@ def every_platform(kind):
         "PLATFORMS in the simulator's machine/hardware.py": kind.settings.image_platform in hardware.PLATFORMS,
         f"docs/how-to/{kind.kind}.md, listed in mkdocs.yml": f"how-to/{kind.kind}.md" in text("mkdocs.yml"),
         "_PLATFORMS in tests/e2e/support/small.py": kind.kind in small._PLATFORMS,
-        "platforms in tests/components/every_key.yaml": (
-            kind.kind in yaml.safe_load(text("tests/components/every_key.yaml"))["platforms"]
+        "platforms in tests/components/key_changes.yaml": (
+            kind.kind in yaml.safe_load(text("tests/components/key_changes.yaml"))["platforms"]
         ),
         f"tests/topology/valid/{kind.kind}.yaml": (ROOT / f"tests/topology/valid/{kind.kind}.yaml").exists(),
     }

@@ -21,6 +21,8 @@ class Problem:
     """The value that the message quotes."""
     context: tuple[str, ...] = ()
     """What was being parsed or generated, outermost first."""
+    subject: str = ""
+    """The document or section that the message is about. In a conflict, this is not the document of ``path``."""
 
     def __str__(self) -> str:
         """Return a line such as ``patch 0: v1alpha1 document: line 3: machine.hostname is an unknown key``."""

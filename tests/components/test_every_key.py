@@ -25,7 +25,7 @@ from talos_stacks.topology.schema import stack_schema
 from tests.components.changes.support import PARENT, ROOT, deployed_resources
 from tests.components.mocked import requests
 
-_CASES_FILE = yaml.safe_load(Path(__file__).with_name("every_key.yaml").read_text())
+_CASES_FILE = yaml.safe_load(Path(__file__).with_name("key_changes.yaml").read_text())
 _SCHEMA = stack_schema()
 SILENT: Mapping[str, str] = _CASES_FILE["silent"]
 """The keys whose change has no effect and produces no message, each with the reason."""
@@ -33,7 +33,7 @@ Location = tuple[str | int, ...]
 
 
 def section(kind: str, part: str) -> dict[str, Any]:
-    """Return a section of every_key.yaml, merged with the platform's own."""
+    """Return a section of key_changes.yaml, merged with the platform's own."""
     return {**_CASES_FILE[part], **_CASES_FILE["platforms"][kind].get(part, {})}
 
 

@@ -21,7 +21,7 @@ SCALARS = (
 JUNK = st.recursive(
     SCALARS, lambda inner: st.lists(inner, max_size=4) | st.dictionaries(st.text(max_size=12), inner, max_size=4)
 )
-BASES = st.sampled_from(["bare-metal", "every-key", "three-sites", "routed-sites", "dual-stack", "single-node"])
+BASES = st.sampled_from(["bare-metal", "proxmox-every-key", "three-sites", "routed-sites", "dual-stack", "single-node"])
 EXAMPLES = settings(max_examples=250, deadline=None)
 
 
@@ -78,7 +78,7 @@ def test_junk_under_unknown_keys_never_crashes(data: st.DataObject, base: str, k
 def test_non_string_keys_never_crash() -> None:
     for key in (1, 1.5, None, True, ("a", 1)):
         for path in ((), ("network",), ("images",), ("nodes", 0), ("platform",)):
-            check_load(put(valid("every-key"), (*path, key), {"x": 1}))
+            check_load(put(valid("proxmox-every-key"), (*path, key), {"x": 1}))
 
 
 def test_unprintable_text_yields_printable_errors() -> None:
@@ -89,7 +89,7 @@ def test_unprintable_text_yields_printable_errors() -> None:
 
 def test_huge_integers_yield_printable_errors() -> None:
     for path in (("name",), ("rollout", "timeout"), ("network", "vip"), ("nodes", 0, "vmId")):
-        check_load(put(valid("every-key"), path, 10**5000))
+        check_load(put(valid("proxmox-every-key"), path, 10**5000))
 
 
 def test_key_named_like_pydantic_key_marker_is_reported() -> None:

@@ -135,7 +135,7 @@ def test_homelab_example_resolves_node_defaults() -> None:
 
 
 def test_node_overrides_platform_defaults() -> None:
-    topology = load(valid("every-key"))
+    topology = load(valid("proxmox-every-key"))
     node, platform = topology.nodes[1], topology.platform
     assert isinstance(node, ProxmoxNode) and isinstance(platform, ProxmoxSettings)
     assert (platform.host_of(node), platform.cpu_of(node), topology.interface_of(node)) == ("pve2", "x86-64-v3", "eth0")
@@ -333,7 +333,7 @@ def test_zone_can_use_mirrors_of_another_zone() -> None:
 
 def test_shared_datastore_needs_one_image_download() -> None:
     def hosts(**platform: object) -> list[str]:
-        topology = load(valid("every-key", lambda raw: raw["platform"].update(platform)))
+        topology = load(valid("proxmox-every-key", lambda raw: raw["platform"].update(platform)))
         assert isinstance(topology.platform, ProxmoxSettings)
         return [topology.platform.image_host_of(node) for node in topology.nodes]
 

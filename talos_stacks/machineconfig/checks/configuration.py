@@ -113,7 +113,8 @@ class FinalConfig:
         """Convert a Talos validation problem to a finding, keeping Talos's message."""
         hint = "fix the patch, or the stack file key that the patch reads"
         title = problem.document or MAIN
-        return self._finding(problem.message, hint, title, problem.path, problem.value)
+        finding = self._finding(problem.message, hint, title, problem.path, problem.value)
+        return replace(finding, also=((problem.subject,),)) if problem.subject else finding
 
     def is_about_placeholder(self, finding: Finding) -> bool:
         """Return whether a finding is about a secret placeholder, whose real value is unknown."""

@@ -25,7 +25,7 @@ def is_duplicate(finding: Finding, other: Finding) -> bool:
         return finding.check == TALOS_REJECTS
     if other.check == CONTRACT_FORMAT:  # Talos reports the document and the whole section
         is_same_section = here.document == there.document and _is_within(there, here)
-        return finding.check == TALOS_REJECTS and (is_same_section or finding.message.startswith(f"{there.document}:"))
+        return finding.check == TALOS_REJECTS and (is_same_section or (there.document,) in finding.also)
     if here.document != there.document:
         return False
     if other.check == "document-twice":  # list entries that are in both documents

@@ -1,6 +1,6 @@
 """Check that the ingress firewall does not block traffic that the cluster needs."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from talos_stacks.findings import Finding, join_names
@@ -114,7 +114,7 @@ def _list_services(topology: Topology, is_controlplane: bool, has_kubespan: bool
 
 
 @once_per_object
-def _blocked_clients(firewall: RuleSet, service: _Service) -> list[str]:
+def _blocked_clients(firewall: RuleSet, service: _Service) -> Sequence[str]:
     """Return the clients that cannot reach a service, which may include the node itself."""
     blocks_operators = (
         firewall.blocks

@@ -124,7 +124,7 @@ def _entry_label(item: Any, names: Sequence[str], path: Path, hidden: str) -> st
 
 
 @once_per_object
-def _lists_with_duplicates(kind: Type, value: Any, *, path: Path, field: str) -> list[tuple[Path, str, list[Any]]]:
+def _lists_with_duplicates(kind: Type, value: Any, *, path: Path, field: str) -> Sequence[tuple[Path, str, list[Any]]]:
     """Return the path, field name and items of each list with duplicates, unless Talos merges that list by key."""
     lists: list[tuple[Path, str, list[Any]]] = []
     children: list[tuple[str | int, Type, str]] = []

@@ -1,6 +1,6 @@
 """Check the hostname, installer, kernel arguments, labels, taints and control plane settings of a node."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
 
 from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
@@ -171,7 +171,7 @@ def check_control_plane_settings(node_patches: NodePatches) -> Iterator[Finding]
 
 
 @once_per_object
-def _control_plane_layers(topology: Topology) -> set[str]:
+def _control_plane_layers(topology: Topology) -> Set[str]:
     """Return the patch layers that apply to at least one control plane node."""
     return {level for node in topology.controlplanes for level in layer_folders(topology, node)}
 

@@ -5,7 +5,7 @@ parameter. A number is a type variable that is not inferred yet, such as the ele
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cache, lru_cache
 from itertools import count
 from typing import TypeAlias, Union
@@ -49,7 +49,7 @@ def format_type(kind: Type) -> str:
 
 
 @cache
-def variables_of(context: Context) -> dict[str, Type]:
+def variables_of(context: Context) -> Mapping[str, Type]:
     """Return the variables of a context with their types."""
     return {
         name: parse_type(kind) for group in context.names for kind, names in group.items() for name in names.split()
@@ -57,13 +57,13 @@ def variables_of(context: Context) -> dict[str, Type]:
 
 
 @cache
-def fields_of(message: str) -> dict[str, Type]:
+def fields_of(message: str) -> Mapping[str, Type]:
     """Return the fields of a message with their types."""
     return {name: parse_type(kind) for kind, names in MESSAGES[message].items() for name in names.split()}
 
 
 @cache
-def overloads_of(context: Context) -> dict[str, list[Overload]]:
+def overloads_of(context: Context) -> Mapping[str, Sequence[Overload]]:
     """Return the overloads of each operator and function in a context."""
     overloads: dict[str, list[Overload]] = {}
     for row in context.functions.strip().splitlines():

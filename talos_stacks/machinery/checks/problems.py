@@ -20,7 +20,7 @@ Values = Mapping[str, Any]
 class Problems:
     """Collects errors and warnings in the order in which they are found.
 
-    A message is ``prefix``, a location, an optional quoted value and the problem. The location is a field path relative
+    A message is ``titles``, a location, an optional quoted value and the problem. The location is a field path relative
     to ``at`` in ``document``, optionally followed by a colon and more text. For a message that does not start with a
     field path, pass an empty location and give the path separately. ``release`` is the node's Talos release.
     """
@@ -28,7 +28,7 @@ class Problems:
     release: Release
     errors: list[Problem] = field(default_factory=list)
     warnings: list[Problem] = field(default_factory=list)
-    prefix: str = ""
+    titles: tuple[str, ...] = ()
     document: str = ""
     at: Path = ()
 
@@ -46,20 +46,21 @@ class Problems:
         If ``path`` is omitted, the title is parsed as the path.
         """
         at = (*self.at, *(parse_path(title) if path is None else path))
-        return Problems(self.release, self.errors, self.warnings, f"{self.prefix}{title}: ", self.document, at)
+        return Problems(self.release, self.errors, self.warnings, (*self.titles, title), self.document, at)
 
     def for_document(self, document: str) -> "Problems":
         """Return a collector for another document. It adds to the same lists."""
-        return Problems(self.release, self.errors, self.warnings, f"{document}: ", document)
+        return Problems(self.release, self.errors, self.warnings, (document,), document)
 
     def _problem(self, location: str, message: str, path: Path, value: str | None) -> Problem:
         quoted = "" if value is None else f'"{value}"'
-        text = self.prefix + " ".join(filter(None, (location, quoted, message)))
+        text = ": ".join((*self.titles, " ".join(filter(None, (location, quoted, message)))))
         return Problem(
             text,
             (*self.at, *(path or parse_path(location.partition(":")[0]))),
             document=self.document,
             value=value or "",
+            subject=self.titles[0] if self.titles else "",
         )
 
 
