@@ -134,7 +134,7 @@ def unpatched_documents_shared(args: GenerateArgs) -> list[Document]:
 
 
 @lru_cache(maxsize=64)
-def _shared_base(args: GenerateArgs) -> list[Document]:
+def _shared_base(args: GenerateArgs) -> Sequence[Document]:
     kubernetes, bundle = args.kubernetes_version.removeprefix("v"), args.machine_secrets
     documents = base_documents(
         args.machine_type, args.cluster_name, args.cluster_endpoint, kubernetes, bundle, args.contract
