@@ -193,6 +193,7 @@ NAMES = {
         "talos_stacks.deprecated.retired.HOSTNAME_DOCUMENT"
     ),
     "talos_stacks.machinery.contract.NEWEST": "talos_stacks.machinery.contract.DEFAULT_RELEASE",
+    "talos_stacks.machinery.problems.Problem": "talos_stacks.machinery.problems.ConfigProblem",
     "talos_stacks.machinery.strictness.allows_aliased_text": "talos_stacks.talos_features.allows_aliased_text",
     "talos_stacks.machinery.generate.unpatched_documents": "talos_stacks.deprecated.retired.unpatched_documents",
     "talos_stacks.migration.kubeadm.preflight.cluster.Machine": (

@@ -10,7 +10,7 @@ from typing import Any
 
 from talos_stacks.findings import Path, format_path
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.strictness import (
     expected_by_release,
 )
@@ -57,13 +57,13 @@ class DecodeState:
     release: Release
     alias_depth: int = 0
     uncopyable: bool = False
-    duplicates: list[Problem] = field(default_factory=list)
-    type_errors: list[Problem] = field(default_factory=list)
-    unknown_keys: list[Problem] = field(default_factory=list)
+    duplicates: list[ConfigProblem] = field(default_factory=list)
+    type_errors: list[ConfigProblem] = field(default_factory=list)
+    unknown_keys: list[ConfigProblem] = field(default_factory=list)
 
     def record_error(self, node: Node, path: Path, message: str) -> Any:
         """Record a value that cannot be decoded, and return UNSET as its replacement."""
-        self.type_errors.append(Problem(message, path, line(node)))
+        self.type_errors.append(ConfigProblem(message, path, line(node)))
         return UNSET
 
     def raise_problems(self) -> None:
@@ -142,7 +142,7 @@ def _trim_manifest(kind: Struct, result: dict[str, Any]) -> dict[str, Any]:
     return result
 
 
-def _unknown_key_problem(kind: Struct, key: Node, name: str, path: Path, reading: DecodeState) -> Problem:
+def _unknown_key_problem(kind: Struct, key: Node, name: str, path: Path, reading: DecodeState) -> ConfigProblem:
     other = [field for field in kind.fields if field.name == name]
     key_path = (*path, name)
     location = format_path(key_path)
@@ -152,8 +152,8 @@ def _unknown_key_problem(kind: Struct, key: Node, name: str, path: Path, reading
             if reading.release < other[0].since
             else f"is supported only up to Talos {_format_minor(other[0].until)}"
         )
-        return Problem(f"{location} {support}", key_path, line(key))
-    return Problem(f"{location} is an unknown key", key_path, line(key))
+        return ConfigProblem(f"{location} {support}", key_path, line(key))
+    return ConfigProblem(f"{location} is an unknown key", key_path, line(key))
 
 
 def _format_minor(release: Release) -> str:

@@ -6,7 +6,7 @@ from typing import Any
 
 from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, top_level_value
 from talos_stacks.machinery.errors import ConfigError, NoMatchError
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.scalars import Kind
 from talos_stacks.machinery.structure import ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.composer import compose, compose_shared
@@ -102,7 +102,7 @@ def _parse_deletion(root: MappingNode, node: MappingNode, path: tuple[str, ...],
 
 
 def _directive_error(node: Node, message: str) -> ConfigError:
-    return ConfigError(Problem(f"$patch: delete {message}", line=line(node)))
+    return ConfigError(ConfigProblem(f"$patch: delete {message}", line=line(node)))
 
 
 def _has_only_header(node: MappingNode) -> bool:
@@ -179,4 +179,4 @@ def no_match_error(deletion: Deletion) -> NoMatchError:
     """Return the error for a deletion that matches nothing in its document."""
     item = f" with {deletion.key} {deletion.value}" if deletion.key else ""
     message = f"$patch: delete finds no {'.'.join(deletion.path)}{item} in {deletion.kind}"
-    return NoMatchError(Problem(message, line=deletion.line))
+    return NoMatchError(ConfigProblem(message, line=deletion.line))

@@ -9,7 +9,7 @@ from typing import Any
 from talos_stacks.machinery.decode import DecodeState, decode
 from talos_stacks.machinery.encode import encode
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.structure import CONFLICTS, DOCUMENTS, V1ALPHA1, Release, Struct, is_named
 from talos_stacks.machinery.values import deep_copy
 from talos_stacks.machinery.yaml import emit
@@ -38,7 +38,7 @@ class Document:
     values: dict[str, Any] = field(repr=False)
     uncopyable: bool = False
     unmatched_deletion: tuple[str, ...] = ()
-    write_error: Problem | None = None
+    write_error: ConfigProblem | None = None
 
     @property
     def name(self) -> str:
@@ -103,7 +103,7 @@ def read_documents(
         if is_empty_document(node):
             continue
         if not isinstance(node, MappingNode):
-            raise ConfigError(Problem("a document must be a map", line=line(node)))
+            raise ConfigError(ConfigProblem("a document must be a map", line=line(node)))
         identity = (
             top_level_value(node, "apiVersion"),
             top_level_value(node, "kind") or V1ALPHA1_KIND,
@@ -111,7 +111,7 @@ def read_documents(
         )
         if identity in identities and not repeated:
             title = "/".join(filter(None, identity[1:]))
-            raise ConfigError(Problem(f"duplicate document {title}", line=line(node)))
+            raise ConfigError(ConfigProblem(f"duplicate document {title}", line=line(node)))
         identities.add(identity)
         documents.append(_decode_document(node, release, lenient))
     return documents

@@ -1,6 +1,6 @@
 """The exceptions raised for an invalid patch, machine config or secrets file."""
 
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 
 
 class ConfigError(Exception):
@@ -9,8 +9,10 @@ class ConfigError(Exception):
     A problem includes the path and the line, but never a secret.
     """
 
-    def __init__(self, *problems: Problem | str) -> None:
-        self.problems = tuple(problem if isinstance(problem, Problem) else Problem(problem) for problem in problems)
+    def __init__(self, *problems: ConfigProblem | str) -> None:
+        self.problems = tuple(
+            problem if isinstance(problem, ConfigProblem) else ConfigProblem(problem) for problem in problems
+        )
         super().__init__("; ".join(map(str, self.problems)))
 
     def under(self, context: str, document: str = "") -> "ConfigError":
@@ -26,4 +28,4 @@ class YamlSyntaxError(ConfigError):
     """A YAML syntax error. Its only problem has the parser's message, which may quote the input."""
 
     def __init__(self, message: str, line: int | None) -> None:
-        super().__init__(Problem(message, line=line, context=("invalid YAML",)))
+        super().__init__(ConfigProblem(message, line=line, context=("invalid YAML",)))

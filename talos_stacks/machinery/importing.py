@@ -13,7 +13,7 @@ from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machinery.authority import ca_problems, is_same_ca, upcoming_expiry
 from talos_stacks.machinery.errors import ConfigError, YamlSyntaxError
 from talos_stacks.machinery.pem import PemError, convert_certificate, convert_key, pem_label
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.secrets import (
     KEY_PAIR_NAMES,
     KEY_WITHOUT_CERTIFICATE,
@@ -69,7 +69,7 @@ def import_secrets_yaml(text: str, now: datetime | None = None) -> ImportedSecre
         ) from None
     if "sops" in document:
         raise SecretsImportError([secrets_finding("", "is encrypted with SOPS", "decrypt it with `sops decrypt`")])
-    problems: list[Problem] = []
+    problems: list[ConfigProblem] = []
     secrets = read_tree(document, problems)
     return validate_secrets(
         secrets, SECRETS_YAML_PATHS, [secrets_finding("", problem.message, _GENERATE_HINT) for problem in problems], now

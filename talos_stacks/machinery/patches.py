@@ -19,7 +19,7 @@ from talos_stacks.machinery.documents import (
 )
 from talos_stacks.machinery.errors import ConfigError, NoMatchError
 from talos_stacks.machinery.merge import merge_shared
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.structure import Release, Struct, is_named
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.machinery.yaml.load import Node, compose, value_of
@@ -196,8 +196,8 @@ def _deletion_placeholder(step: Deletion) -> Document:
     """Return Talos's placeholder for a deletion that matches no document. Talos cannot write a named one."""
     if step.path and step.kind == V1ALPHA1_KIND:
         message = f"$patch: delete finds no {'.'.join(step.path)} in the configuration"
-        raise ConfigError(Problem(message, line=step.line))
+        raise ConfigError(ConfigProblem(message, line=step.line))
     title = f"{step.kind}/{step.name}"
     message = f"$patch: delete finds no document {title} in the configuration"
-    write_error = Problem(message, line=step.line) if step.name else None
+    write_error = ConfigProblem(message, line=step.line) if step.name else None
     return Document("", Struct(""), {}, unmatched_deletion=_identity(step), write_error=write_error)

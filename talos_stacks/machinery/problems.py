@@ -6,7 +6,7 @@ from talos_stacks.findings import Path
 
 
 @dataclass(frozen=True)
-class Problem:
+class ConfigProblem:
     """A reason why Talos would reject a config or warn about it. Callers add a file and a hint to make a finding."""
 
     message: str
@@ -29,6 +29,6 @@ class Problem:
         line = () if self.line is None else (f"line {self.line}",)
         return ": ".join((*self.context, *line, self.message))
 
-    def under(self, context: str, document: str = "") -> "Problem":
+    def under(self, context: str, document: str = "") -> "ConfigProblem":
         """Return a copy with an outer context added and, if given, a document title."""
         return replace(self, context=(context, *self.context), document=document or self.document)

@@ -12,7 +12,7 @@ from typing import Any
 
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.pem import certificate_problem, key_problem
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.values import get
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
@@ -76,17 +76,17 @@ _PROPERTIES = {
 def read_secrets_yaml(text: str) -> Bundle:
     """Parse the output of ``talosctl gen secrets``. Raises ConfigError with every problem."""
     document = secrets_document(text)
-    problems: list[Problem] = []
+    problems: list[ConfigProblem] = []
     bundle = read_tree(document, problems)
     for attribute, name in KEY_PAIR_NAMES.items():
         pair: KeyPair = getattr(bundle, attribute)
         if pair.key and (problem := key_problem(pair.key)):
-            problems.append(Problem(f"certs.{name}.key {problem}", ("certs", name, "key")))
+            problems.append(ConfigProblem(f"certs.{name}.key {problem}", ("certs", name, "key")))
         if pair.crt and (problem := certificate_problem(pair.crt)):
-            problems.append(Problem(f"certs.{name}.crt {problem}", ("certs", name, "crt")))
+            problems.append(ConfigProblem(f"certs.{name}.crt {problem}", ("certs", name, "crt")))
     if bool(bundle.secretbox_encryption_secret) == bool(bundle.aescbc_encryption_secret):
         message = "exactly one of secrets.secretboxencryptionsecret and secrets.aescbcencryptionsecret is required"
-        problems.append(Problem(message))
+        problems.append(ConfigProblem(message))
     if problems:
         raise ConfigError(*problems)
     return bundle
@@ -108,7 +108,7 @@ def write_secrets_yaml(bundle: Bundle) -> str:
 
 def from_properties(properties: Mapping[str, Any]) -> Bundle:
     """Parse the provider's ``machineSecrets``, in camelCase or in the SDK's snake_case. Raises ConfigError."""
-    problems: list[Problem] = []
+    problems: list[ConfigProblem] = []
     bundle = read_tree(normalize_keys(properties), problems)
     if problems:
         raise ConfigError(*problems)
@@ -121,7 +121,7 @@ def to_properties(bundle: Bundle) -> dict[str, Any]:
     return properties
 
 
-def read_tree(document: Mapping[str, Any], problems: list[Problem]) -> Bundle:
+def read_tree(document: Mapping[str, Any], problems: list[ConfigProblem]) -> Bundle:
     """Convert a tree to a bundle. Missing and non-string values become empty and are added to ``problems``."""
     values: dict[str, Any] = {}
     for attribute, (section, key) in STRING_PATHS.items():
@@ -165,22 +165,22 @@ def normalize_keys(tree: Any) -> Any:
     return {"crt" if key == "cert" else key: item for key, item in plain.items()}
 
 
-def _read_string(document: Any, path: tuple[str, ...], problems: list[Problem], *, optional: bool = False) -> str:
+def _read_string(document: Any, path: tuple[str, ...], problems: list[ConfigProblem], *, optional: bool = False) -> str:
     value = get(document, *path)
     if isinstance(value, str) and value:
         return value
     location = ".".join(path)
     if value not in (None, ""):
-        problems.append(Problem(f"{location} must be a quoted string", path))
+        problems.append(ConfigProblem(f"{location} must be a quoted string", path))
     elif not optional:
-        problems.append(Problem(f"{location} is missing", path))
+        problems.append(ConfigProblem(f"{location} is missing", path))
     return ""
 
 
-def _read_pem(document: Any, path: tuple[str, ...], problems: list[Problem]) -> str:
+def _read_pem(document: Any, path: tuple[str, ...], problems: list[ConfigProblem]) -> str:
     value = _read_string(document, path, problems)
     try:
         return base64.b64decode("".join(value.split()), validate=True).decode("ascii")
     except (binascii.Error, ValueError):
-        problems.append(Problem(f"{'.'.join(path)} is not base64-encoded PEM", path))
+        problems.append(ConfigProblem(f"{'.'.join(path)} is not base64-encoded PEM", path))
         return ""

@@ -24,7 +24,7 @@ from talos_stacks.machinery.checks.machine import check_machine, machine_type
 from talos_stacks.machinery.checks.problems import Problems
 from talos_stacks.machinery.configuration import Configuration
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.values import get
 from talos_stacks.talos_features import checks_kubernetes_version, uses_documents
 from talos_stacks.versions import Contract
@@ -40,7 +40,9 @@ _WITH_IMAGES = (
 )
 
 
-def validate(configuration: Configuration, mode: str = "metal", *, at_runtime: bool = False) -> tuple[Problem, ...]:
+def validate(
+    configuration: Configuration, mode: str = "metal", *, at_runtime: bool = False
+) -> tuple[ConfigProblem, ...]:
     """Return a config's warnings. Raises ConfigError with every error for which Talos would reject it.
 
     ``mode`` is "metal" (Talos is installed to a disk), "cloud" or "container". ``at_runtime`` adds the check that a

@@ -11,7 +11,7 @@ from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.machinery import Bundle, generate_configuration, generate_secrets
 from talos_stacks.machinery import ConfigError as MachineryError
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.simulator.machine.configuration import ConfigRejectedError, validate_config
 
 CANARY = "hunter2-canary"
@@ -70,13 +70,13 @@ def _attempt(raw: Any, root: Path) -> bool:
     return True
 
 
-def _problems(error: MachineryError | ConfigRejectedError) -> tuple[Problem, ...]:
+def _problems(error: MachineryError | ConfigRejectedError) -> tuple[ConfigProblem, ...]:
     cause = error if isinstance(error, MachineryError) else error.__cause__
     assert isinstance(cause, MachineryError)
     return cause.problems
 
 
-def _is_about_the_secret(problem: Problem, patches: Iterable[Patch]) -> bool:
+def _is_about_the_secret(problem: ConfigProblem, patches: Iterable[Patch]) -> bool:
     """Return whether a problem is at or near a field that a patch fills with the secret."""
     names = [part for part in problem.path if isinstance(part, str)]
     return CANARY in str(problem) or any(

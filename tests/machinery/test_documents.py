@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.machinery import ConfigError, parse_configuration, validate
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.structure import DOCUMENTS
 from tests.machinery.texts import has_valid_path, with_api_version
 
@@ -239,7 +239,7 @@ VALID_WITH_WARNING = [
 ]
 
 
-def validate_text(text: str, release: str = "v1.14.1") -> tuple[Problem, ...]:
+def validate_text(text: str, release: str = "v1.14.1") -> tuple[ConfigProblem, ...]:
     return validate(parse_configuration(with_api_version(text), release))
 
 

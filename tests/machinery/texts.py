@@ -6,7 +6,7 @@ from textwrap import dedent
 from typing import Any
 
 from talos_stacks.machinery import Configuration, GenerateArgs, generate_configuration, parse_configuration
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, AnyMap, ListOf, MapOf, Struct, Type
 from tests.machinery.golden import BUNDLE
 
@@ -49,7 +49,7 @@ def document_values(configuration: Configuration, kind: str) -> dict[str, Any]:
     return document.values
 
 
-def has_valid_path(problem: Problem) -> bool:
+def has_valid_path(problem: ConfigProblem) -> bool:
     """Return whether a problem has a location that exists in the Talos schema."""
     kind: Type | None = DOCUMENTS[problem.document.split("/")[0]] if problem.document else V1ALPHA1
     for part in problem.path:

@@ -23,7 +23,7 @@ from talos_stacks.machinery import (
 )
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.generate import generate_sections
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms import PLATFORMS
 
@@ -63,7 +63,7 @@ class FinalConfig:
         return NodeFacts(self.topology, self.node)
 
     @cached_property
-    def validated(self) -> tuple[tuple[Problem, ...], tuple[Problem, ...]]:
+    def validated(self) -> tuple[tuple[ConfigProblem, ...], tuple[ConfigProblem, ...]]:
         """The result of Talos's validation for the node's platform: errors, and warnings if there are no errors."""
         mode = PLATFORMS[self.topology.platform.kind].mode
         try:
@@ -109,7 +109,7 @@ class FinalConfig:
         location = Location(project_path(source) if source else "", line, value_path, title, (self.node.name,))
         return Finding(location, message, hint, value=value)
 
-    def from_problem(self, problem: Problem) -> Finding:
+    def from_problem(self, problem: ConfigProblem) -> Finding:
         """Convert a Talos validation problem to a finding, keeping Talos's message."""
         hint = "fix the patch, or the stack file key that the patch reads"
         title = problem.document or MAIN

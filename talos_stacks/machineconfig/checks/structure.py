@@ -18,7 +18,7 @@ from talos_stacks.machinery.deletions import may_have_directive
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.machinery.patches import read_patch
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.structure import DOCUMENTS, ListOf, MapOf, Release, Scalar, Struct, Type
 
 _KIND_SUFFIX = "Config"
@@ -93,13 +93,13 @@ def check_value_types(node_patches: NodePatches) -> Iterator[Finding]:
             yield replace(finding, message=f"{finding.message}, not {finding.value}") if finding.value else finding
 
 
-def _finding(node_patches: NodePatches, part: PatchPart, problem: Problem, hint: str) -> Finding:
+def _finding(node_patches: NodePatches, part: PatchPart, problem: ConfigProblem, hint: str) -> Finding:
     entry = next((child for child in part.document.root.walk() if child.path == problem.path), None)
     finding = node_patches.finding(part, entry, problem.message, hint)
     return replace(finding, location=replace(finding.location, line=part.patch.line(problem.line), path=problem.path))
 
 
-def _is_secret_placeholder(part: PatchPart, problem: Problem) -> bool:
+def _is_secret_placeholder(part: PatchPart, problem: ConfigProblem) -> bool:
     """Return whether a value is a secret placeholder, whose real format is not known yet."""
     for entry, kind, _ in typed_entries(part.document):
         if entry.path == problem.path:
@@ -107,7 +107,7 @@ def _is_secret_placeholder(part: PatchPart, problem: Problem) -> bool:
     return False
 
 
-def _decode_problems(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Problem, bool]]:
+def _decode_problems(node_patches: NodePatches) -> Iterator[tuple[PatchPart, ConfigProblem, bool]]:
     """Yield each decoding problem, and whether it is an unknown key."""
     release = release_of(str(node_patches.topology.talos_of(node_patches.node)))
     for part in node_patches.parts:
@@ -115,7 +115,7 @@ def _decode_problems(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Pro
 
 
 @lru_cache(maxsize=8192)
-def _decode_document(text: str, index: int, release: Release) -> tuple[tuple[Problem, bool], ...]:
+def _decode_document(text: str, index: int, release: Release) -> tuple[tuple[ConfigProblem, bool], ...]:
     """Decode one document of a patch and return its problems. The key-twice check reports duplicate keys."""
     document = parse(text)[index]
     struct = struct_of(document)

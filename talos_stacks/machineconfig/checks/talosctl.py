@@ -16,7 +16,7 @@ from pathlib import Path
 from talos_stacks.findings import Finding, parse_path
 from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.placeholder import substitute_secrets
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.topology.platforms import PLATFORMS
 
 ID = "talosctl-refuses"
@@ -49,7 +49,7 @@ def check_with_talosctl(finals: Iterable[FinalConfig]) -> Iterator[Finding]:
             match = _CONFIG_PATH.search(problem)
             quoted = _QUOTED.findall(problem)
             config_path = parse_path(match[0]) if match else ()
-            yield final.from_problem(Problem(problem, path=config_path, value=quoted[0] if quoted else ""))
+            yield final.from_problem(ConfigProblem(problem, path=config_path, value=quoted[0] if quoted else ""))
 
 
 def _definite_problems(program: str, mode: str, final: FinalConfig) -> tuple[str, ...]:

@@ -9,7 +9,7 @@ from typing import Any
 from talos_stacks.findings import Path, parse_path
 from talos_stacks.machinery.cel.checker import Context, expression_problem
 from talos_stacks.machinery.go_formats import parse_go_duration
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.values import get
 
@@ -26,8 +26,8 @@ class Problems:
     """
 
     release: Release
-    errors: list[Problem] = field(default_factory=list)
-    warnings: list[Problem] = field(default_factory=list)
+    errors: list[ConfigProblem] = field(default_factory=list)
+    warnings: list[ConfigProblem] = field(default_factory=list)
     titles: tuple[str, ...] = ()
     document: str = ""
     at: Path = ()
@@ -52,10 +52,10 @@ class Problems:
         """Return a collector for another document. It adds to the same lists."""
         return Problems(self.release, self.errors, self.warnings, (document,), document)
 
-    def _problem(self, location: str, message: str, path: Path, value: str | None) -> Problem:
+    def _problem(self, location: str, message: str, path: Path, value: str | None) -> ConfigProblem:
         quoted = "" if value is None else f'"{value}"'
         text = ": ".join((*self.titles, " ".join(filter(None, (location, quoted, message)))))
-        return Problem(
+        return ConfigProblem(
             text,
             (*self.at, *(path or parse_path(location.partition(":")[0]))),
             document=self.document,

@@ -9,7 +9,7 @@ import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from talos_stacks.machinery.errors import ConfigError, YamlSyntaxError
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.yaml.limits import MAX_DEPTH, check_depth, check_size, line
 from talos_stacks.machinery.yaml.lookalikes import describe_lookalike
 from talos_stacks.machinery.yaml.resolve import PLAIN, STRING
@@ -144,7 +144,7 @@ def _from_events(loader: Any) -> list[Node]:
         if isinstance(event, yaml.DocumentStartEvent) and event.start_mark is not None:
             if event.version not in (None, (1, 1)):
                 message = "the %YAML directive must be 1.1 or omitted"
-                raise ConfigError(Problem(message, line=event.start_mark.line + 1))
+                raise ConfigError(ConfigProblem(message, line=event.start_mark.line + 1))
             documents.append(_compose_node(loader, _next(loader), anchors, 0))
     return documents
 
@@ -155,7 +155,7 @@ def _next(loader: Any) -> Any:
 
 def _compose_node(loader: Any, event: Any, anchors: dict[str, Node], depth: int) -> Node:
     if depth > MAX_DEPTH:
-        raise ConfigError(Problem("the document is nested too deeply", line=event.start_mark.line + 1))
+        raise ConfigError(ConfigProblem("the document is nested too deeply", line=event.start_mark.line + 1))
     if isinstance(event, yaml.AliasEvent):
         return _resolve_alias(event, anchors)
     begin, end = event.start_mark, event.end_mark

@@ -6,7 +6,7 @@ from functools import cached_property
 
 from talos_stacks.findings import Path
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.yaml.composer import compose_shared
 from talos_stacks.machinery.yaml.indentation import indentation_error
 from talos_stacks.machinery.yaml.load import (
@@ -124,10 +124,10 @@ def parse_entries(text: str) -> tuple[Entry, ...]:
     return tuple(Entry((), line(node), node) for node in nodes if not (isinstance(node, ScalarNode) and is_null(node)))
 
 
-def _explain_syntax_error(problem: Problem, text: str) -> Problem:
+def _explain_syntax_error(problem: ConfigProblem, text: str) -> ConfigProblem:
     last = text.rstrip().count("\n") + 1  # for truncated input, the parser reports the line after the last one
     error_line = None if problem.line is None else min(problem.line, last)
-    return Problem(indentation_error(text, error_line) or problem.message, line=error_line)
+    return ConfigProblem(indentation_error(text, error_line) or problem.message, line=error_line)
 
 
 def _key(node: Node) -> str:

@@ -5,7 +5,7 @@ from itertools import chain
 from yaml.nodes import Node, ScalarNode, SequenceNode
 
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 
 MAX_DEPTH = 100
 # The maximum size of a document after its aliases are expanded.
@@ -27,7 +27,7 @@ def check_depth(document: Node) -> None:
         if not inner:
             return
         if depth > MAX_DEPTH:
-            raise ConfigError(Problem("the document is nested too deeply", line=line(next(iter(inner.values())))))
+            raise ConfigError(ConfigProblem("the document is nested too deeply", line=line(next(iter(inner.values())))))
         level = [child for node in inner.values() for child in _children(node)]
 
 
@@ -43,6 +43,6 @@ def check_size(node: Node, sizes: dict[int, int]) -> int:
         return sizes[id(node.value)]
     size = 1 + sum(check_size(part, sizes) for part in _children(node))
     if size > MAX_NODES:
-        raise ConfigError(Problem("the document is too large after expanding its aliases", line=line(node)))
+        raise ConfigError(ConfigProblem("the document is too large after expanding its aliases", line=line(node)))
     sizes[id(node.value)] = size
     return size

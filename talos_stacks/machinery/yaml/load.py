@@ -12,7 +12,7 @@ from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from talos_stacks.findings import Path
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.values import NonStringKeyMap
 from talos_stacks.machinery.yaml.composer import alias_of, compose
 from talos_stacks.machinery.yaml.emit import Verbatim, format_scalar
@@ -41,10 +41,10 @@ __all__ = [
 
 
 def _node_error(node: Node, message: str) -> ConfigError:
-    return ConfigError(Problem(message, line=line(node)))
+    return ConfigError(ConfigProblem(message, line=line(node)))
 
 
-def duplicate_keys(node: MappingNode, path: Path = ()) -> list[Problem]:
+def duplicate_keys(node: MappingNode, path: Path = ()) -> list[ConfigProblem]:
     """Return a problem for each duplicate key in the mapping at ``path``."""
     first_lines: dict[tuple[str, str], int] = {}
     problems = []
@@ -54,7 +54,7 @@ def duplicate_keys(node: MappingNode, path: Path = ()) -> list[Problem]:
         kind = "alias" if alias else key.id
         if (kind, name) in first_lines:
             message = f'the key "{name}" is already defined at line {first_lines[kind, name]}'
-            problems.append(Problem(message, (*path, name), line(key)))
+            problems.append(ConfigProblem(message, (*path, name), line(key)))
         else:
             first_lines[kind, name] = line(key)
     return problems

@@ -8,7 +8,7 @@ from typing import Any
 from yaml.nodes import ScalarNode
 
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.timestamps import normalize_timestamp
 from talos_stacks.machinery.yaml.emit import Verbatim
 from talos_stacks.machinery.yaml.limits import line
@@ -115,4 +115,4 @@ def _decode_binary(node: ScalarNode) -> str:
 
 
 def _node_error(node: ScalarNode, message: str) -> ConfigError:
-    return ConfigError(Problem(message, line=line(node)))
+    return ConfigError(ConfigProblem(message, line=line(node)))

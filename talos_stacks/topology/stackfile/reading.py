@@ -12,7 +12,7 @@ from talos_stacks import findings
 from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, FindingsError, Location, nearest
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
 from talos_stacks.project import PROJECT, stack_names
@@ -143,7 +143,7 @@ def _config_entries(path: Path, top: Mapping[str, Entry]) -> dict[str, Entry]:
     for child in config.keys if config else ():
         key = str(child.path[-1]).replace(":config:", ":").removeprefix(f"{PROJECT}:")
         if key in entries:
-            raise ConfigError(Problem(f"duplicate key {PROJECT}:{key}", line=child.line))
+            raise ConfigError(ConfigProblem(f"duplicate key {PROJECT}:{key}", line=child.line))
         entries[key] = child
     return entries
 

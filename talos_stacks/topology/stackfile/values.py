@@ -13,7 +13,7 @@ from typing import Any
 
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import Problem
+from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, ScalarNode, SequenceNode, scalar_value
 
@@ -64,7 +64,7 @@ class Reader:
         value = self.value(entry, loc)
         for part in value if isinstance(value, list) else [value]:
             if not isinstance(part, dict):
-                raise ConfigError(Problem("<< requires a map", line=entry.line))
+                raise ConfigError(ConfigProblem("<< requires a map", line=entry.line))
             yield part
 
     def _scalar(self, entry: Entry, node: ScalarNode, loc: Path) -> Any:
@@ -89,7 +89,7 @@ class Reader:
         if node.tag == PLAIN and _DATE.fullmatch(node.value):
             return None  # a date is neither a string nor a number
         if node.tag != PLAIN and (node.tag.endswith(":binary") or not node.tag.startswith(_STANDARD)):
-            raise ConfigError(Problem(f"the tag {node.tag} is not supported", line=line))
+            raise ConfigError(ConfigProblem(f"the tag {node.tag} is not supported", line=line))
         try:
             return scalar_value(node)
         except ConfigError as error:
@@ -105,9 +105,9 @@ def keys_of(entry: Entry, node: MappingNode) -> dict[str, tuple[Entry, ScalarNod
     for child, (key, _) in zip(entry.pairs, node.value, strict=True):
         name = str(child.path[-1])
         if not isinstance(key, ScalarNode):
-            raise ConfigError(Problem("a key must be a string", line=child.line))
+            raise ConfigError(ConfigProblem("a key must be a string", line=child.line))
         if name in entries:
-            raise ConfigError(Problem(f"duplicate key {_format_key(name)}", line=child.line))
+            raise ConfigError(ConfigProblem(f"duplicate key {_format_key(name)}", line=child.line))
         entries[name] = child, key
     return entries
 
