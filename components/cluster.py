@@ -16,7 +16,7 @@ from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machineconfig.schematic import Schematic, installed_schematic
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.pulumi_state import Resource, machines_by_node
+from talos_stacks.pulumi_state import Resource, machines_by_node, tokens
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.platform_trust import check_platform_trust
 from talos_stacks.topology.state_check import CHECK_DELETION, DELETION_PREFIX, ONLY_STATE, RESULT_PREFIX
@@ -124,7 +124,7 @@ class Cluster(pulumi.ComponentResource):
         """Register the components whose state migrations read the state."""
         state, renewal, addresses = PreviousState(), CertRenewal(), AddressMapping(plan.topology)
         migrations = pulumi.ResourceOptions(state_migrations=[state.read_during(renewal.migrate, addresses.read)])
-        super().__init__("talos-stacks:index:Cluster", name, None, pulumi.ResourceOptions.merge(opts, migrations))
+        super().__init__(tokens.CLUSTER, name, None, pulumi.ResourceOptions.merge(opts, migrations))
         current_program().cluster_name = name
         deployed = DeployedState()
         parent = BringUpParent("bring-up", deployed, pulumi.ResourceOptions(parent=self))

@@ -10,6 +10,7 @@ from pulumiverse_talos import imagefactory
 
 from talos_stacks.deprecated.signatures import legacy_signature
 from talos_stacks.machineconfig import Schematic
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import IMAGE_FACTORY
 
 from .cluster_args import TopologyInput, load_topology
@@ -45,7 +46,7 @@ class BootImages(pulumi.ComponentResource):
 
     @legacy_signature("init_boot_images")
     def __init__(self, name: str, args: BootImagesArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("talos-stacks:index:BootImages", name, None, opts)
+        super().__init__(tokens.BOOT_IMAGES, name, None, opts)
         options = pulumi.ResourceOptions(
             parent=self,
             provider=talos_provider(name, args.image_factory, self),

@@ -10,6 +10,7 @@ from talos_stacks.deprecated.signatures import legacy_signature
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machinery import Bundle, generate_configuration
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node, Topology
 
 from .cluster_args import TopologyInput, to_mapping
@@ -47,7 +48,7 @@ class MachineConfig(pulumi.ComponentResource):
 
     @legacy_signature("init_machine_config")
     def __init__(self, name: str, args: MachineConfigArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("talos-stacks:index:MachineConfig", name, None, opts)
+        super().__init__(tokens.MACHINE_CONFIG, name, None, opts)
         # register_outputs is skipped, because each call makes Pulumi write the whole state.
         self.text = config_text(args)
 

@@ -15,6 +15,7 @@ from talos_stacks.deprecated.signatures import legacy_signature
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import from_properties
 from talos_stacks.migration.secrets_source import SecretsSource
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
 
 from .cluster_args import TopologyInput, load_topology
@@ -68,7 +69,7 @@ class MachineSecrets(pulumi.ComponentResource):
 
     @legacy_signature("init_machine_secrets")
     def __init__(self, name: str, args: MachineSecretsArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("talos-stacks:index:MachineSecrets", name, None, opts)
+        super().__init__(tokens.MACHINE_SECRETS, name, None, opts)
         import_from = _import_path(args.source) if args.source else None
         secrets = machine.Secrets(
             name,

@@ -12,6 +12,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.lifecycle.rotation.spec import CA_KINDS, KINDS
 from talos_stacks.machinery import Bundle, KeyPair
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
 
 from .machine_secrets import MachineSecrets
@@ -38,7 +39,7 @@ class SecretsRotation(pulumi.ComponentResource):
         self, topology: Topology, secrets: MachineSecrets, state: DeployedState, opts: pulumi.ResourceOptions
     ) -> None:
         """``secrets`` are the original secrets, and ``state`` has the nodes that get the new ones."""
-        super().__init__("talos-stacks:index:SecretsRotation", "secrets-rotation", None, opts)
+        super().__init__(tokens.SECRETS_ROTATION, "secrets-rotation", None, opts)
         # This needs its own provider, because the cluster's provider is configured with the rotated credentials.
         provider = pulumi.ProviderResource(PACKAGE, "rotation", {}, pulumi.ResourceOptions(parent=self))
         child = pulumi.ResourceOptions(parent=self, provider=provider)
@@ -92,9 +93,7 @@ class RotatedSecrets(pulumi.CustomResource):
         }
         options = pulumi.ResourceOptions(protect=True, additional_secret_outputs=outputs)
         properties = {**counts, **originals, **dict.fromkeys(outputs)}
-        super().__init__(
-            f"{PACKAGE}:index:RotatedSecrets", name, properties, pulumi.ResourceOptions.merge(opts, options)
-        )
+        super().__init__(tokens.ROTATED_SECRETS, name, properties, pulumi.ResourceOptions.merge(opts, options))
 
 
 class Rotation(pulumi.CustomResource):
@@ -102,7 +101,7 @@ class Rotation(pulumi.CustomResource):
 
     def __init__(self, name: str, properties: dict[str, Any], opts: pulumi.ResourceOptions) -> None:
         """``properties`` has the rotation counters, all CAs and tokens, and the nodes."""
-        super().__init__(f"{PACKAGE}:index:Rotation", name, properties, opts)
+        super().__init__(tokens.ROTATION, name, properties, opts)
 
 
 def is_rotation_due(topology: Topology, state: DeployedState) -> bool:

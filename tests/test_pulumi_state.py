@@ -1,31 +1,89 @@
-"""Decoding of URNs and secrets in the Pulumi state."""
+"""The model of the Pulumi state, and the rule that no other code decodes a state."""
 
-import json
+import ast
+import re
+from dataclasses import FrozenInstanceError
+from pathlib import Path
 
-from talos_stacks.pulumi_state import SIGNATURE_KEY, of_type, resource_kind, resource_name, reveal, urn_type
+import pytest
 
-APPLY = "talos:machine/configurationApply:ConfigurationApply"
-RESOURCE = {"urn": f"urn:pulumi:lab::talos-stacks::talos-stacks:index:BringUp${APPLY}::cp-01", "type": APPLY}
+from talos_stacks.cli.doctor.platforms.base import Access
+from talos_stacks.components.nodes.proxmox.deployed import deployed_vms
+from talos_stacks.pulumi_state import DeployedCluster, StateIndex, deprecated, tokens
 
-
-def secret(**content):
-    return {SIGNATURE_KEY: "1b47061264138c4ac30d75fd1eb44270", **content}
-
-
-def test_name_and_type_exclude_the_parents():
-    assert resource_name(RESOURCE) == "cp-01"
-    assert urn_type(RESOURCE["urn"]) == APPLY
-    assert resource_kind(RESOURCE) == "ConfigurationApply"
-
-
-def test_of_type_matches_the_whole_token():
-    assert list(of_type([{"type": "other:index:ConfigurationApply"}, RESOURCE, {}], APPLY)) == [RESOURCE]
-
-
-def test_reveal_unwraps_nested_secrets():
-    outer = secret(plaintext=json.dumps({"key": secret(plaintext='"value"')}))
-    assert reveal({"items": [outer, 1]}) == {"items": [{"key": "value"}, 1]}
+ROOT = Path(__file__).parent.parent
+VM = "proxmoxve:index/vmLegacy:VmLegacy"
+ENTRY_KEYS = {
+    *("urn", "inputs", "outputs", "delete", "pendingReplacement", "protect", "taint", "initErrors", "external"),
+    *("replaceWith", "replacementTrigger", "retainOnDelete", "propertyDependencies", "ignoreChanges"),
+}
+OTHER_FORMATS = (
+    "talos_stacks/cli/preview/",  # the steps of a preview
+    "talos_stacks/pulumi_cli/plans.py",
+    "talos_stacks/lifecycle/provider/",  # the properties in a provider's request
+)
 
 
-def test_reveal_never_returns_ciphertext():
-    assert reveal({"key": secret(ciphertext="v1:abc")}) == {"key": None}
+def vm(name, memory, **marks):
+    urn = f"urn:pulumi:a::b::{tokens.PROXMOX_NODE}${VM}::{name}"
+    return {"urn": urn, "type": VM, "outputs": {"memory": memory}, **marks}
+
+
+FAILED_REPLACEMENTS = [vm("a", 2), vm("a", 1, delete=True), vm("b", 1, pendingReplacement=True)]
+
+
+def source_nodes():
+    for file in (*ROOT.glob("components/**/*.py"), *ROOT.glob("talos_stacks/**/*.py")):
+        name = file.relative_to(ROOT).as_posix()
+        if not name.startswith(("talos_stacks/pulumi_state/", "talos_stacks/deprecated/")):
+            yield from ((name, node) for node in ast.walk(ast.parse(file.read_text())))
+
+
+def violation(name, node):
+    match node:
+        case ast.Subscript(slice=ast.Constant(key)) | ast.Call(ast.Attribute(attr="get"), [ast.Constant(key), *_]):
+            return key in ENTRY_KEYS and not name.startswith(OTHER_FORMATS) and f"use StateResource for {key}"
+        case ast.ImportFrom("talos_stacks.pulumi_state", aliases):
+            old = {alias.name for alias in aliases if not alias.asname} & {"MEMBERSHIP_TYPE", *functions_of(deprecated)}
+            return old and f"use StateIndex instead of {old}"
+        case ast.Constant(str(text)):
+            is_token = re.fullmatch(r"(talos(-stacks|-lifecycle)?|pulumi)?:[\w/-]+:[A-Z]\w+", text)
+            return is_token and f"take {text} from pulumi_state.tokens"
+    return None
+
+
+def functions_of(module):
+    return [name for name, value in vars(module).items() if getattr(value, "__module__", "") == module.__name__]
+
+
+def test_only_the_model_decodes_entries_and_spells_type_tokens():
+    assert [f"{name}:{node.lineno}: {fix}" for name, node in source_nodes() if (fix := violation(name, node))] == []
+
+
+def test_queries_differ_in_what_a_failed_replacement_left():
+    state = StateIndex(FAILED_REPLACEMENTS)
+    assert len(list(state)) == 3
+    assert list(state.recorded(VM)) == ["a", "b"]
+    assert list(state.existing("VmLegacy")) == list(state.machines) == ["a"]
+
+
+def test_doctor_counts_only_existing_vms():
+    assert Access("a", {}, FAILED_REPLACEMENTS).deployed("proxmoxve", "VmLegacy") == {"a": {"memory": 2}}
+
+
+def test_superseded_vm_does_not_hide_its_successor():
+    assert {name: item.outputs for name, item in deployed_vms(FAILED_REPLACEMENTS).items()} == {"a": {"memory": 2}}
+
+
+def test_bootstrap_outside_of_the_cluster_component_does_not_count():
+    def entry(*types):
+        return {"urn": f"urn:pulumi:a::b::{'$'.join(types)}::c", "type": types[-1]}
+
+    assert not DeployedCluster.of(StateIndex([entry(tokens.CLUSTER), entry(tokens.BOOTSTRAP)])).is_bootstrapped
+    inside = [entry(tokens.CLUSTER), entry(tokens.CLUSTER, tokens.BOOTSTRAP)]
+    assert DeployedCluster.of(StateIndex(inside)).is_bootstrapped
+
+
+def test_deployed_cluster_is_immutable():
+    with pytest.raises(FrozenInstanceError):
+        DeployedCluster().is_bootstrapped = True

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from talos_stacks.findings import Finding
-from talos_stacks.pulumi_state import Resource, of_type
+from talos_stacks.pulumi_state import Resource, StateIndex, tokens
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 
 
@@ -16,9 +16,9 @@ def check_changes(settings: Foundation, state: Sequence[Resource]) -> Iterator[F
     database = settings.database
     if database is None or database.id:
         return
-    for instance in of_type(state, "scaleway:databases/instance:Instance"):
-        version = str((instance.get("outputs") or {}).get("engine", "")).rpartition("-")[2]
-        if version not in ("", str(database.postgresql)) and not instance.get("external"):
+    for instance in StateIndex(state).existing(tokens.SCALEWAY_DATABASE).values():
+        version = str(instance.outputs.get("engine", "")).rpartition("-")[2]
+        if version not in ("", str(database.postgresql)) and not instance.is_external:
             message = f"differs from the database's version {version}, and an upgrade gives the database another ID"
             hint = f"restore {version}, or see docs/how-to/scaleway.md#upgrade-the-database"
             yield Finding.at(("foundation", "database", "postgresql"), database.postgresql, message, hint)

@@ -7,10 +7,10 @@ from typing import Any
 import pulumi
 from pulumiverse_scaleway import databases, secrets
 
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology.platforms.scaleway import foundation
 
 from ..nodes.scaleway.provider import Locality
-from ..providers import PACKAGE
 
 
 @dataclass(frozen=True)
@@ -35,7 +35,7 @@ class Password(pulumi.CustomResource):
     def __init__(self, name: str, version: int, opts: pulumi.ResourceOptions) -> None:
         secret = pulumi.ResourceOptions(additional_secret_outputs=["value"])
         properties = {"version": version, "value": None}
-        super().__init__(f"{PACKAGE}:index:Password", name, properties, pulumi.ResourceOptions.merge(opts, secret))
+        super().__init__(tokens.PASSWORD, name, properties, pulumi.ResourceOptions.merge(opts, secret))
 
 
 class Database(pulumi.ComponentResource):
@@ -53,7 +53,7 @@ class Database(pulumi.ComponentResource):
 
     def __init__(self, name: str, args: DatabaseArgs, opts: pulumi.ResourceOptions) -> None:
         """``opts`` must hold the Scaleway provider."""
-        super().__init__("talos-stacks:scaleway:Database", name, None, pulumi.ResourceOptions(parent=opts.parent))
+        super().__init__(tokens.DATABASE, name, None, pulumi.ResourceOptions(parent=opts.parent))
         assert args.settings.database  # noqa: S101 - only created for a foundation with a database
         self._args, self._settings, self._region = args, args.settings.database, args.locality.region
         self._child = pulumi.ResourceOptions(parent=self, provider=opts.provider)

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pulumi
 
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 
@@ -25,7 +26,7 @@ class Platform(pulumi.ComponentResource):
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         """Wait for the schematics, because the Image Factory serves their images only after registration."""
-        super().__init__("talos-stacks:bare-metal:Platform", name, None, opts)
+        super().__init__(tokens.BARE_METAL_PLATFORM, name, None, opts)
         self.register_outputs({"schematics": list(args.registered.values())})
 
 
@@ -38,7 +39,7 @@ class Node(NodeComponent):
     """An ``existing_machine`` as a component without children, for programs that create their nodes themselves."""
 
     def __init__(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("talos-stacks:bare-metal:Node", name, None, opts)
+        super().__init__(tokens.BARE_METAL_NODE, name, None, opts)
         self.provisioned = replace(existing_machine(name, args), component=self)
 
 

@@ -4,17 +4,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from talos_stacks.findings import Finding
-from talos_stacks.pulumi_state import resource_kind, resource_name, update_error
+from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
 from talos_stacks.topology import Topology
 
 from .base import PlatformModule
 
 
-def check_disk_sizes(
-    module: PlatformModule, topology: Topology, state: Sequence[Mapping[str, Any]]
-) -> Iterator[Finding]:
+def check_disk_sizes(module: PlatformModule, topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
     """Yield an error for each disk that is smaller in the stack file than in the Pulumi state."""
-    outputs = {(resource_kind(resource), resource_name(resource)): _applied(resource) for resource in state}
+    outputs = {(resource.kind, resource.name): _applied(resource) for resource in StateIndex(state) if resource.exists}
     for node in topology.nodes:
         for disk in module.disks(topology, node, lambda kind, name: outputs.get((kind, name), {})):
             if disk.current_size and disk.desired_size < disk.current_size:
@@ -28,6 +26,6 @@ def check_disk_sizes(
                 )
 
 
-def _applied(resource: Mapping[str, Any]) -> Mapping[str, Any]:
+def _applied(resource: StateResource) -> Mapping[str, Any]:
     """Return a resource's outputs. After a failed update, only its inputs have the sizes from before."""
-    return {**(resource.get("outputs") or {}), **(resource["inputs"] if update_error(resource) else {})}
+    return {**resource.outputs, **(resource.inputs if resource.update_error else {})}

@@ -7,7 +7,7 @@ from typing import Any
 import pulumi
 
 from talos_stacks.findings import NOTHING, Finding, Path
-from talos_stacks.pulumi_state import resource_kind, resource_name
+from talos_stacks.pulumi_state import Resource, StateIndex
 
 from .inputs import changed_inputs
 from .inputs import diff_inputs as diff_inputs  # a released name
@@ -17,10 +17,8 @@ from .rejections import Rejections
 class ResourceImporter:
     """Imports resources that have ``adopt`` in the stack file, and rejects changes to them while that key is set."""
 
-    def __init__(self, state: Sequence[Mapping[str, Any]]) -> None:
-        self._state_inputs = {
-            (resource_kind(resource), resource_name(resource)): resource.get("inputs") or {} for resource in state
-        }
+    def __init__(self, state: Sequence[Resource]) -> None:
+        self._state = StateIndex(state)
         self._rejections = Rejections("imported machines must not change, but the stack file differs:")
 
     def options(
@@ -32,7 +30,8 @@ class ResourceImporter:
         first. ``unreadable`` lists inputs that the provider cannot read back. They would always differ, so they stay
         ignored after the import.
         """
-        if (inputs := self._state_inputs.get((kind, name))) is not None:
+        if resource := self._state.recorded(kind).get(name):
+            inputs = resource.inputs
             return pulumi.ResourceOptions(ignore_changes=[path for path in unreadable if not _has_value(inputs, path)])
         if import_id is None:
             return pulumi.ResourceOptions()

@@ -12,17 +12,7 @@ import pulumi
 
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.replace_targets import is_targeted, replace_targets
-from talos_stacks.pulumi_state import (
-    MEMBERSHIP_TYPE,
-    Resource,
-    creation_error,
-    is_part_of_node,
-    machines_by_node,
-    of_type,
-    resource_kind,
-    resource_name,
-    reveal,
-)
+from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, reveal, tokens
 
 from .inputs import DEFAULTS, diff_inputs
 from .rejections import Rejections
@@ -35,25 +25,26 @@ class ReplacementGuard:
 
     def __init__(self, state: Sequence[Resource], replaced_by_stack_file: Collection[str]) -> None:
         """``replaced_by_stack_file`` names the nodes whose machines the stack file asks to replace."""
-        live = {item["urn"]: item for item in state if not item.get("delete") and not item.get("pendingReplacement")}
-        machines, targets = machines_by_node(state), replace_targets()
+        index = StateIndex(state)
+        live = {item.urn: item for item in index if item.exists}
+        machines, targets = index.machines, replace_targets()
         self.requested = {name for name in replaced_by_stack_file if name in machines}
         """The nodes whose machines this update replaces."""
         self._nodes: dict[tuple[str, str], str] = {}
         """The node of each guarded resource by type and name; empty for a resource that nodes share."""
         self._machine_urns: set[str] = set()
         self._resources = {_key(item): item for item in live.values()}
-        memberships = {resource_name(item): item for item in of_type(live.values(), MEMBERSHIP_TYPE)}
+        memberships = index.existing(tokens.MEMBERSHIP)
         for name, machine in machines.items():
-            urns = [machine["urn"], *(memberships.get(name, {}).get("replaceWith") or ())]
+            urns = [machine.urn, *(memberships[name].replace_with if name in memberships else ())]
             parts = list(_with_sources(urns, live))
-            own = [item for item in parts if is_part_of_node(item, name)]
-            targeted = [item["urn"] for item in own if item.get("taint") or is_targeted(item["urn"], targets)]
+            own = [item for item in parts if item.is_part_of_node(name)]
+            targeted = [item.urn for item in own if item.is_tainted or is_targeted(item.urn, targets)]
             if name in memberships and name not in replaced_by_stack_file:
-                self._nodes |= {_key(item): "" for item in parts if not is_part_of_node(item, name)}
+                self._nodes |= {_key(item): "" for item in parts if not item.is_part_of_node(name)}
                 # A port or a volume outlives its machine, so the request for a new machine does not cover it.
                 allowed = [*targeted, *urns] if targeted else []
-                guarded = (item for item in own if item["urn"] not in allowed and not creation_error(item))
+                guarded = (item for item in own if item.urn not in allowed and not item.creation_error)
                 self._nodes |= {_key(item): name for item in guarded}
             self.requested |= {name} if targeted else set()
             self._machine_urns.update(urns)
@@ -79,35 +70,32 @@ class ReplacementGuard:
         node, resource = self._nodes[key], self._resources[key]
         inputs = _differing_inputs(resource, args.new_inputs or {}, self._ignored[key])
         cause = f"differs in {join_names(inputs)}" if inputs else "has the same inputs, so the provider has changed"
-        is_machine = resource["urn"] in self._machine_urns
-        command = (
-            f"talos-stacks replace {node}" if is_machine else f"pulumi up --replace {shlex.quote(resource['urn'])}"
-        )
+        is_machine = resource.urn in self._machine_urns
+        command = f"talos-stacks replace {node}" if is_machine else f"pulumi up --replace {shlex.quote(resource.urn)}"
         hint = f"undo that and run `pulumi up --refresh`, or accept it with `{command}` ({_MANUAL})"
-        self.rejections.reject([f"{node}: its {resource_kind(resource)} {args.name} {cause}; {hint}"])
+        self.rejections.reject([f"{node}: its {resource.kind} {args.name} {cause}; {hint}"])
 
 
-def _key(resource: Resource) -> tuple[str, str]:
-    return resource["type"], resource_name(resource)
+def _key(resource: StateResource) -> tuple[str, str]:
+    return resource.type, resource.name
 
 
-def _with_sources(urns: Sequence[str], resources: Mapping[str, Resource]) -> Iterator[Resource]:
+def _with_sources(urns: Sequence[str], resources: Mapping[str, StateResource]) -> Iterator[StateResource]:
     """Yield resources, and all that they take inputs from. An ignored input cannot pass a replacement on."""
     pending, seen = list(urns), set[str]()
     while pending:
         if (urn := pending.pop()) in resources and urn not in seen:
             seen.add(urn)
             yield (resource := resources[urn])
-            for name, sources in (resource.get("propertyDependencies") or {}).items():
-                pending += () if name in (resource.get("ignoreChanges") or ()) else sources or ()
+            pending += resource.input_sources
 
 
-def _differing_inputs(resource: Resource, inputs: Mapping[str, Any], ignored: Collection[str]) -> list[str]:
+def _differing_inputs(resource: StateResource, inputs: Mapping[str, Any], ignored: Collection[str]) -> list[str]:
     """Return the inputs that the platform does not have. Ignored ones count only if nothing else differs."""
-    outputs = reveal(resource.get("outputs")) or {}
+    outputs = reveal(resource.outputs) or {}
     paths = [".".join(path) for path, _, _ in diff_inputs(outputs, inputs)]
     # The bridge may have added an input, or the default of an input is that it has no value.
-    unset = {*inputs.get(DEFAULTS, ()), *(resource.get("inputs") or {}).keys() - inputs.keys()} - {DEFAULTS}
+    unset = {*inputs.get(DEFAULTS, ()), *resource.inputs.keys() - inputs.keys()} - {DEFAULTS}
     paths += [name for name in unset if bool(outputs.get(name)) != bool(inputs.get(name))]
     prefixes = tuple(f"{path.replace('[', '.').replace(']', '')}." for path in ignored)
     return sorted([path for path in paths if not f"{path}.".startswith(prefixes)] or paths)

@@ -8,11 +8,9 @@ import pulumi
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes import with_server
 from talos_stacks.findings import Finding
-from talos_stacks.pulumi_state import of_type
+from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology, port_forwards
 from talos_stacks.topology.state_check import ONLY_STATE
-
-_APPLY = "talos:machine/configurationApply:ConfigurationApply"
 
 
 def _contacts_nodes() -> bool:
@@ -38,7 +36,8 @@ class AddressMapping:
 
     def read(self, args: pulumi.StateMigrationArgs) -> None:
         """Also map the nodes that are only in the state, for their removal. This state migration changes nothing."""
-        addresses = {ip_address(resource["inputs"]["node"]) for resource in of_type(args.old_state, _APPLY)}
+        applies = (item for item in StateIndex(args.old_state) if item.type == tokens.CONFIGURATION_APPLY)
+        addresses = {ip_address(item.inputs["node"]) for item in applies}
         address_map.use(port_forwards.forwarded_addresses(self._topology, addresses))
 
     def kubeconfig(self, kubeconfig: pulumi.Output[str]) -> pulumi.Output[str]:

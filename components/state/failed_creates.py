@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 
 import pulumi
 
-from talos_stacks.pulumi_state import Resource, creation_error, is_part_of_node, resource_name
+from talos_stacks.pulumi_state import Resource, StateIndex
 
 _INIT_ERROR = "#initerror"
 """The path that makes Pulumi replace a resource with ``initErrors`` (pkg/resource/deploy/step_generator.go)."""
@@ -20,21 +20,21 @@ def replace_failed_creates(resources: Sequence[Resource], retiring: Collection[s
         resources: The cluster's resources in the state.
         retiring: The names of the nodes whose resources are about to be deleted anyway.
     """
+    state = StateIndex(resources)
     failed = {
-        (resource["type"], resource_name(resource)): resource
-        for resource in resources
-        if creation_error(resource) and not resource.get("delete") and not resource.get("pendingReplacement")
-        if not any(is_part_of_node(resource, name) for name in retiring)
+        (resource.type, resource.name): resource
+        for resource in state
+        if resource.exists and resource.creation_error and not any(map(resource.is_part_of_node, retiring))
     }
 
     def transform(args: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTransformationResult | None:
         resource = failed.get((args.type_, args.name))
         if resource is None:
             return None
-        kind = args.type_.rpartition(":")[2]
-        pulumi.log.warn(f"{args.name}: its {kind} is replaced, because its creation failed: {creation_error(resource)}")
+        kind = resource.kind
+        pulumi.log.warn(f"{args.name}: its {kind} is replaced, because its creation failed: {resource.creation_error}")
         # The broken resource may hold a name, an address or quota. Deleting it first must not take others with it.
-        is_unused = not any(resource["urn"] in (other.get("dependencies") or ()) for other in resources)
+        is_unused = not any(resource.urn in other.dependencies for other in state)
         options = pulumi.ResourceOptions(replace_on_changes=[_INIT_ERROR], delete_before_replace=is_unused or None)
         return pulumi.ResourceTransformationResult(args.props, pulumi.ResourceOptions.merge(args.opts, options))
 

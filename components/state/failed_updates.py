@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 import pulumi
 
-from talos_stacks.pulumi_state import Resource, resource_kind, resource_name, update_error
+from talos_stacks.pulumi_state import Resource, StateIndex
 
 
 def require_refresh_after_failure(resources: Sequence[Resource]) -> None:
@@ -19,9 +19,7 @@ def require_refresh_after_failure(resources: Sequence[Resource]) -> None:
     A preview only warns, so that the pull request with the correction can be merged.
     """
     failures = [
-        f"  {resource_kind(resource)} {resource_name(resource)}: {error}"
-        for resource in resources
-        if (error := update_error(resource))
+        f"  {item.kind} {item.name}: {item.update_error}" for item in StateIndex(resources) if item.update_error
     ]
     if not failures:
         return

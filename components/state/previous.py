@@ -5,9 +5,9 @@ from collections.abc import Callable, Sequence
 
 import pulumi
 
-from talos_stacks.pulumi_state import Resource, of_type, urn_name
+from talos_stacks.pulumi_state import Resource, StateIndex, tokens, urn_name
 
-MACHINE_SECRETS = "talos:machine/secrets:Secrets"
+MACHINE_SECRETS = tokens.SECRETS
 
 Migration = Callable[[pulumi.StateMigrationArgs], pulumi.StateMigrationResult | None]
 
@@ -36,7 +36,7 @@ class PreviousState:
     @property
     def has_secrets(self) -> bool:
         """Whether the state has the machine secrets."""
-        return any(resource.get("outputs") for resource in of_type(self.resources, MACHINE_SECRETS))
+        return bool(StateIndex(self.resources).outputs(MACHINE_SECRETS))
 
 
 def renamed_cluster_error(urn: str, old_name: str) -> pulumi.RunError:

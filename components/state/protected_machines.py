@@ -9,14 +9,14 @@ from collections.abc import Sequence
 
 import pulumi
 
-from talos_stacks.pulumi_state import Resource, is_part_of_node
+from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import Node, Topology
 
 
 def protected_retiring_nodes(topology: Topology, resources: Sequence[Resource]) -> list[Node]:
     """Return the retiring nodes that have a protected resource on the platform."""
-    protected = [resource for resource in resources if resource.get("protect")]
-    return [node for node in topology.retiring if any(is_part_of_node(resource, node.name) for resource in protected)]
+    protected = [resource for resource in StateIndex(resources) if resource.is_protected]
+    return [node for node in topology.retiring if any(resource.is_part_of_node(node.name) for resource in protected)]
 
 
 def keep_unchanged(args: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTransformationResult:

@@ -8,20 +8,19 @@ from collections.abc import Sequence
 
 import pulumi
 
-from talos_stacks.pulumi_state import Resource, of_type, resource_name
+from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.pulumi_state.tokens import BARE_METAL_NODE, MACHINE_CONFIG
 from talos_stacks.topology import Topology
-
-MACHINE_CONFIG = "talos-stacks:index:MachineConfig"
-BARE_METAL_NODE = "talos-stacks:bare-metal:Node"
 
 
 def retain_components(
     state: Sequence[Resource], topology: Topology, *, cluster: pulumi.Resource, platform: pulumi.Resource
 ) -> list[pulumi.Resource]:
     """Register the components in the state again, unless their node has left the topology."""
+    index = StateIndex(state)
     retained: list[pulumi.Resource] = []
     for type_token, parent in ((BARE_METAL_NODE, platform), (MACHINE_CONFIG, cluster)):
-        names = set(map(resource_name, of_type(state, type_token)))
+        names = index.recorded(type_token)
         options = pulumi.ResourceOptions(parent=parent)
         retained += (
             pulumi.ComponentResource(type_token, node.name, None, options)

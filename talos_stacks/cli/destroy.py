@@ -17,7 +17,7 @@ from talos_stacks.cli.terminal import print_progress
 from talos_stacks.lifecycle.node_removal.run import DESTROY
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack, combined_output
-from talos_stacks.pulumi_state import machines_by_node
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import Topology
 from talos_stacks.topology.state_check import CHECK_DELETION, DELETION_PREFIX
 
@@ -56,7 +56,7 @@ def run(options: argparse.Namespace) -> int:
     if topology and topology.kubeadm:
         raise CliError(_SHARED_ETCD)
     effects = list(_describe_effects(stack, topology))
-    if topology and machines_by_node(backend.resources(stack)):
+    if topology and StateIndex(backend.resources(stack)).machines:
         _require_deletable(stack)
         effects += describe_leftovers(stack, topology)
     confirm(options, "\n".join(effects), stack.name)

@@ -2,12 +2,12 @@
 
 import argparse
 
-from talos_stacks.cli import backend, pulumi, state
+from talos_stacks.cli import backend, pulumi
 from talos_stacks.cli.confirm import add_yes_option
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.stackfile import StackFile
-from talos_stacks.pulumi_state import machines_by_node, update_error
+from talos_stacks.pulumi_state import DeployedCluster, StateIndex
 
 _ABOUT = """Replace a node's machine in one `pulumi up`, which shows a preview and asks for confirmation. The
 node keeps its name and address.
@@ -35,13 +35,14 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Run `pulumi up --replace` on the machine's resources, or on its Membership if it has none."""
     stack = selected_stack(options)
-    resources = backend.resources(stack)
-    urns = state.replacement_urns(stack, resources)
+    state = StateIndex(backend.resources(stack))
+    deployed = DeployedCluster.of(state)
+    urns = state.replacement_urns()
     if options.node not in urns:
         hint = f"available nodes: {', '.join(sorted(urns))}" if urns else f"run `make up STACK={stack.name}` first"
         raise CliError(f"node {options.node} is not in the state of {stack.name}; {hint}")
     replace_flags = [word for urn in urns[options.node] for word in ("--replace", urn)]
-    flags = ["--refresh"] if any(map(update_error, resources)) else []  # which the program demands in that case
+    flags = ["--refresh"] if state.needs_refresh else []  # which the program demands in that case
     if flags and options.yes:
         raise CliError(
             f"an earlier update of {stack.name} failed, so this one must refresh the state, which can change other"
@@ -50,16 +51,16 @@ def run(options: argparse.Namespace) -> int:
     pulumi.migrate_state(stack)
     if options.yes:
         # Only a preview can tell that the platform would reject the new VM while the old one still exists.
-        flags += ["--yes", "--non-interactive", *([] if machines_by_node(resources) else ["--skip-preview"])]
-    environment = {} if state.is_bootstrapped(resources) else _before_bootstrap(stack, resources)
+        flags += ["--yes", "--non-interactive", *([] if state.machines else ["--skip-preview"])]
+    environment = {} if deployed.is_bootstrapped else _before_bootstrap(stack, deployed)
     pulumi.run(stack, "up", *replace_flags, *flags, environment=environment)
     return 0
 
 
-def _before_bootstrap(stack: StackFile, resources: backend.Resources) -> dict[str, str]:
+def _before_bootstrap(stack: StackFile, deployed: DeployedCluster) -> dict[str, str]:
     """Return the environment that keeps the removal from waiting for the etcd of a VM that never booted."""
     from talos_stacks.cli.cluster_context import load_topology  # these are slow to import, and rarely needed
     from talos_stacks.lifecycle.node.blank_machines import blank_machines
     from talos_stacks.lifecycle.node_removal.run import WITHOUT_ETCD
 
-    return {WITHOUT_ETCD: " ".join(blank_machines(load_topology(stack), state.configured_nodes(resources)))}
+    return {WITHOUT_ETCD: " ".join(blank_machines(load_topology(stack), deployed.applied_nodes))}

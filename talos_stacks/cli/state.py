@@ -2,7 +2,7 @@
 
 import base64
 import binascii
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
@@ -19,18 +19,9 @@ from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.machinery import Bundle, ConfigError
 from talos_stacks.machinery.identity import certificate_expiry, issue_identity
 from talos_stacks.machinery.secrets import from_properties, normalize_keys
-from talos_stacks.pulumi_state import MEMBERSHIP_TYPE, creation_error, machines_by_node, of_type, resource_name, reveal
+from talos_stacks.pulumi_state import StateIndex, tokens
 
-_SECRETS = "talos:machine/secrets:Secrets"
-_APPLIED = "talos:machine/configurationApply:ConfigurationApply"
-_BOOTSTRAP = "talos:machine/bootstrap:Bootstrap"
-_BRING_UP = "talos-stacks:index:BringUp"
-_ROTATED = "talos-lifecycle:index:RotatedSecrets"
-_ROTATION = "talos-lifecycle:index:Rotation"
-_FOUNDATION, _NETWORK = "talos-stacks:scaleway:Foundation$", "$scaleway:network/"
-_CLUSTER = "talos-stacks:index:Cluster"
 _INPUT = "machineConfigurationInput"
-_STACK = "pulumi:pulumi:Stack"
 _RENEW_BEFORE = timedelta(days=30)
 
 
@@ -67,18 +58,18 @@ def read(stack: StackFile) -> State:
 
 def from_resources(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]) -> State:
     """Build a State from decrypted resources. Raises CliError if they contain no machine secrets."""
-    stack_outputs = _outputs(resources, _STACK)
-    resources = _cluster_resources(resources)
-    outputs = _outputs(resources, _SECRETS)
+    whole = StateIndex(resources)
+    state = whole.cluster
+    outputs = state.outputs(tokens.SECRETS)
     if not outputs:
         raise CliError(f"stack {stack.name} has no machine secrets yet; run `make up STACK={stack.name}` first")
     try:
-        applied = {resource_name(resource): resource for resource in of_type(resources, _APPLIED)}
+        applied = state.recorded(tokens.CONFIGURATION_APPLY)
         # Earlier releases have the kubeconfig only in the stack outputs.
-        kubeconfig = _outputs(resources, _CLUSTER).get("kubeconfig") or stack_outputs.get("kubeconfig")
+        kubeconfig = state.outputs(tokens.CLUSTER).get("kubeconfig") or whole.outputs(tokens.STACK).get("kubeconfig")
         original = from_properties(outputs["machineSecrets"])
         stored = _decode_credentials(normalize_keys(outputs["clientConfiguration"]))
-        rotated = RotationState(*(_outputs(resources, kind) for kind in (_ROTATED, _ROTATION)))
+        rotated = RotationState(state.outputs(tokens.ROTATED_SECRETS), state.outputs(tokens.ROTATION))
         bundle, stored = rotated.bundle(original), rotated.client or stored
         if rotated.in_progress:
             print_progress(
@@ -88,13 +79,13 @@ def from_resources(stack: StackFile, resources: backend.Resources, config: Mappi
             bundle,
             replace(_valid_credentials(stored, bundle), kubeadm=_kubeadm_access(bundle)),
             config,
-            {name: resource["urn"] for name, resource in applied.items()},
-            {name: reveal((resource.get("inputs") or {}).get(_INPUT)) or "" for name, resource in applied.items()},
+            {name: resource.urn for name, resource in applied.items()},
+            {name: resource.input(_INPUT) or "" for name, resource in applied.items()},
             str(kubeconfig or ""),
             stored.crt,
             rotated.in_progress,
             rotated.candidate_credentials,
-            {name: creation_error(machine) for name, machine in machines_by_node(resources).items()},
+            {name: machine.creation_error for name, machine in state.machines.items()},
         )
     except (ConfigError, KeyError, TypeError, ValueError, binascii.Error):
         raise CliError(f"the machine secrets in the state of {stack.name} cannot be read") from None
@@ -102,28 +93,11 @@ def from_resources(stack: StackFile, resources: backend.Resources, config: Mappi
 
 def completed_rotations(stack: StackFile) -> dict[str, int]:
     """Return the number of completed rotations, by their key in the stack file. Raises CliError."""
-    resources = _cluster_resources(backend.resources(stack))
-    if not any(of_type(resources, _APPLIED)):
+    state = StateIndex(backend.resources(stack)).cluster
+    if not state.recorded(tokens.CONFIGURATION_APPLY):
         raise CliError(f"the state of {stack.name} has no nodes; run `make up STACK={stack.name}` first")
-    completed = _outputs(resources, _ROTATION)
+    completed = state.outputs(tokens.ROTATION)
     return {kind: int(completed.get(kind, 0)) for kind in KINDS}
-
-
-def _cluster_resources(resources: backend.Resources) -> backend.Resources:
-    """Drop what a program has declared beside its Cluster component, which may include other Talos resources."""
-    if not any(of_type(resources, _CLUSTER)):
-        return resources
-    return [resource for resource in resources if _is_in_cluster(resource["urn"])]
-
-
-def _is_in_cluster(urn: str) -> bool:
-    return _CLUSTER in urn.split("::")[2].split("$")
-
-
-def _outputs(resources: backend.Resources, kind: str) -> dict[str, Any]:
-    """Return the revealed outputs of the only resource of a type, or nothing if there is none."""
-    current = (resource for resource in of_type(resources, kind) if not resource.get("delete"))
-    return reveal(next(current, {}).get("outputs")) or {}
 
 
 def _kubeadm_access(bundle: Bundle) -> KubeadmCredentials:
@@ -131,39 +105,15 @@ def _kubeadm_access(bundle: Bundle) -> KubeadmCredentials:
     return KubeadmCredentials.of(*(pem.encode() for pair in (bundle.etcd, bundle.k8s) for pem in (pair.crt, pair.key)))
 
 
-def replacement_urns(
-    stack: StackFile | backend.Resources = (), resources: backend.Resources | None = None
-) -> dict[str, list[str]]:
-    """Return, by node, the URNs to replace: the machine's resources, or its Membership if it has none.
-
-    A VM whose creation failed has no Membership. ``resources`` is the stack's state, if it has been read already.
-    It may also be passed in place of the stack.
-    """
-    if resources is None:
-        resources = stack if isinstance(stack, Sequence) else backend.resources(stack)
-    return {name: [machine["urn"]] for name, machine in machines_by_node(resources).items()} | {
-        resource_name(resource): resource.get("replaceWith") or [resource["urn"]]
-        for resource in of_type(resources, MEMBERSHIP_TYPE)
-        if not resource.get("delete")
-    }
-
-
-def is_bootstrapped(resources: backend.Resources) -> bool:
-    """Return whether the state records that the cluster has etcd."""
-    resources = _cluster_resources(resources)
-    return any(of_type(resources, _BOOTSTRAP)) or "bootstrap" in _outputs(resources, _BRING_UP)
-
-
-def configured_nodes(resources: backend.Resources) -> set[str]:
-    """Return the names of the nodes that have a machine config in the state."""
-    return {resource_name(resource) for resource in of_type(_cluster_resources(resources), _APPLIED)}
-
-
 def protected_urns(stack: StackFile) -> list[str]:
     """Return the URNs that ``destroy`` may unprotect: the cluster's and the foundation network's. Raises CliError."""
-    resources = backend.resources(stack)
-    urns = (resource["urn"] for resource in resources if resource.get("protect") and not resource.get("delete"))
-    return [urn for urn in urns if _is_in_cluster(urn) or (_FOUNDATION in urn and _NETWORK in urn)]
+    return [
+        item.urn
+        for item in StateIndex(backend.resources(stack))
+        if item.is_protected and not item.is_superseded
+        if item.is_within(tokens.CLUSTER)
+        or (item.is_within(tokens.FOUNDATION) and item.type.startswith(tokens.SCALEWAY_NETWORK_PREFIX))
+    ]
 
 
 def _valid_credentials(stored: Credentials, bundle: Bundle) -> Credentials:

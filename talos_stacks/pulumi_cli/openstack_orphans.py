@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 from talos_stacks.clients.openstack import Cloud, CloudError, Session, credential_auth, password_auth, require_success
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_state import Resource, provider_inputs, resource_kind
+from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
 
 _SECRET_CONFIG = f"{PROJECT}:openstackSecret"
 _POLL_INTERVAL, _DELETE_TIMEOUT = 1.0, 300.0  # seconds
@@ -21,12 +21,13 @@ _POLL_INTERVAL, _DELETE_TIMEOUT = 1.0, 300.0  # seconds
 
 def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
     """Delete the orphan of a pending ``resource`` and describe the outcome. Return "" if it cannot be identified."""
-    inputs, kind = resource.get("inputs") or {}, resource_kind(resource)
+    pending = StateResource.of(resource)
+    inputs, kind = pending.inputs, pending.kind
     if kind not in ("Instance", "Port"):
         return ""
-    resources = stack.deployment().get("resources", [])
-    known_ids = {str(item.get("id")) for item in resources}
-    provider = provider_inputs(resource, resources)
+    resources = StateIndex.of_deployment(stack.deployment())
+    known_ids = {str(item.id) for item in resources}
+    provider = resources.provider_inputs(pending)
     groups = inputs.get("securityGroupIds") or [hints.get("group") for hints in inputs.get("schedulerHints") or ()]
     group = next((group for group in groups if group in known_ids), None)
     secret = stack.config("--show-secrets").get(_SECRET_CONFIG, {}).get("value")

@@ -12,7 +12,7 @@ from typing import Any
 from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli.migrations import pending_changes
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, parse_json
-from talos_stacks.pulumi_state import update_error
+from talos_stacks.pulumi_state import StateIndex
 
 _STEPS_KEY = "talosStacksSteps"
 _ABOUT = {
@@ -41,7 +41,7 @@ def pulumi_arguments(executable: Path, arguments: Sequence[str]) -> list[str]:
     prepare = _plan if arguments[0] == "plan" else _apply
     stack = PulumiStack(executable, options.stack)
     # The program rejects an update that follows a failed one without a refresh.
-    refresh = ["--refresh"] if any(map(update_error, stack.deployment().get("resources") or ())) else []
+    refresh = ["--refresh"] if StateIndex.of_deployment(stack.deployment()).needs_refresh else []
     return [*prepare(stack, options.file, refresh), *refresh, "--stack", options.stack, "--non-interactive"]
 
 

@@ -20,7 +20,7 @@ from talos_stacks.clients.scaleway.gateway import Gateway, PortForward
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.processes import forward_signals_to
 from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_state import MEMBERSHIP_TYPE, of_type
+from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import ScalewaySettings, Topology, TopologyError, load
 from talos_stacks.topology.port_forwards import MANAGED_VARIABLE, gateway_ports
 
@@ -165,8 +165,9 @@ def _load_forwards(stack: PulumiStack, modes: Sequence[object]) -> PortForwards 
 
 def _deployed_addresses(stack: PulumiStack) -> Iterator[IPv4Address]:
     """Yield the node addresses in the state. A node that has left the stack file must be reached to be removed."""
-    for resource in of_type(stack.deployment().get("resources", []), MEMBERSHIP_TYPE):
-        yield IPv4Address(resource["inputs"]["address"])
+    for resource in StateIndex.of_deployment(stack.deployment()):
+        if resource.type == tokens.MEMBERSHIP:
+            yield IPv4Address(resource.inputs["address"])
 
 
 def _print_if_new(line: str, last_message: str) -> str:

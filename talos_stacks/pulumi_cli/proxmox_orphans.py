@@ -6,14 +6,14 @@ It holds no data, because a node is configured only after its VM is in the state
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
 from talos_stacks.machinery.values import get
 from talos_stacks.project import PROJECT, is_simulated
 from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_state import Resource, provider_inputs, resource_kind, resource_name
+from talos_stacks.pulumi_state import Resource, StateIndex, StateResource
 
 _POLL_INTERVAL, _TIMEOUT = 1.0, 600.0  # seconds
 _IDENTITY = ("nodeName", "vmId", "name", "poolId", "tags")
@@ -22,14 +22,15 @@ _IDENTITY = ("nodeName", "vmId", "name", "poolId", "tags")
 
 def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
     """Delete the orphan of a pending ``resource`` and describe the outcome. Return "" if it cannot be identified."""
-    inputs = resource.get("inputs") or {}
+    pending = StateResource.of(resource)
+    inputs = pending.inputs
     # A lab's Proxmox VE API only reads.
-    if is_simulated() or resource_kind(resource) != "VmLegacy" or not all(inputs.get(key) for key in _IDENTITY):
+    if is_simulated() or pending.kind != "VmLegacy" or not all(inputs.get(key) for key in _IDENTITY):
         return ""
-    resources, config = stack.deployment().get("resources", []), stack.config("--show-secrets")
-    if not _is_unclaimed(inputs, resources) or _is_adopted(resource, config):
+    resources, config = StateIndex.of_deployment(stack.deployment()), stack.config("--show-secrets")
+    if not _is_unclaimed(inputs, resources) or _is_adopted(pending, config):
         return ""
-    provider = provider_inputs(resource, resources)
+    provider = resources.provider_inputs(pending)
     endpoint, token = provider.get("endpoint"), get(config, f"{PROJECT}:proxmoxApiToken", "value") or ""
     if not isinstance(endpoint, str) or not is_token(token):
         return ""
@@ -42,17 +43,17 @@ def delete_orphan(stack: PulumiStack, resource: Resource) -> str:
     return f"it may exist in Proxmox VE as VM {int(inputs['vmId'])} and could not be deleted: {reason}"
 
 
-def _is_unclaimed(inputs: Mapping[str, Any], resources: Sequence[Resource]) -> bool:
+def _is_unclaimed(inputs: Mapping[str, Any], resources: StateIndex) -> bool:
     """Return whether the state has the VM's pool, and no VM with its ID but one that a replacement has deleted."""
-    existing = [item for item in resources if not item.get("pendingReplacement") or item.get("retainOnDelete")]
-    known = {(resource_kind(item), item.get("id")) for item in existing}
+    existing = [item for item in resources if not item.is_pending_replacement or item.is_retained]
+    known = {(item.kind, item.id) for item in existing}
     return ("PoolLegacy", inputs["poolId"]) in known and ("VmLegacy", str(int(inputs["vmId"]))) not in known
 
 
-def _is_adopted(resource: Resource, config: Mapping[str, Any]) -> bool:
+def _is_adopted(resource: StateResource, config: Mapping[str, Any]) -> bool:
     """Return whether the stack file imports the node's VM, or a VM with its ID."""
     nodes = get(config, f"{PROJECT}:cluster", "objectValue", "nodes") or ()
-    name, vm_id = resource_name(resource), resource["inputs"]["vmId"]
+    name, vm_id = resource.name, resource.inputs["vmId"]
     return any(get(node, "adopt") and (node.get("name") == name or node.get("vmId") == vm_id) for node in nodes)
 
 

@@ -12,7 +12,7 @@ from talos_stacks.pulumi_cli.lock_holders import LockHolder, holders_in_error, h
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output, project_name
 from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, LOCKED, NO_STACK, explain_error
 from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
-from talos_stacks.pulumi_state import of_type, resource_kind, resource_name
+from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens
 
 if TYPE_CHECKING:
     from talos_stacks.pulumi_cli.state_backups import StateBackup
@@ -24,8 +24,24 @@ from the state. A VM that the update created but did not record is deleted. Abor
 held by a running update. In CI, removing a lock always needs --force.
 
 If the state is corrupt or missing, lists the backups that Pulumi kept; --restore restores one."""
-_IDEMPOTENT_TYPES = ("pulumi:", "talos-lifecycle:", "talos-stacks:", "talos:")
-"""Type prefixes whose creation can be repeated without duplicating anything outside the state.
+_REPEATABLE = {
+    "pulumi",
+    "talos",
+    "talos-stacks",
+    tokens.DEPARTURE,
+    tokens.GUARD,
+    tokens.IMAGE_FILE,
+    tokens.KUBERNETES,
+    tokens.MANIFESTS,
+    tokens.MANIFEST_SECRETS,
+    tokens.MEMBERSHIP,
+    tokens.PASSWORD,
+    tokens.RELEASE,
+    tokens.ROTATED_SECRETS,
+    tokens.ROTATION,
+    tokens.TALOS_ACCESS,
+}
+"""The packages and types whose creation can be repeated without duplicating anything outside the state.
 
 Secrets, schematics and machine configs come out the same, a bootstrap is checked for first, and a kubeconfig is only
 read. The lifecycle resources resume from what they observe, and an image file is reused or overwritten."""
@@ -51,7 +67,7 @@ def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
             raise
         actions += _restore_backup(stack, url, backups, restore, force)
         deployment, holders = _export_and_clear(stack)
-    if not deployment.get("resources"):
+    if not StateIndex.of_deployment(deployment):
         actions += _describe_empty_state(stack, url)
     if holders is not None:
         require_dead_holders(stack, holders, force)
@@ -73,8 +89,8 @@ def _export_and_clear(stack: PulumiStack) -> tuple[dict[str, Any], list[LockHold
 def _clear_pending(stack: PulumiStack, deployment: dict[str, Any]) -> list[LockHolder] | None:
     """Clear pending operations and return None. If the stack is locked, return the holders that the backend names."""
     # Without a target, every resource would be refreshed, and any that its provider cannot find would be dropped.
-    roots = of_type(deployment.get("resources", []), "pulumi:pulumi:Stack")
-    targets = [argument for root in roots for argument in ("--target", root["urn"])]
+    roots = StateIndex.of_deployment(deployment).recorded(tokens.STACK).values()
+    targets = [argument for root in roots for argument in ("--target", root.urn)]
     result = stack.run("refresh", "--yes", "--skip-preview", "--clear-pending-creates", *targets)
     if result.returncode == 0:
         return None
@@ -172,24 +188,25 @@ def _remove_partial_files(stack: PulumiStack, url: str, force: bool) -> list[str
 
 def clean_up_operation(stack: PulumiStack, operation: dict[str, Any]) -> list[str]:
     """Describe a cleared pending operation, and delete the resource it orphaned if that can be identified."""
-    resource = operation["resource"]
-    lines = [f"no longer pending, interrupted while {operation['type']}: {resource['type']} {resource_name(resource)}"]
-    if operation["type"] == "creating" and not resource["type"].startswith(_IDEMPOTENT_TYPES):
-        lines.append(f"  {_handle_orphan(stack, resource)}")
+    resource = StateResource.of(operation["resource"])
+    lines = [f"no longer pending, interrupted while {operation['type']}: {resource.type} {resource.name}"]
+    if operation["type"] == "creating" and _REPEATABLE.isdisjoint((resource.package, resource.type)):
+        lines.append(f"  {_handle_orphan(stack, operation['resource'])}")
     return lines
 
 
-def _handle_orphan(stack: PulumiStack, resource: dict[str, Any]) -> str:
+def _handle_orphan(stack: PulumiStack, entry: Resource) -> str:
     from talos_stacks.topology.platforms import PLATFORMS  # slow to import, like the modules that delete orphans
 
+    resource = StateResource.of(entry)
     for kind in PLATFORMS.values():
-        if kind.provider and resource["type"].startswith(f"{kind.provider.package}:"):
+        if kind.provider and resource.package == kind.provider.package:
             module = import_module(f".{kind.module_name}_orphans", __package__)
-            if outcome := module.delete_orphan(stack, resource):
+            if outcome := module.delete_orphan(stack, entry):
                 return str(outcome)
     return (
         "it may exist without being in the state, with no data on it yet; if the next update reports that it already"
-        f" exists, delete only this {resource_kind(resource)} on the platform and run the update again"
+        f" exists, delete only this {resource.kind} on the platform and run the update again"
     )
 
 

@@ -13,20 +13,21 @@ from talos_stacks.clients.scaleway import Client, ScalewayError
 from talos_stacks.clients.scaleway.instances import delete_server
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.stack import PulumiStack
-from talos_stacks.pulumi_state import resource_kind
+from talos_stacks.pulumi_state import StateIndex, StateResource
 
 _SECRET_KEY_CONFIG = f"{PROJECT}:scalewaySecretKey"
 
 
 def delete_orphan(stack: PulumiStack, resource: Mapping[str, Any]) -> str:
     """Delete the orphan of a pending ``resource`` and describe the outcome. Return "" if it cannot be identified."""
-    inputs, kind = resource.get("inputs") or {}, resource_kind(resource)
+    pending = StateResource.of(resource)
+    inputs, kind = pending.inputs, pending.kind
     # A private NIC needs no tags, because it belongs to one of the stack's Instances.
     list_request = _list_request(kind, inputs) if inputs.get("tags") or kind == "PrivateNic" else None
     key = stack.config("--show-secrets").get(_SECRET_KEY_CONFIG, {}).get("value") if list_request else None
     if not list_request or not key:
         return ""
-    known_ids = {_bare_id(str(item.get("id"))) for item in stack.deployment().get("resources", [])}
+    known_ids = {_bare_id(str(item.id)) for item in StateIndex.of_deployment(stack.deployment())}
     try:
         count = asyncio.run(_delete(key, *list_request, inputs, known_ids))
     except ScalewayError as error:

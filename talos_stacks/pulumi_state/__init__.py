@@ -16,5 +16,5 @@ from talos_stacks.pulumi_state.deprecated import (
     update_error,
 )
 from talos_stacks.pulumi_state.index import StateIndex
-from talos_stacks.pulumi_state.resource import PendingOperation, Resource, StateResource, urn_name, urn_type
+from talos_stacks.pulumi_state.resource import Resource, StateResource, urn_name, urn_type
 from talos_stacks.pulumi_state.secrets import SIGNATURE_KEY, is_secret, reveal

@@ -69,6 +69,20 @@ class StateIndex:
         """The existing VM of each node that has one."""
         return {resource.name: resource for resource in self if resource.is_machine and resource.exists}
 
+    @property
+    def needs_refresh(self) -> bool:
+        """Whether a failed update has left outputs that the platform may not have."""
+        return any(resource.update_error for resource in self)
+
+    def replacement_urns(self) -> dict[str, list[str]]:
+        """Return, by node, the URNs to replace: the machine's resources, or its Membership if it has none.
+
+        A VM whose creation failed has no Membership.
+        """
+        return {name: [machine.urn] for name, machine in self.machines.items()} | {
+            name: list(item.replace_with) or [item.urn] for name, item in self.recorded(tokens.MEMBERSHIP).items()
+        }
+
     def provider_inputs(self, resource: StateResource) -> Mapping[str, Any]:
         """Return the inputs of a resource's provider, in which Pulumi stores every plain value as a string."""
         return next((item.inputs for item in self if f"{item.urn}::{item.id}" == resource.provider), {})

@@ -134,16 +134,3 @@ class StateResource:
         """
         matches = map(_INIT_ERROR.match, self.init_errors)
         return " ".join(word for match in matches if match and match[1] == operation for word in match[2].split())
-
-
-@dataclass(frozen=True)
-class PendingOperation:
-    """An operation that an interrupted update started. ``action`` is a word such as ``creating``."""
-
-    action: str
-    resource: StateResource
-
-    @classmethod
-    def of(cls, entry: Mapping[str, Any]) -> "PendingOperation":
-        """Decode an entry of the state's ``pending_operations`` list."""
-        return cls(entry["type"], StateResource.of(entry["resource"]))

@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
 from talos_stacks.findings import Finding, show
-from talos_stacks.pulumi_state import MEMBERSHIP_TYPE, Resource, of_type, reveal
+from talos_stacks.pulumi_state import Resource, StateIndex, reveal, tokens
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import Topology
 
@@ -21,13 +21,14 @@ def check_platform_trust(
     if api is None or provider is None:
         return
     url, insecure = getattr(topology.platform, api.url_field), getattr(topology.platform, "insecure", False)
-    providers = (reveal(item.get("inputs") or {}) for item in of_type(state, f"pulumi:providers:{provider.package}"))
+    index = StateIndex(state)
+    providers = (reveal(item.inputs) for item in index if item.type == tokens.PROVIDER_PREFIX + provider.package)
     deployed = [
         _entry(inputs[api.url_key], insecure=inputs.get("insecure") in ("true", True))
         for inputs in providers
         if inputs.get(api.url_key)
     ]
-    if not deployed and not _is_on_another_platform(state, provider.package):
+    if not deployed and not _is_on_another_platform(index, provider.package):
         return
     trusted = {*deployed, *(entry.rstrip("/") for entry in environment.get(TRUST_PLATFORM, "").split())}
     needed = _entry(url, insecure=insecure)
@@ -49,5 +50,5 @@ def _entry(url: str, *, insecure: bool) -> str:
     return f"{'insecure:' if insecure else ''}{url.rstrip('/')}"
 
 
-def _is_on_another_platform(state: Sequence[Resource], package: str) -> bool:
-    return any(of_type(state, MEMBERSHIP_TYPE)) and not any(item["type"].startswith(f"{package}:") for item in state)
+def _is_on_another_platform(state: StateIndex, package: str) -> bool:
+    return bool(state.recorded(tokens.MEMBERSHIP)) and not state.of_package(package)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from talos_stacks.findings import NOTHING, Finding, join_names
-from talos_stacks.pulumi_state import Resource, is_part_of_node
+from talos_stacks.pulumi_state import Resource
 from talos_stacks.topology import Topology
 
 from .deployed import DeployedResources, DeployedServer
@@ -94,7 +94,7 @@ def _check_renamed_volumes(
     topology: Topology, server: DeployedServer, resources: DeployedResources
 ) -> Iterator[Finding]:
     node, volumes = server.node, resources.of_kind("Volume")
-    current = {name.removeprefix(f"{node.name}-") for name in volumes if is_part_of_node(volumes[name], node.name)}
+    current = {name.removeprefix(f"{node.name}-") for name in volumes if volumes[name].is_part_of_node(node.name)}
     if removed := join_names(sorted(current - node.volumes.keys())):
         for name in sorted(node.volumes.keys() - current):
             message = f"would be a new volume, while {removed} of {node.name} would be deleted with all data"
@@ -106,7 +106,7 @@ def _check_adopted_volumes(
     topology: Topology, server: DeployedServer, resources: DeployedResources
 ) -> Iterator[Finding]:
     """Reject importing a volume that the stack already has. Pulumi would delete it under its old name."""
-    node, owners = server.node, {volume["id"]: name for name, volume in resources.of_kind("Volume").items()}
+    node, owners = server.node, {volume.id: name for name, volume in resources.of_kind("Volume").items()}
     for name, volume in node.volumes.items():
         if (owner := owners.get(volume.adopt)) not in (None, f"{node.name}-{name}"):
             message = f"is already the volume {owner} of this stack, and is deleted when that entry is removed"

@@ -10,7 +10,7 @@ from typing import Any
 import pulumi
 
 from talos_stacks.machinery.values import get
-from talos_stacks.pulumi_state import Resource, resource_kind, resource_name, reveal
+from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, reveal
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms.openstack import PROVIDER
 
@@ -28,18 +28,16 @@ class DeployedResources:
     """The OpenStack resources in the state."""
 
     def __init__(self, state: Sequence[Resource]) -> None:
-        self._by_kind: dict[str, dict[str, Resource]] = {}
-        for resource in state:
-            if resource["type"].startswith(f"{PROVIDER.package}:") and not resource.get("delete"):
-                self._by_kind.setdefault(resource_kind(resource), {})[resource_name(resource)] = resource
+        self._state = StateIndex(state).of_package(PROVIDER.package)
 
-    def of_kind(self, kind: str) -> Mapping[str, Resource]:
+    def of_kind(self, kind: str) -> Mapping[str, StateResource]:
         """Return the resources of a kind, such as ``Port``, by name."""
-        return self._by_kind.get(kind, {})
+        return self._state.recorded(kind)
 
-    def value(self, kind: str, name: str, *path: str) -> Any:
-        """Return a value of a resource, such as ``"inputs", "region"``, or None."""
-        return reveal(get(self.of_kind(kind).get(name), *path))
+    def value(self, kind: str, name: str, attribute: str, *path: str) -> Any:
+        """Return a value within an attribute of a resource, such as ``"inputs", "region"``, or None."""
+        resource = self.of_kind(kind).get(name)
+        return reveal(get(getattr(resource, attribute), *path)) if resource else None
 
 
 class DeployedServer:
@@ -59,7 +57,7 @@ class DeployedServer:
     @property
     def exists(self) -> bool:
         """Whether there is a server, which is not so after a replacement that failed to create the new one."""
-        return bool(self.id) and not self._value("pendingReplacement")
+        return bool(self.id) and not self._value("is_pending_replacement")
 
     @property
     def current_flavor(self) -> str:
@@ -90,14 +88,14 @@ class DeployedServer:
     @property
     def changes_zone(self) -> bool:
         """Whether the stack file names a new zone that the server is not in."""
-        requested = self._value("replacementTrigger", "availabilityZone")
+        requested = self._value("replacement_trigger", "availabilityZone")
         is_new = bool(self.current_zone) if requested is None else requested != self.zone
         return is_new and self.zone.partition(":")[0] not in ("", self.current_zone)
 
     @property
     def changes_port(self) -> bool:
         """Whether the stack file names another port."""
-        requested = self._value("replacementTrigger", "port")
+        requested = self._value("replacement_trigger", "port")
         if requested is None and self.node.name in self._resources.of_kind("Port"):
             requested = ""
         elif requested is None:
@@ -135,7 +133,7 @@ class DeployedServer:
             ignored.append("networks[0].port")
         request = {"availabilityZone": self.zone, "port": self.node.port or ""}
         # Pulumi replaces a resource whose trigger changes, but not one that loses or gains its trigger.
-        can_record = self.is_replaced or self._value("replacementTrigger") in (None, request)
+        can_record = self.is_replaced or self._value("replacement_trigger") in (None, request)
         return pulumi.ResourceOptions(ignore_changes=ignored, replacement_trigger=request if can_record else None)
 
     @property

@@ -7,6 +7,7 @@ from pulumi_openstack import blockstorage, compute, loadbalancer, networking
 
 from talos_stacks.findings import Path
 from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.pulumi_state import StateResource, tokens
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
 from .deployed import DeployedServer
@@ -41,7 +42,7 @@ class Node(NodeComponent):
     """
 
     def __init__(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("talos-stacks:openstack:Node", name, None, opts)
+        super().__init__(tokens.OPENSTACK_NODE, name, None, opts)
         self._name, self._args, self._node = name, args, server_of(args.node)
         self._platform: Platform = args.platform
         self._settings = settings_of(args.topology)
@@ -86,8 +87,8 @@ class Node(NodeComponent):
     def _server(self, port: pulumi.Input[str]) -> compute.Instance:
         deployed = DeployedServer(self._args.topology, self._node, self._platform.deployed)
         # A refresh erases the record of a failed creation. New user data is then the way to ask for a new server.
-        blank = self._args.blank_machine
-        retry = f"\n# replaces {blank['id']}" if blank.get("outputs", {}).get("powerState") == "error" else ""
+        blank = StateResource.of(self._args.blank_machine)
+        retry = f"\n# replaces {blank.id}" if blank.output("powerState") == "error" else ""
         imported = self._args.importer.options("Instance", self._name, self._node.adopt)
         # Without port security, an existing port has no resource that waits until the old server has released it.
         removals = self._args.kubeadm_removals if isinstance(port, str) else ()

@@ -6,6 +6,7 @@ import pulumi
 from pulumi_openstack import compute, images
 
 from talos_stacks.machineconfig import DiskImage, disk_image
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node, Topology
 
 from ..base import PlatformArgs
@@ -30,7 +31,7 @@ class Platform(pulumi.ComponentResource):
     provider: pulumi.ProviderResource
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("talos-stacks:openstack:Platform", name, None, opts)
+        super().__init__(tokens.OPENSTACK_PLATFORM, name, None, opts)
         self._args, topology = args, args.topology
         self.provider = provider(name, settings_of(topology), args.config, self)
         self.deployed = DeployedResources(args.state)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from talos_stacks.findings import Finding
-from talos_stacks.pulumi_state import Resource, resource_kind
+from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms.proxmox.rules import check_pool_name
 
@@ -15,5 +15,5 @@ def check_changes(topology: Topology, state: Sequence[Resource]) -> Iterator[Fin
     """Yield an error for each change that the VMs cannot take, and for a pool that cannot be created."""
     yield from positions.check_changes(topology, state)
     pool = settings_of(topology).pool_of(topology.name)
-    if not any(resource_kind(resource) == "PoolLegacy" and resource.get("id") == pool for resource in state):
+    if not any(resource.id == pool for resource in StateIndex(state).recorded("PoolLegacy").values()):
         yield from check_pool_name(topology)

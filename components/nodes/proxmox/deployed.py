@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.pulumi_state import resource_kind, resource_name
+from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import ProxmoxNode, Topology
 
 from .provider import vm_of
@@ -53,16 +53,16 @@ class DeployedVm:
         return not node.adopt and (self.vm_id, bios) != (node.vm_id, node.bios)
 
 
-def deployed_vms(state: Sequence[Mapping[str, Any]]) -> dict[str, DeployedVm]:
+def deployed_vms(state: Sequence[Resource]) -> dict[str, DeployedVm]:
     """Return the VMs by node name, without those that a failed replacement has already deleted."""
     return {
-        resource_name(vm): DeployedVm(vm.get("inputs") or {}, vm["outputs"], vm.get("replacementTrigger"))
-        for vm in state
-        if resource_kind(vm) == "VmLegacy" and vm.get("outputs") and not vm.get("pendingReplacement")
+        name: DeployedVm(vm.inputs, vm.outputs, vm.replacement_trigger)
+        for name, vm in StateIndex(state).existing("VmLegacy").items()
+        if vm.outputs
     }
 
 
-def replaced_nodes(topology: Topology, state: Sequence[Mapping[str, Any]]) -> list[str]:
+def replaced_nodes(topology: Topology, state: Sequence[Resource]) -> list[str]:
     """Return the names of the nodes whose VMs the stack file asks to replace."""
     vms = deployed_vms(state)
     return [

@@ -6,7 +6,7 @@ import pulumi
 from pulumi_proxmoxve import download
 
 from talos_stacks.machineconfig import DiskImage, disk_image
-from talos_stacks.pulumi_state import resource_kind, resource_name
+from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import Node
 
 from ..base import PlatformArgs
@@ -24,9 +24,7 @@ class Images:
     def __init__(self, args: PlatformArgs, opts: pulumi.ResourceOptions) -> None:
         """``opts`` must depend on the pool, whose creation fails if another stack has it."""
         self._args, self._opts, self._settings = args, opts, settings_of(args.topology)
-        self._deployed = {
-            resource_name(file): file.get("inputs") or {} for file in args.state if resource_kind(file) == "File"
-        }
+        self._deployed = {name: file.inputs for name, file in StateIndex(args.state).recorded("File").items()}
         self.files: dict[str, download.File] = {}
 
     def file(self, node: Node) -> download.File:

@@ -6,6 +6,7 @@ import pulumi
 import pulumi_proxmoxve as proxmoxve
 
 from talos_stacks.findings import Path
+from talos_stacks.pulumi_state import tokens
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode
 from . import devices
@@ -46,7 +47,7 @@ class Node(NodeComponent):
     """
 
     def __init__(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("talos-stacks:proxmox:Node", name, None, opts)
+        super().__init__(tokens.PROXMOX_NODE, name, None, opts)
         platform: Platform = args.platform
         node, settings = vm_of(args.node), settings_of(args.topology)
         self._child = pulumi.ResourceOptions(parent=self, provider=platform.provider)

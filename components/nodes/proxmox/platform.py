@@ -6,6 +6,7 @@ import pulumi
 import pulumi_proxmoxve as proxmoxve
 from pulumi_proxmoxve import download
 
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node
 
 from ...sdk_patches import run_blocking
@@ -25,7 +26,7 @@ class Platform(pulumi.ComponentResource):
     pool: proxmoxve.PoolLegacy
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("talos-stacks:proxmox:Platform", name, None, opts)
+        super().__init__(tokens.PROXMOX_PLATFORM, name, None, opts)
         settings = settings_of(args.topology)
         self.provider = provider(name, settings, args.config, self)
         self.deployed = deployed_vms(args.state)

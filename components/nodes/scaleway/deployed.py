@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from talos_stacks.pulumi_state import Resource, creation_error, machines_by_node, resource_kind, resource_name
+from talos_stacks.pulumi_state import Resource, StateIndex
 
 Outputs = Mapping[str, Any]
 """A resource's outputs, with its ``id``."""
@@ -13,9 +13,9 @@ class Deployed:
     """The outputs of the resources that the stack file is compared with, by kind and name."""
 
     def __init__(self, state: Sequence[Resource]) -> None:
-        self._state = [item for item in state if item["type"].startswith("scaleway:") and not item.get("delete")]
+        self._state = StateIndex(state).of_package("scaleway")
         self.servers = self._of_kind("Server")
-        self.failed = {name for name, server in machines_by_node(state).items() if creation_error(server)}
+        self.failed = {name for name, server in self._state.machines.items() if server.creation_error}
         """The nodes whose Instance exists, but could not be started when it was created."""
         self.volumes = self._of_kind("Volume")
         self.nics = self._of_kind("PrivateNic")
@@ -35,16 +35,13 @@ class Deployed:
 
         A refresh overwrites the inputs, so the option ``replacement_trigger`` records the type in the stack file.
         """
-        triggers = (item.get("replacementTrigger") for item in self._state if resource_name(item) == node)
-        return desired_type in triggers and self.root_volume(node).get("volumeType") != desired_type
+        server = self._state.recorded("Server").get(node)
+        is_requested = server is not None and server.replacement_trigger == desired_type
+        return is_requested and self.root_volume(node).get("volumeType") != desired_type
 
     def attached(self, node: str) -> Sequence[str]:
         """Return the IDs of the other volumes of a node's Instance, including those that the stack does not manage."""
         return self.servers.get(node, {}).get("additionalVolumeIds") or ()
 
     def _of_kind(self, kind: str) -> Mapping[str, Outputs]:
-        return {
-            resource_name(item): {**(item.get("outputs") or {}), "id": item.get("id")}
-            for item in self._state
-            if resource_kind(item) == kind
-        }
+        return {name: {**item.outputs, "id": item.id} for name, item in self._state.recorded(kind).items()}

@@ -7,6 +7,7 @@ from pulumiverse_scaleway import block, instance
 
 from talos_stacks.findings import Path
 from talos_stacks.lifecycle.foundation_guard.spec import CLUSTER_TAG, tags_for_stack
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology.platforms.scaleway.node import BlockVolume, volume_entries
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
@@ -40,7 +41,7 @@ class Node(NodeComponent):
 
     def __init__(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         """Create and start the Instance, then attach the private NIC, which Talos waits for."""
-        super().__init__("talos-stacks:scaleway:Node", name, None, opts)
+        super().__init__(tokens.SCALEWAY_NODE, name, None, opts)
         self._name, self._args, self._node = name, args, instance_of(args.node)
         self._platform: Platform = args.platform
         self._locality = locality_of(args.topology)

@@ -5,6 +5,8 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.pulumi_state import tokens
+
 from ...sdk_patches import run_blocking
 from ..base import PlatformArgs, SecretInputs
 from .api_endpoint import create_load_balancer
@@ -25,7 +27,7 @@ class Platform(pulumi.ComponentResource):
     provider: pulumi.ProviderResource
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__("talos-stacks:scaleway:Platform", name, None, opts)
+        super().__init__(tokens.SCALEWAY_PLATFORM, name, None, opts)
         topology, locality = args.topology, locality_of(args.topology)
         self.deployed = Deployed(args.state)
         run_blocking(require_possible(args, self.deployed))

@@ -1,12 +1,11 @@
 """Permanent port forwards (PAT rules) from the public gateway to the nodes (ADR 47)."""
 
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterable, Sequence
 
 import pulumi
 from pulumiverse_scaleway import network as vpc
 
-from talos_stacks.pulumi_state import resource_kind, resource_name
+from talos_stacks.pulumi_state import Resource, StateIndex, tokens
 from talos_stacks.topology import Topology, port_forwards
 
 from ...messages import name_list
@@ -39,12 +38,12 @@ def create_port_forwards(
             )
 
 
-def warn_of_exposure(topology: Topology, state: Sequence[Mapping[str, Any]]) -> None:
+def warn_of_exposure(topology: Topology, state: Sequence[Resource]) -> None:
     """Warn that the nodes are exposed to the Internet, and that unconfigured nodes accept a config from anyone."""
     if not topology.platform.door:
         return
     if topology.platform.door is True:
-        rules = [rule["outputs"] for rule in state if resource_kind(rule) == _RULE and rule.get("outputs")]
+        rules = [rule.outputs for rule in StateIndex(state).existing(_RULE).values() if rule.outputs]
         since = f"since {min(str(rule.get('createdAt')) for rule in rules)}" if rules else "from this update on"
         pulumi.log.warn(
             f"{_KEY}: the APIs of all nodes are open to the Internet {since}; set it to false or during-up when you"
@@ -57,7 +56,7 @@ def warn_of_exposure(topology: Topology, state: Sequence[Mapping[str, Any]]) -> 
         )
 
 
-def unconfigured_nodes(topology: Topology, state: Sequence[Mapping[str, Any]]) -> list[str]:
+def unconfigured_nodes(topology: Topology, state: Sequence[Resource]) -> list[str]:
     """Return the names of the nodes that have no machine config yet."""
-    configured = {resource_name(resource) for resource in state if resource_kind(resource) == "ConfigurationApply"}
+    configured = StateIndex(state).recorded(tokens.CONFIGURATION_APPLY)
     return [node.name for node in topology.nodes if node.name not in configured]

@@ -12,7 +12,7 @@ from talos_stacks.findings import plural
 from talos_stacks.lifecycle.inspection.fit import REJECTED, Fit, check_fit
 from talos_stacks.machineconfig.placeholder import has_placeholder, with_all_markers
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
-from talos_stacks.pulumi_state import of_type
+from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Node
 
 _CONCURRENCY = 64
@@ -58,10 +58,10 @@ def _new_nodes(prepared: PreparedStack) -> set[str]:
     if topology.secrets.import_from or find_tool(PULUMI) is None:
         return set()
     try:
-        applies = of_type(backend.resources(prepared.file), "talos:machine/configurationApply:ConfigurationApply")
+        applies = StateIndex(backend.resources(prepared.file)).existing(tokens.CONFIGURATION_APPLY)
     except CliError:  # `check_backend` reports it
         return set()
-    configured = {apply["inputs"]["node"] for apply in applies}
+    configured = {apply.inputs["node"] for apply in applies.values()}
     return {node.name for node in topology.nodes if str(node.address) not in configured}
 
 

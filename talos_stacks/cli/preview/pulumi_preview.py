@@ -11,14 +11,14 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import StackFile
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack, parse_json
-from talos_stacks.pulumi_state import urn_name, urn_type
+from talos_stacks.pulumi_state import tokens, urn_name, urn_type
 
 _NO_CHANGE_OPS = frozenset({"same", "read", "refresh"})
 _EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: 1$", re.I)
 """The error that the language host adds after the program has reported its own."""
 _COLOR_CODE = re.compile(r"<\{%[^%]*%\}>|\x1b\[[0-9;]*m")
 _CLI_DIAGNOSTIC = re.compile(r"^(warning|error): .*?(?=^(?:warning|error): |\Z)", re.M | re.S)
-_STACK_TYPE = "pulumi:pulumi:Stack"
+_STACK_TYPE = tokens.STACK
 
 
 @dataclass(frozen=True)

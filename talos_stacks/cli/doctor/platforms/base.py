@@ -8,7 +8,7 @@ from typing import Any, Literal
 from talos_stacks.cli.doctor.results import Diagnosis
 from talos_stacks.findings import did_you_mean, join_names, plural
 from talos_stacks.pulumi_cli.stack_errors import pulumi_command_name
-from talos_stacks.pulumi_state import Resource, resource_kind, resource_name
+from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import Node
 
 _MALFORMED = (LookupError, TypeError, ValueError, AttributeError)
@@ -26,12 +26,8 @@ class Access:
     state: Sequence[Resource] = field(default=(), repr=False)
 
     def deployed(self, package: str, kind: str) -> dict[str, Mapping[str, Any]]:
-        """Return the outputs of a provider's resources of one kind, by name."""
-        return {
-            resource_name(resource): resource.get("outputs") or {}
-            for resource in self.state
-            if resource["type"].startswith(f"{package}:") and resource_kind(resource) == kind
-        }
+        """Return the outputs of a provider's existing resources of one kind, by name."""
+        return {name: item.outputs for name, item in StateIndex(self.state).of_package(package).existing(kind).items()}
 
     def secret_hint(self, key: str) -> str:
         """Return the command that corrects a secret."""

@@ -16,20 +16,21 @@ from talos_stacks.lifecycle.provider.resources.rotated_secrets import RotatedSec
 from talos_stacks.lifecycle.provider.resources.rotation import RotationResource
 from talos_stacks.lifecycle.provider.resources.secrets import ManifestSecretsResource
 from talos_stacks.lifecycle.provider.resources.talos_access import TalosAccessResource
+from talos_stacks.pulumi_state import tokens
 
 RESOURCES: Mapping[str, Resource] = {
-    "talos-lifecycle:index:Departure": DepartureResource(),
-    "talos-lifecycle:index:Guard": GuardResource(),
-    "talos-lifecycle:index:ImageFile": ImageFileResource(),
-    "talos-lifecycle:index:Kubernetes": KubernetesResource(),
-    "talos-lifecycle:index:Manifests": ManifestsResource(),
-    "talos-lifecycle:index:Membership": MembershipResource(),
-    "talos-lifecycle:index:Password": PasswordResource(),
-    "talos-lifecycle:index:Release": ReleaseResource(),
-    "talos-lifecycle:index:RotatedSecrets": RotatedSecretsResource(),
-    "talos-lifecycle:index:Rotation": RotationResource(),
-    "talos-lifecycle:index:ManifestSecrets": ManifestSecretsResource(),
-    "talos-lifecycle:index:TalosAccess": TalosAccessResource(),
+    tokens.DEPARTURE: DepartureResource(),
+    tokens.GUARD: GuardResource(),
+    tokens.IMAGE_FILE: ImageFileResource(),
+    tokens.KUBERNETES: KubernetesResource(),
+    tokens.MANIFESTS: ManifestsResource(),
+    tokens.MEMBERSHIP: MembershipResource(),
+    tokens.PASSWORD: PasswordResource(),
+    tokens.RELEASE: ReleaseResource(),
+    tokens.ROTATED_SECRETS: RotatedSecretsResource(),
+    tokens.ROTATION: RotationResource(),
+    tokens.MANIFEST_SECRETS: ManifestSecretsResource(),
+    tokens.TALOS_ACCESS: TalosAccessResource(),
 }
 """The resources by type token. They import the API clients lazily, because a preview needs none."""
 
