@@ -18,6 +18,7 @@ from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, talosconfig
 from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from .changes.config_impact import ConfigImpactReporter
@@ -94,7 +95,7 @@ class BringUpParent(pulumi.ComponentResource):
     def __init__(self, name: str, state: DeployedState, opts: pulumi.ResourceOptions | None = None) -> None:
         """Register the component. ``state`` is filled by the time the URN resolves."""
         migrations = pulumi.ResourceOptions(state_migrations=[state.read])
-        super().__init__("talos-stacks:index:BringUp", name, None, pulumi.ResourceOptions.merge(opts, migrations))
+        super().__init__(tokens.BRING_UP, name, None, pulumi.ResourceOptions.merge(opts, migrations))
 
 
 def register_bring_up(parent: BringUpParent, deployed: DeployedState, args: BringUpArgs) -> AdminConfigs:

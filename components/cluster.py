@@ -16,7 +16,7 @@ from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machineconfig.schematic import Schematic, installed_schematic
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.pulumi_state import Resource, machines_by_node, tokens
+from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.platform_trust import check_platform_trust
 from talos_stacks.topology.state_check import CHECK_DELETION, DELETION_PREFIX, ONLY_STATE, RESULT_PREFIX
@@ -126,10 +126,10 @@ class Cluster(pulumi.ComponentResource):
         migrations = pulumi.ResourceOptions(state_migrations=[state.read_during(renewal.migrate, addresses.read)])
         super().__init__(tokens.CLUSTER, name, None, pulumi.ResourceOptions.merge(opts, migrations))
         current_program().cluster_name = name
-        deployed = DeployedState()
-        parent = BringUpParent("bring-up", deployed, pulumi.ResourceOptions(parent=self))
+        bring_up_state = PreviousState()
+        parent = BringUpParent("bring-up", bring_up_state, pulumi.ResourceOptions(parent=self))
         self._plan, self._network = plan, network
-        self._readers = StateReaders(parent, state, deployed, renewal, addresses)
+        self._readers = StateReaders(parent, state, bring_up_state, renewal, addresses)
 
     async def _run_phases(self) -> None:
         plan, readers = self._plan, self._readers
@@ -184,7 +184,7 @@ class StateReaders:
 
     bring_up: BringUpParent
     state: PreviousState
-    deployed: DeployedState
+    bring_up_state: PreviousState
     renewal: CertRenewal
     addresses: AddressMapping
 
@@ -195,7 +195,7 @@ class Previous:
 
     resources: Sequence[Resource]
     deployed: DeployedState
-    machines: Mapping[str, Resource]
+    machines: Mapping[str, StateResource]
     secrets_to_import: SecretsSource | None
     """The source of the machine secrets, or None once the state has them."""
     has_renewed_certificate: bool
@@ -205,12 +205,11 @@ async def read_previous(plan: Plan, readers: StateReaders) -> Previous:
     """Wait until Pulumi has passed in the state."""
     await readers.bring_up.urn.future()
     resources = readers.state.resources
-    machines = machines_by_node(resources)
-    protected = {name for name, machine in machines.items() if machine.get("protect")}
-    deployed = replace(readers.deployed, machines=set(machines), protected_machines=protected)
+    state = StateIndex(resources)
+    deployed = DeployedState.of(StateIndex(readers.bring_up_state.resources), state)
     # After a rename, the cluster has no state. The applied configurations do, and they depend on the secrets.
     source = None if readers.state.has_secrets or deployed.nodes else plan.secrets_source
-    return Previous(resources, deployed, machines, source, readers.renewal.has_renewed)
+    return Previous(resources, deployed, state.machines, source, readers.renewal.has_renewed)
 
 
 @dataclass(frozen=True)
@@ -362,7 +361,7 @@ async def create_machines(cluster: Cluster, change: CheckedChange, shared: Share
             _node_args(node, topology, shared, gates),
             protected=node.is_controlplane and name not in blank and not is_member,
             kubeadm_removals=migration.machine_dependencies(node) if migration else (),
-            blank_machine=previous.machines.get(name, {}) if name in blank else {},
+            blank_machine=previous.machines.get(name) if name in blank else None,
         )
         options = pulumi.ResourceOptions(parent=shared.platform, depends_on=machine_order.machine_dependencies(node))
         machine = module.provision(name, args, options)

@@ -6,9 +6,9 @@ from dataclasses import FrozenInstanceError
 from pathlib import Path
 
 import pytest
+from talos_stacks.components.nodes.proxmox.deployed import deployed_vms
 
 from talos_stacks.cli.doctor.platforms.base import Access
-from talos_stacks.components.nodes.proxmox.deployed import deployed_vms
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, deprecated, tokens
 
 ROOT = Path(__file__).parent.parent

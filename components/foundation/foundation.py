@@ -10,6 +10,7 @@ from pulumiverse_scaleway import object as storage
 
 from talos_stacks.deprecated import renamed
 from talos_stacks.lifecycle.foundation_guard.spec import GuardedNetwork
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import TopologyError
 from talos_stacks.topology.platforms.scaleway import foundation
 from talos_stacks.topology.platforms.scaleway.foundation.settings import bucket_name
@@ -18,7 +19,6 @@ from ..nodes.base import FoundationNetwork
 from ..nodes.scaleway.network import Network, attach_gateway, create_private_network, create_public_gateway
 from ..nodes.scaleway.provider import Locality, ScalewayLifecycleProvider, provider
 from ..plan import default_config, validation_error
-from ..providers import PACKAGE
 from ..registry import current_program
 from ..resources.node import deferred
 from ..sdk_patches import run_blocking
@@ -39,7 +39,7 @@ class Guard(pulumi.CustomResource):
     ) -> None:
         """``gateway`` is the ID of the gateway's attachment to the network."""
         inputs = GuardedNetwork(deferred(network), deferred(gateway) if gateway else None)
-        super().__init__(f"{PACKAGE}:index:Guard", name, inputs.properties(), opts)
+        super().__init__(tokens.GUARD, name, inputs.properties(), opts)
 
 
 @renamed(ground="network")
@@ -64,8 +64,8 @@ class Foundation(pulumi.ComponentResource):
     ) -> None:
         """Create the foundation. ``config`` holds the Scaleway keys; its default is that of ``ClusterArgs``."""
         previous = PreviousState()
-        reader = pulumi.ResourceOptions(state_migrations=[previous.read_during(lambda _: None)])
-        super().__init__("talos-stacks:scaleway:Foundation", name, None, pulumi.ResourceOptions.merge(opts, reader))
+        reader = pulumi.ResourceOptions(state_migrations=[previous.read])
+        super().__init__(tokens.FOUNDATION, name, None, pulumi.ResourceOptions.merge(opts, reader))
         run_blocking(self.urn.future())
         require_refresh_after_failure(previous.resources)
         if errors := [str(finding) for finding in check_changes(wanted, previous.resources)]:

@@ -2,13 +2,14 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any, ClassVar
 
 import pulumi
 
 from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, Path, did_you_mean
+from talos_stacks.pulumi_state import Resource, StateResource
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 
@@ -48,7 +49,7 @@ class PlatformArgs:
     """The ID that the Image Factory returned for each schematic ID."""
     config: pulumi.Config
     """The config namespace with the platform's credentials."""
-    state: Sequence[Mapping[str, Any]] = ()
+    state: Sequence[Resource] = ()
     """The cluster's resources in the Pulumi state."""
     foundation_network: FoundationNetwork | None = None
     """The foundation's network, if the cluster uses one."""
@@ -73,7 +74,7 @@ class NodeArgs:
     machine, so the machine must depend on their providers."""
     kubeadm_removals: Sequence[pulumi.Input[pulumi.Resource]] = ()
     """The removals of kubeadm nodes that must finish to free the machine's address."""
-    blank_machine: Mapping[str, Any] = field(default_factory=dict)
+    blank_machine: StateResource | None = None
     """The machine's entry in the state, if the stack has created it and never configured it. It holds no data."""
 
 
@@ -193,12 +194,12 @@ class PlatformModule(ABC):
         return None
 
     @staticmethod
-    def check_changes(topology: Topology, state: Sequence[Mapping[str, Any]]) -> Iterable[Finding]:
+    def check_changes(topology: Topology, state: Sequence[Resource]) -> Iterable[Finding]:
         """Return an error for each change that the resources in the Pulumi state cannot take."""
         return ()
 
     @staticmethod
-    def replaced_nodes(topology: Topology, state: Sequence[Mapping[str, Any]]) -> Iterable[str]:
+    def replaced_nodes(topology: Topology, state: Sequence[Resource]) -> Iterable[str]:
         """Return the names of the nodes whose machines the stack file asks to replace."""
         return ()
 

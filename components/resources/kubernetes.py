@@ -5,10 +5,10 @@ from collections.abc import Mapping
 import pulumi
 
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
 
 from ..nodes.base import ProvisionedNode
-from ..providers import PACKAGE
 from ..state.deployed import kubernetes_images
 from .node import deferred, machine_input
 
@@ -38,4 +38,4 @@ class Kubernetes(pulumi.CustomResource):
             for node in topology.nodes
         )
         inputs = KubernetesTarget(str(topology.versions.kubernetes), members, topology.rollout.timeout, is_bootstrapped)
-        super().__init__(f"{PACKAGE}:index:Kubernetes", "kubernetes", inputs.properties(), opts)
+        super().__init__(tokens.KUBERNETES, "kubernetes", inputs.properties(), opts)

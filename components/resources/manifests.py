@@ -13,9 +13,9 @@ from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.redaction import looks_secret, manifest_looks_secret
+from talos_stacks.pulumi_state import tokens
 
 from ..nodes.base import ProvisionedNode
-from ..providers import PACKAGE
 from .node import deferred, machine_input
 
 _SECRET_KIND = re.compile(r"(?:^|[{,])[\s-]*[\"']?kind[\"']?\s*:\s*[\"']?Secret\b", re.MULTILINE)
@@ -49,7 +49,7 @@ class Manifests(pulumi.CustomResource):
             settings=deferred(texts.apply(_settings_digest)),
             cluster_exists=is_bootstrapped,
         )
-        super().__init__(f"{PACKAGE}:index:Manifests", "manifests", inputs.properties(), opts)
+        super().__init__(tokens.MANIFESTS, "manifests", inputs.properties(), opts)
 
 
 def visible_manifests(plan: Plan) -> dict[str, str]:

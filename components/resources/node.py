@@ -13,6 +13,7 @@ from talos_stacks.lifecycle.node.task_inputs import ControlPlanes, outage_fields
 from talos_stacks.lifecycle.node_removal.spec import Membership as MembershipInputs
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.machineconfig import NodeFacts
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..nodes.base import ProvisionedNode
@@ -88,7 +89,7 @@ class Release(pulumi.CustomResource):
         """``schematic`` is the schematic ID. ``control_planes`` includes those that are leaving."""
         node = topology.node(machine.name)
         inputs = replace(talos_installation(topology, node, schematic, control_planes), machine=machine_input(machine))
-        super().__init__(f"{PACKAGE}:index:Release", node.name, inputs.properties(), opts)
+        super().__init__(tokens.RELEASE, node.name, inputs.properties(), opts)
 
 
 class Membership(pulumi.CustomResource):
@@ -113,7 +114,7 @@ class Membership(pulumi.CustomResource):
             reboot=reset.reboot,
             is_new_machine=machine.succeeds_lost_machine,
         )
-        super().__init__(f"{PACKAGE}:index:Membership", node.name, inputs.properties(), opts)
+        super().__init__(tokens.MEMBERSHIP, node.name, inputs.properties(), opts)
 
 
 class KubeadmRemoval(pulumi.CustomResource):
@@ -131,7 +132,7 @@ class KubeadmRemoval(pulumi.CustomResource):
         inputs = KubeadmRemovalInputs(
             **task_fields(topology, node, control_planes), successor=NodeRef.of(successor), server=node.server or ""
         )
-        super().__init__(f"{PACKAGE}:index:Departure", node.name, inputs.properties(), opts)
+        super().__init__(tokens.DEPARTURE, node.name, inputs.properties(), opts)
 
 
 def talos_installation(

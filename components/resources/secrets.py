@@ -10,9 +10,9 @@ from talos_stacks.clients.talos.manifests import declared, parse_objects
 from talos_stacks.lifecycle.manifests.spec import Secrets
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
+from talos_stacks.pulumi_state import tokens
 
 from ..nodes.base import SecretInputs
-from ..providers import PACKAGE
 from .node import deferred
 
 
@@ -35,7 +35,7 @@ class ManifestSecrets(pulumi.CustomResource):
         }
         namespaces_text = deferred(pulumi.Output.secret(config.apply(partial(_namespaces_json, namespaces))))
         inputs = Secrets(tuple(map(NodeRef.of, control_planes)), texts, namespaces_text, timeout)
-        super().__init__(f"{PACKAGE}:index:ManifestSecrets", "manifest-secrets", inputs.properties(), opts)
+        super().__init__(tokens.MANIFEST_SECRETS, "manifest-secrets", inputs.properties(), opts)
 
 
 def _namespaces_json(names: Collection[str], config: str) -> str:

@@ -6,10 +6,9 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.lifecycle.talos_access import spec
 from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
 from talos_stacks.topology.port_forwards import permanent_forward
-
-from ..providers import PACKAGE
 
 
 class TalosAccess(pulumi.CustomResource):
@@ -30,4 +29,4 @@ class TalosAccess(pulumi.CustomResource):
             waits=topology.rollout.apply_mode != "staged" and not has_leaving,
             timeout=topology.rollout.timeout,
         )
-        super().__init__(f"{PACKAGE}:index:TalosAccess", "talos-access", inputs.properties(), opts)
+        super().__init__(tokens.TALOS_ACCESS, "talos-access", inputs.properties(), opts)

@@ -136,7 +136,7 @@ class InstalledTalos:
         return is_installed((desired.version, desired.schematic), (self.version, self.schematic))
 
 
-@dataclass
+@dataclass(frozen=True)
 class DeployedState(DeployedCluster):
     """The deployed cluster with what only an update needs: the decrypted configs, the versions and the rotations.
 
@@ -192,7 +192,7 @@ class DeployedState(DeployedCluster):
         )
 
     def read(self, args: pulumi.StateMigrationArgs) -> None:
-        """Read the state. This is a state migration that changes nothing."""
+        """Fill an empty instance in a state migration. Only the deprecated ``BringUp`` needs this; use `of`."""
         vars(self).update(vars(self.of(StateIndex(args.old_state))))
 
     @property

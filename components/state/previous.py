@@ -13,9 +13,13 @@ Migration = Callable[[pulumi.StateMigrationArgs], pulumi.StateMigrationResult | 
 
 
 class PreviousState:
-    """The resources of ``Cluster`` and its children, which the platforms compare their machines and disks with."""
+    """The undecoded resources of a component and its children. ``StateIndex`` reads them."""
 
     resources: Sequence[Resource] = ()
+
+    def read(self, args: pulumi.StateMigrationArgs) -> None:
+        """Store the state. This is a state migration that changes nothing."""
+        self.resources = args.old_state
 
     def read_during(self, migration: Migration, *later: Migration) -> Migration:
         """Return one migration that stores the state and then runs these, which must not rename resources.
@@ -24,7 +28,7 @@ class PreviousState:
         """
 
         def read_and_migrate(args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
-            self.resources = args.old_state
+            self.read(args)
             result = None
             for step in (migration, *later):
                 current = pulumi.StateMigrationArgs(args.urn, result.new_state) if result else args

@@ -10,7 +10,7 @@ MIGRATED = "kubeadm"
 """The ``bootstrap`` output of ``BringUp`` for a cluster that was migrated from kubeadm, and so never bootstrapped."""
 
 
-@dataclass(kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class DeployedCluster:
     """The cluster as the last update or refresh left it. It is empty for a new cluster. The sets hold node names."""
 

@@ -7,7 +7,7 @@ from pulumi_openstack import blockstorage, compute, loadbalancer, networking
 
 from talos_stacks.findings import Path
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.pulumi_state import StateResource, tokens
+from talos_stacks.pulumi_state import tokens
 
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, machine_timeouts
 from .deployed import DeployedServer
@@ -87,8 +87,8 @@ class Node(NodeComponent):
     def _server(self, port: pulumi.Input[str]) -> compute.Instance:
         deployed = DeployedServer(self._args.topology, self._node, self._platform.deployed)
         # A refresh erases the record of a failed creation. New user data is then the way to ask for a new server.
-        blank = StateResource.of(self._args.blank_machine)
-        retry = f"\n# replaces {blank.id}" if blank.output("powerState") == "error" else ""
+        blank = self._args.blank_machine
+        retry = f"\n# replaces {blank.id}" if blank and blank.output("powerState") == "error" else ""
         imported = self._args.importer.options("Instance", self._name, self._node.adopt)
         # Without port security, an existing port has no resource that waits until the old server has released it.
         removals = self._args.kubeadm_removals if isinstance(port, str) else ()

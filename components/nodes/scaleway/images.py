@@ -1,8 +1,7 @@
 """Import boot images: download from the Image Factory, upload to object storage, create a snapshot, then an image."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import Any
 
 import pulumi
 from pulumiverse_scaleway import block, instance
@@ -11,10 +10,9 @@ from pulumiverse_scaleway import object as storage
 from talos_stacks.lifecycle.foundation_guard.spec import tags_for_stack
 from talos_stacks.lifecycle.images import spec
 from talos_stacks.machineconfig import disk_image
-from talos_stacks.pulumi_state import resource_kind, resource_name
+from talos_stacks.pulumi_state import Resource, StateIndex, tokens
 from talos_stacks.topology import Node
 
-from ...providers import PACKAGE
 from ...resources.node import deferred
 from ..base import PlatformArgs
 from .provider import ScalewayLifecycleProvider, locality_of, object_storage_url, settings_of
@@ -31,7 +29,7 @@ class ImageFile(pulumi.CustomResource):
 
     def __init__(self, name: str, inputs: spec.ImageFile, opts: pulumi.ResourceOptions) -> None:
         """Upload the image when the resource is created."""
-        super().__init__(f"{PACKAGE}:index:ImageFile", name, inputs.properties(), opts)
+        super().__init__(tokens.IMAGE_FILE, name, inputs.properties(), opts)
 
 
 class Images:
@@ -117,17 +115,13 @@ def _architecture(name: str) -> str:
     return _ARCHITECTURES[name.removesuffix(".qcow2").rpartition("-")[2]]
 
 
-def images_in_use(state: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, str]]:
+def images_in_use(state: Sequence[Resource]) -> Iterator[tuple[str, str]]:
     """Yield the name and URL of each image in the state that an Instance in the state was created from."""
-    servers, images, files = (_by_name(kind, state) for kind in ("Server", "Image", "ImageFile"))
-    used = {server.get("inputs", {}).get("image") for server in servers.values()}
+    servers, images, files = map(StateIndex(state).recorded, ("Server", "Image", "ImageFile"))
+    used = {server.inputs.get("image") for server in servers.values()}
     for name, image in images.items():
-        if image.get("id") in used and name in files:
-            yield name, files[name]["inputs"]["url"]
-
-
-def _by_name(kind: str, state: Sequence[Mapping[str, Any]]) -> Mapping[str, Mapping[str, Any]]:
-    return {resource_name(resource): resource for resource in state if resource_kind(resource) == kind}
+        if image.id in used and name in files:
+            yield name, files[name].inputs["url"]
 
 
 def require_available(name: str, id_and_state: Sequence[str]) -> str:

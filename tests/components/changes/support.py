@@ -1,11 +1,9 @@
 """Compare an edited lab stack file with the state of a deployed lab stack."""
 
-import copy
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-import pulumi
 import yaml
 from talos_stacks.components.nodes.bare_metal import BareMetal
 
@@ -17,7 +15,7 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import Plan, make_plan
 from talos_stacks.machineconfig.checks.configuration import build_final_config
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.pulumi_state import SIGNATURE_KEY
+from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex
 
 ROOT = Path(__file__).parents[3]
 PARENT = "urn:pulumi:lab::talos-stacks::talos-stacks:index:Cluster$talos-stacks:index:BringUp"
@@ -91,9 +89,7 @@ def deployed_resources(
 
 
 def read_state(resources: list[dict[str, Any]]) -> DeployedState:
-    state = DeployedState()
-    state.read(pulumi.StateMigrationArgs(PARENT, copy.deepcopy(resources)))
-    return state
+    return DeployedState.of(StateIndex(resources))
 
 
 def change_of(
