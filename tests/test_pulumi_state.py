@@ -14,7 +14,7 @@ from talos_stacks.pulumi_state import DeployedCluster, StateIndex, deprecated, t
 ROOT = Path(__file__).parent.parent
 VM = "proxmoxve:index/vmLegacy:VmLegacy"
 ENTRY_KEYS = {
-    *("urn", "inputs", "outputs", "delete", "pendingReplacement", "protect", "taint", "initErrors", "external"),
+    *("urn", "inputs", "outputs", "delete", "pendingReplacement", "protect", "taint", "initErrors"),
     *("replaceWith", "replacementTrigger", "retainOnDelete", "propertyDependencies", "ignoreChanges"),
 }
 OTHER_FORMATS = (
@@ -47,7 +47,7 @@ def violation(name, node):
             old = {alias.name for alias in aliases if not alias.asname} & {"MEMBERSHIP_TYPE", *functions_of(deprecated)}
             return old and f"use StateIndex instead of {old}"
         case ast.Constant(str(text)):
-            is_token = re.fullmatch(r"(talos(-stacks|-lifecycle)?|pulumi)?:[\w/-]+:[A-Z]\w+", text)
+            is_token = re.fullmatch(r"(talos(-stacks|-lifecycle)?|pulumi):[\w/-]+:[A-Z]\w+", text)
             return is_token and f"take {text} from pulumi_state.tokens"
     return None
 
