@@ -40,6 +40,7 @@ from .rollout.first_manifests import wait_for_first_manifests
 from .rollout.hooks import Rollout
 from .rollout.migration_order import MigrationOrder
 from .state.deployed import MIGRATED, DeployedState
+from .state.previous import StateReader
 
 _merge_hooks = pulumi.ResourceHookBinding.merge
 
@@ -92,7 +93,9 @@ class AdminConfigs:
 class BringUpParent(pulumi.ComponentResource):
     """The ``BringUp`` component. It is registered before its children, so that its state migration can read them."""
 
-    def __init__(self, name: str, state: DeployedState, opts: pulumi.ResourceOptions | None = None) -> None:
+    def __init__(
+        self, name: str, state: StateReader | DeployedState, opts: pulumi.ResourceOptions | None = None
+    ) -> None:
         """Register the component. ``state`` is filled by the time the URN resolves."""
         migrations = pulumi.ResourceOptions(state_migrations=[state.read])
         super().__init__(tokens.BRING_UP, name, None, pulumi.ResourceOptions.merge(opts, migrations))

@@ -54,7 +54,7 @@ from .state.cert_renewal import CertRenewal
 from .state.deployed import DeployedState
 from .state.failed_creates import replace_failed_creates
 from .state.failed_updates import require_refresh_after_failure
-from .state.previous import PreviousState, renamed_cluster_error
+from .state.previous import PreviousState, StateReader, renamed_cluster_error
 from .state.protected_machines import keep_unchanged, protected_retiring_nodes
 from .state.retained_components import retain_components
 
@@ -126,7 +126,7 @@ class Cluster(pulumi.ComponentResource):
         migrations = pulumi.ResourceOptions(state_migrations=[state.read_during(renewal.migrate, addresses.read)])
         super().__init__(tokens.CLUSTER, name, None, pulumi.ResourceOptions.merge(opts, migrations))
         current_program().cluster_name = name
-        bring_up_state = PreviousState()
+        bring_up_state = StateReader()
         parent = BringUpParent("bring-up", bring_up_state, pulumi.ResourceOptions(parent=self))
         self._plan, self._network = plan, network
         self._readers = StateReaders(parent, state, bring_up_state, renewal, addresses)
@@ -184,7 +184,7 @@ class StateReaders:
 
     bring_up: BringUpParent
     state: PreviousState
-    bring_up_state: PreviousState
+    bring_up_state: StateReader
     renewal: CertRenewal
     addresses: AddressMapping
 

@@ -12,7 +12,7 @@ MACHINE_SECRETS = tokens.SECRETS
 Migration = Callable[[pulumi.StateMigrationArgs], pulumi.StateMigrationResult | None]
 
 
-class PreviousState:
+class StateReader:
     """The undecoded resources of a component and its children. ``StateIndex`` reads them."""
 
     resources: Sequence[Resource] = ()
@@ -20,6 +20,10 @@ class PreviousState:
     def read(self, args: pulumi.StateMigrationArgs) -> None:
         """Store the state. This is a state migration that changes nothing."""
         self.resources = args.old_state
+
+
+class PreviousState(StateReader):
+    """The state of a component that has further migrations, such as ``Cluster``."""
 
     def read_during(self, migration: Migration, *later: Migration) -> Migration:
         """Return one migration that stores the state and then runs these, which must not rename resources.
