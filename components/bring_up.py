@@ -190,7 +190,7 @@ class _Children:
 
     def _add_membership(self, node: Node) -> None:
         """A Membership depends only on its machine, so that a node leaves the cluster before its machine is deleted."""
-        provisioned, migration = self._args.machines[node.name], self._args.topology.move
+        provisioned, migration = self._args.machines[node.name], self._args.topology.migration
         options = self._lifecycle_options(
             replace_with=list(provisioned.resources),
             depends_on=provisioned.dependencies,

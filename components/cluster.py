@@ -234,7 +234,7 @@ class CheckedChange:
         """The control planes that retire at the end of this update, and the remaining kubeadm control planes."""
         topology, deployed = self.plan.topology, self.previous.deployed
         retiring = [node for node in topology.retiring if node.is_controlplane and node.name in deployed.memberships]
-        kubeadm_nodes = topology.move.control_planes if topology.move else ()
+        kubeadm_nodes = topology.migration.control_planes if topology.migration else ()
         return [*retiring, *(node for node in kubeadm_nodes if node.name not in deployed.removed_kubeadm_nodes)]
 
 
@@ -298,7 +298,7 @@ async def create_shared(
         "machines",
         secrets.credentials,
         pulumi.ResourceOptions(parent=cluster),
-        with_kubeadm_access=topology.move is not None,
+        with_kubeadm_access=topology.migration is not None,
         cloud=module.cloud(topology, plan.config),
     )
     state, retiring = previous.resources, change.unprotected
@@ -346,7 +346,7 @@ async def create_machines(cluster: Cluster, change: CheckedChange, shared: Share
     deployed, rollout = previous.deployed, _create_rollout(change, shared)
     reboots = RebootWarnings(topology, module.reboots)
     gates = prepend_hook(shared.obstacles.hook, prepend_hook(reboots.hook, rollout.machine_gates))
-    migration = MigrationOrder(topology, topology.move) if topology.move else None
+    migration = MigrationOrder(topology, topology.migration) if topology.migration else None
     node_order = NodeOrder(plan, rollout, deployed)
     existing = deployed.nodes if module.reboots else ()
     machine_order = MachineOrder(topology, rollout, existing, None if migration else node_order)
@@ -466,7 +466,7 @@ def _reject_second_cluster(name: str) -> None:
 
 
 def _foundation_network(topology: Topology) -> FoundationNetwork | None:
-    if not topology.platform.stands_on:
+    if not topology.platform.foundation_stack:
         return None
     from .foundation import find_network  # imports the large Scaleway SDK
 

@@ -50,7 +50,7 @@ class MachineSecretsArgs:
     @classmethod
     def with_source(cls, topology: Topology, source: SecretsSource | None) -> Self:
         """Take the arguments from a validated topology whose source was already read."""
-        return cls(str(topology.versions.contract), source, kubeadm_access=topology.move is not None)
+        return cls(str(topology.versions.contract), source, kubeadm_access=topology.migration is not None)
 
 
 class MachineSecrets(pulumi.ComponentResource):

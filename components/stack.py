@@ -48,7 +48,7 @@ def load_stack(config: pulumi.Config | None = None) -> StackConfig:
     topology = cluster.validate(other_errors=errors).topology
     if os.environ.get(ONLY_STATE):
         return StackConfig(None, cluster)  # a state check must not update the foundation
-    if topology.platform.stands_on == pulumi.get_stack():
+    if topology.platform.foundation_stack == pulumi.get_stack():
         run_blocking(_foundation_module().check_cluster_fits(topology, foundation))
     return StackConfig(foundation, cluster)
 

@@ -14,7 +14,7 @@ _MANUAL = "docs/how-to/migrate-from-kubeadm.md#go-back"
 def check_section_removed(change: StackChange) -> Iterator[Finding]:
     """Reject removing the ``kubeadm`` section too early, which would make its control planes unknown etcd members."""
     remaining = sorted(change.state.kubeadm_control_planes - change.state.removed_kubeadm_nodes)
-    if remaining and not change.topology.move:
+    if remaining and not change.topology.migration:
         members = "is still a voting etcd member" if len(remaining) == 1 else "are still voting etcd members"
         message = f"is missing, but {join_names(remaining)} {members}"
         yield Finding.at(("kubeadm",), NOTHING, message, "restore the section until its last control plane is removed")
@@ -22,7 +22,7 @@ def check_section_removed(change: StackChange) -> Iterator[Finding]:
 
 def check_up_to(change: StackChange) -> Iterator[Finding]:
     """Reject moving ``kubeadm.upTo`` back past a node that has joined."""
-    migration, joined = change.topology.move, change.state.joined
+    migration, joined = change.topology.migration, change.state.joined
     if migration and (nodes := [node for node in migration.later if node.name in joined]):
         message = f"comes before {node_list(nodes)}, which {'has' if len(nodes) == 1 else 'have'} already joined"
         last = [node.name for node in migration.order if node.name in joined][-1]
@@ -32,7 +32,7 @@ def check_up_to(change: StackChange) -> Iterator[Finding]:
 
 def check_versions(change: StackChange) -> Iterator[Finding]:
     """Reject upgrades: the kubeadm nodes would stay behind, and the next node would join a mixed-version cluster."""
-    migration, state, versions = change.topology.move, change.state, change.topology.versions
+    migration, state, versions = change.topology.migration, change.state, change.topology.versions
     if not migration or all(node.name in state.removed_kubeadm_nodes for node in migration.kubeadm.nodes):
         return
     talos = {release.version for release in state.releases.values() if release.version}
@@ -45,7 +45,7 @@ def check_versions(change: StackChange) -> Iterator[Finding]:
 
 def check_vip_handover(change: StackChange) -> Iterator[Finding]:
     """Require a separate update for the last kubeadm control plane, because the Talos nodes get the VIP in it."""
-    migration, vip = change.topology.move, change.topology.network.vip
+    migration, vip = change.topology.migration, change.topology.network.vip
     if not migration or vip is None or any(old.is_controlplane for old in migration.left):
         return
     if pending := [node for node in migration.order[:-1] if node.name not in change.state.joined]:
@@ -56,7 +56,7 @@ def check_vip_handover(change: StackChange) -> Iterator[Finding]:
 
 def describe_order(change: StackChange) -> Iterator[str]:
     """Describe which nodes join and which are removed, in the order of the update."""
-    migration = change.topology.move
+    migration = change.topology.migration
     if not migration:
         return
     pairs = [(node, old) for node in migration.now if (old := migration.replaced_by(node))]
@@ -84,7 +84,7 @@ def describe_order(change: StackChange) -> Iterator[str]:
 
 def describe_point_of_no_return(change: StackChange) -> Iterator[str]:
     """Name the last kubeadm control plane if this update removes it."""
-    migration = change.topology.move
+    migration = change.topology.migration
     if not migration:
         return
     last = next((node for node in reversed(migration.order) if node.replaces), None)

@@ -116,7 +116,7 @@ def describe_removals(change: StackChange) -> Iterator[str]:
 
 def _absent(change: StackChange) -> list[AppliedConfig]:
     """Return the deployed nodes that the topology no longer keeps, sorted by name."""
-    later = change.topology.move.later if change.topology.move else ()
+    later = change.topology.migration.later if change.topology.migration else ()
     names = {node.name for node in (*change.topology.nodes, *later)}
     return [node for name, node in sorted(change.state.nodes.items()) if name not in names]
 

@@ -42,7 +42,7 @@ async def check_cluster_fits(topology: Topology, own: Foundation | None) -> Outp
     Returns the foundation's outputs if it belongs to another stack, and otherwise None. Raises ``pulumi.RunError`` with
     all mismatches.
     """
-    stack = str(topology.platform.stands_on)
+    stack = str(topology.platform.foundation_stack)
     outputs = await _read_stack_outputs(stack) if stack != pulumi.get_stack() else None
     foundation = outputs or own
     if foundation is None:

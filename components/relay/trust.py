@@ -25,7 +25,7 @@ class NodeTrust:
         is_first_update = state.kubeconfig is None
         self._is_recovering = is_first_update and topology.bootstrap_given is not None
         has_imported_secrets = is_first_update and bool(topology.secrets.import_from)
-        self._is_importing = has_imported_secrets and not (topology.move or self._is_recovering)
+        self._is_importing = has_imported_secrets and not (topology.migration or self._is_recovering)
 
     async def allows_unverified(self, node: Node, credentials: Credentials) -> bool | None:
         """Return whether the node may get its config without verification, or None if that is not known yet."""

@@ -68,7 +68,7 @@ class ConfigApplySteps:
         change = ConfigChange(task, config, credentials, self._wait_options)
         if not is_new:
             self._changes[node.name] = change
-            if not topology.move and (applied := self._applied.get(node.name)):
+            if not topology.migration and (applied := self._applied.get(node.name)):
                 await check_image_drift(node, applied.text, config, credentials, self._wait_options)
         talos = topology.talos_of(node)
         if mode in _REBOOTING_MODES and not await change.reboot_if_needed(talos, for_any_change=mode == "reboot"):

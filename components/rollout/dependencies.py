@@ -35,7 +35,11 @@ class MachineOrder:
         self._node_order = node_order
         self._workers = {node.name: node for node in topology.workers if node.name in existing}
         # In a kubeadm migration, the last control plane joins after the workers, so it cannot go before them.
-        early = takewhile(lambda node: node.is_controlplane, topology.move.order) if topology.move else topology.nodes
+        early = (
+            takewhile(lambda node: node.is_controlplane, topology.migration.order)
+            if topology.migration
+            else topology.nodes
+        )
         self._control_planes = [node.name for node in early if node.is_controlplane and node.name in existing]
         self._registry = rollout.registry
         # The gates have their own survey. They need the health of the workers after the control planes have changed.

@@ -72,9 +72,9 @@ class HardwareGate:
     async def _check_new_nodes(self) -> str:
         configured = self._state.configured
         nodes = (node for node in self._bare_metal() if node.name not in configured & self._state.joined)
-        kubeadm = {old.address for old in self._topology.move.kubeadm.nodes} if self._topology.move else set()
+        kubeadm = {old.address for old in self._topology.migration.kubeadm.nodes} if self._topology.migration else set()
         checks = (
-            self._check(node, is_new=True, wait=not self._topology.move and node.name not in configured)
+            self._check(node, is_new=True, wait=not self._topology.migration and node.name not in configured)
             for node in nodes
             if node.address not in kubeadm
         )

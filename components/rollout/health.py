@@ -148,7 +148,7 @@ class HealthProbe:
         If the first update is resumed much later, the control planes that it configured no longer try to join.
         """
         topology, credentials = self._topology, await self._credentials()
-        kubeadm = topology.move.control_planes if topology.move else ()
+        kubeadm = topology.migration.control_planes if topology.migration else ()
         await self.wait_until_installed(*topology.nodes)
         async with etcd.retrying_failed_joins(topology.controlplanes, credentials, wait_options=self._wait_options):
             await wait_for_healthy_cluster(

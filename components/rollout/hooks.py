@@ -83,7 +83,7 @@ class Rollout:
             without_etcd=self._blank_machines if is_half_created else (),
         )
         # In a kubeadm migration, a node that has yet to join is not unhealthy: it cannot start any earlier.
-        present = (node for node in topology.nodes if not topology.move or node.name in self._state.joined)
+        present = (node for node in topology.nodes if not topology.migration or node.name in self._state.joined)
         self._survey = HealthSurvey(self.probe, present)
         self._scheduler = RolloutScheduler(topology, self.probe, self._survey)
         self._members = members = (*topology.controlplanes, *leaving)
@@ -179,7 +179,7 @@ class Rollout:
         change pass without a slot, because an unreachable cluster may be running. During a kubeadm migration the result
         is always True, and ``pulumi.RunError`` is raised if a node was reverted to kubeadm.
         """
-        if self._topology.move:
+        if self._topology.migration:
             await self._migration.check_no_node_reverted()
             return True
         return await self._etcd_exists()
@@ -247,7 +247,7 @@ class Rollout:
 
     async def _after_join(self, args: pulumi.ResourceHookArgs) -> None:
         await self._after_change(args, is_joining=True)
-        node, migration = self._topology.node(args.name), self._topology.move
+        node, migration = self._topology.node(args.name), self._topology.migration
         if migration and any(old.address == node.address for old in migration.control_planes):
             await self._migration.wait_until_serving(node)
 
@@ -300,14 +300,14 @@ class Rollout:
         await self._machine.uncordon(node, wait=wait)
 
     async def _prepare_join(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
-        if self._topology.move:
+        if self._topology.migration:
             await self._migration.wait_until_can_join(node)
         if node.is_controlplane:
             await self._firewalls.open_control_planes()
         await self._prepare_apply(args, node)
 
     async def _prepare_apply(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
-        if self._topology.move and NodeFacts(self._topology, node).vip:
+        if self._topology.migration and NodeFacts(self._topology, node).vip:
             await self._migration.wait_for_vip_release(node)
         if not await self._inspect(node):
             await self._effects.reject_known_failure(node, await config_in(args.new_inputs))

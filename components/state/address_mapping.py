@@ -20,11 +20,15 @@ def _contacts_nodes() -> bool:
 
 def check_port_forwards(topology: Topology) -> list[str]:
     """Return an error if the gateway ports must be opened for this update, but it was started with plain Pulumi."""
-    if topology.platform.door != "during-up" or os.environ.get(port_forwards.MANAGED_VARIABLE) or not _contacts_nodes():
+    if (
+        topology.platform.port_forward_mode != "during-up"
+        or os.environ.get(port_forwards.MANAGED_VARIABLE)
+        or not _contacts_nodes()
+    ):
         return []
     message = "leaves the nodes unreachable: plain `pulumi` does not open and close the gateway ports"
     hint = f"run `make up STACK={pulumi.get_stack()}`, or use `.venv/bin/talos-stacks-pulumi` instead of `pulumi`"
-    return [str(Finding.at(("platform", "talosApi", "open"), topology.platform.door, message, hint))]
+    return [str(Finding.at(("platform", "talosApi", "open"), topology.platform.port_forward_mode, message, hint))]
 
 
 class AddressMapping:

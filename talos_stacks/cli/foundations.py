@@ -33,7 +33,7 @@ def read_foundation(file: StackFile) -> Foundation | None:
 
 def check_cluster_foundation(file: StackFile, topology: Topology) -> Iterator[Finding]:
     """Report mismatches between a cluster and its foundation, if the foundation's stack file is in this project."""
-    if stack := topology.platform.stands_on:
+    if stack := topology.platform.foundation_stack:
         try:
             config = read(stack, file.folder).config
             if "foundation" in config:

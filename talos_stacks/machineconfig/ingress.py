@@ -81,7 +81,7 @@ class Ingress:
         yield Opening("trustd", (50001,), _unique(network.nodes))
         # Retiring nodes and kubeadm control plane nodes are etcd members until they are removed.
         members = [node.address for node in (*topology.controlplanes, *topology.retiring) if node.is_controlplane]
-        members += [node.address for node in topology.move.control_planes] if topology.move else []
+        members += [node.address for node in topology.migration.control_planes] if topology.migration else []
         yield Opening("etcd", ("2379-2380",), _unique(map(ip_network, members)))
         # The nodes, pods, the load balancers, and clients that connect directly.
         balancers = [ip_network(address) for address in topology.api_server.load_balancers]

@@ -79,7 +79,7 @@ def check_folder_names(root: Path, topologies: Collection[Topology]) -> Iterator
     """Report folders for a role, zone or node that none of the clusters has, as after a rename or a typo."""
     roles = {role.name for topology in topologies for role in topology.known_roles}
     zones = {name for topology in topologies for name in topology.zones}
-    pending = [node for topology in topologies if topology.move for node in topology.move.later]
+    pending = [node for topology in topologies if topology.migration for node in topology.migration.later]
     nodes = {node.name for topology in topologies for node in topology.nodes}.union(node.name for node in pending)
     for folder, known in (("role", roles), ("zone", zones), ("node", nodes)):
         for path in _entries(root / folder):

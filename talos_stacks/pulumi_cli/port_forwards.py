@@ -150,7 +150,7 @@ def _load_forwards(stack: PulumiStack, modes: Sequence[object]) -> PortForwards 
     except TopologyError:
         return None
     settings = topology.platform
-    if not isinstance(settings, ScalewaySettings) or settings.door not in modes:
+    if not isinstance(settings, ScalewaySettings) or settings.port_forward_mode not in modes:
         return None
     key = stack.config("--show-secrets").get(f"{PROJECT}:{_SECRET_KEY_NAME}", {}).get("value")
     if not key:

@@ -7,6 +7,7 @@ from typing import ClassVar, Literal, cast
 
 from pydantic import Field, PrivateAttr
 
+from talos_stacks.deprecated import renamed
 from talos_stacks.topology.disk import Disk
 from talos_stacks.topology.disk_encryption import DiskEncryption
 from talos_stacks.topology.extra_links import LinkName, OtherLink
@@ -116,6 +117,7 @@ PortForwardMode = Literal[False, True, "during-up"]
 """When the gateway port forwards are open: never, always, or only during an update."""
 
 
+@renamed(door="port_forward_mode", entrances="gateway_addresses", stands_on="foundation_stack")
 class Platform(Model):
     """The infrastructure that the nodes run on. ``kind`` selects the subclass."""
 
@@ -146,17 +148,17 @@ class Platform(Model):
         return not self.leases
 
     @property
-    def entrances(self) -> tuple[IPv4Address, ...]:
+    def gateway_addresses(self) -> tuple[IPv4Address, ...]:
         """The gateway addresses that forward to the nodes' APIs."""
         return ()
 
     @property
-    def stands_on(self) -> str | None:
+    def foundation_stack(self) -> str | None:
         """The name of the foundation stack that the cluster depends on, or None."""
         return None
 
     @property
-    def door(self) -> PortForwardMode:
+    def port_forward_mode(self) -> PortForwardMode:
         """When the gateway's port forwards are open. While they are, nodes are reached through them."""
         return False
 

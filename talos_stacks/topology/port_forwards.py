@@ -42,9 +42,9 @@ def gateway_ports(topology: Topology, left: Iterable[IPv4Address | IPv6Address] 
 
 def forwarded_addresses(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = ()) -> dict[str, str]:
     """Map the endpoint and each ``address:port`` to its gateway address. Empty if nodes are reached directly."""
-    if not topology.platform.door:
+    if not topology.platform.port_forward_mode:
         return {}
-    gateway, forwards = topology.platform.entrances[0], gateway_ports(topology, left)
+    gateway, forwards = topology.platform.gateway_addresses[0], gateway_ports(topology, left)
     api_forward = next(forward for forward in forwards if forward.port != TALOS_API_PORT)
     return {
         f"{topology.endpoint.host}:{topology.endpoint.port}": f"{gateway}:{api_forward.public_port}",
@@ -54,7 +54,7 @@ def forwarded_addresses(topology: Topology, left: Iterable[IPv4Address | IPv6Add
 
 def permanent_forward(topology: Topology, host: str, port: int) -> str | None:
     """Return the gateway's ``host:port`` for an address, but only if it is also open between updates."""
-    return forwarded_addresses(topology).get(f"{host}:{port}") if topology.platform.door is True else None
+    return forwarded_addresses(topology).get(f"{host}:{port}") if topology.platform.port_forward_mode is True else None
 
 
 def check_port_range(topology: Topology) -> Iterator[Finding]:
@@ -63,7 +63,7 @@ def check_port_range(topology: Topology) -> Iterator[Finding]:
         ((*topology.place_of(node), "address"), node.address) for node in topology.nodes
     ]
     addresses += [(("apiServer", "loadBalancers", index), balancer) for index, balancer in _balancers(topology)]
-    for path, address in addresses if topology.platform.door else ():
+    for path, address in addresses if topology.platform.port_forward_mode else ():
         if _offset(topology, address) >= _SPAN:
             message = f"has no gateway port, because only the first {_SPAN} addresses of the network get one"
             yield Finding.at(path, address, message, "use a lower address, or remove platform.talosApi")
@@ -71,10 +71,10 @@ def check_port_range(topology: Topology) -> Iterator[Finding]:
 
 def check_no_migration(topology: Topology) -> Iterator[Finding]:
     """Reject port forwards during a kubeadm migration, which also needs access to the old cluster's etcd."""
-    if topology.platform.door and topology.kubeadm:
+    if topology.platform.port_forward_mode and topology.kubeadm:
         message = "does not forward to the machines of the kubeadm cluster"
         hint = "remove it, and run from a host that can reach the private addresses"
-        yield Finding.at(("platform", "talosApi", "open"), topology.platform.door, message, hint)
+        yield Finding.at(("platform", "talosApi", "open"), topology.platform.port_forward_mode, message, hint)
 
 
 def _balancers(topology: Topology) -> Iterator[tuple[int, IPv4Address]]:

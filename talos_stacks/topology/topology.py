@@ -66,7 +66,7 @@ IMAGE_FACTORY = "https://factory.talos.dev"
 
 
 # Create a Topology only with ``load``, which also runs the rules. Other code assumes that they hold.
-@renamed(home_of="subnet_of", of_those_that_stay="without_inactive_nodes")
+@renamed(move="migration", home_of="subnet_of", of_those_that_stay="without_inactive_nodes")
 class Topology(Model):
     """A Talos cluster."""
 
@@ -151,7 +151,7 @@ class Topology(Model):
 
     def without_inactive_nodes(self) -> Topology:
         """Return a copy whose ``nodes`` excludes those that are retiring or that join in a later update."""
-        later = self.move.later if self.move else ()
+        later = self.migration.later if self.migration else ()
         nodes = tuple(node for node in self.nodes if not node.retire and node not in later)
         staying = self.model_copy(update={"nodes": nodes})
         staying._written = self.nodes
@@ -163,7 +163,7 @@ class Topology(Model):
         return tuple(node for node in self._written if node.retire)
 
     @property
-    def move(self) -> Migration | None:
+    def migration(self) -> Migration | None:
         """The kubeadm migration, or None."""
         if self.kubeadm is None:
             return None
@@ -183,7 +183,7 @@ class Topology(Model):
     @property
     def members(self) -> tuple[Node | KubeadmNode, ...]:
         """The possible etcd members: the control plane nodes that are not retiring, and the kubeadm ones."""
-        return (*self.controlplanes, *(self.move.control_planes if self.move else ()))
+        return (*self.controlplanes, *(self.migration.control_planes if self.migration else ()))
 
     @property
     def workers(self) -> tuple[Node, ...]:

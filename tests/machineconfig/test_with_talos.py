@@ -44,7 +44,7 @@ CHANGES: dict[str, dict[str, Any]] = {
 def clusters() -> Iterator[Any]:
     for name, topology in golden.stacks().items():
         yield pytest.param(topology, id=name)
-        if topology.move is None:
+        if topology.migration is None:
             versions = topology.versions.model_copy(update=dict(load(raw(versions=IN_DOCUMENTS)).versions))
             yield pytest.param(topology.model_copy(update={"versions": versions}), id=f"{name}-1.14")
     for name, changes in CHANGES.items():

@@ -12,10 +12,10 @@ def names(nodes: object) -> list[str]:
 
 def test_last_kubeadm_control_plane_is_replaced_after_workers() -> None:
     topology = load(valid("kubeadm"))
-    assert topology.move
-    assert names(topology.move.order) == ["cp-1", "cp-2", "worker-1", "cp-3"]
+    assert topology.migration
+    assert names(topology.migration.order) == ["cp-1", "cp-2", "worker-1", "cp-3"]
     assert names(topology.nodes) == ["cp-1", "cp-2", "cp-3", "worker-1"]
-    assert topology.move.left == ()
+    assert topology.migration.left == ()
 
 
 @pytest.mark.parametrize(
@@ -29,7 +29,7 @@ def test_last_kubeadm_control_plane_is_replaced_after_workers() -> None:
 def test_nodes_after_up_to_are_excluded(up_to: str, nodes: list[str], left: list[str]) -> None:
     topology = load(valid("kubeadm", lambda raw: raw["kubeadm"].update(upTo=up_to)))
     assert names(topology.nodes) == nodes
-    assert topology.move and names(topology.move.left) == left
+    assert topology.migration and names(topology.migration.left) == left
     assert not topology.allow_scheduling_on_control_planes, "workers that join later still count as workers"
 
 
@@ -40,5 +40,5 @@ def test_nodes_without_replaces_join_in_file_order() -> None:
             del node["replaces"]
 
     topology = load(valid("kubeadm", one_master))
-    assert topology.move
-    assert names(topology.move.order) == ["cp-2", "cp-3", "worker-1", "cp-1"], "the only master is replaced last"
+    assert topology.migration
+    assert names(topology.migration.order) == ["cp-2", "cp-3", "worker-1", "cp-1"], "the only master is replaced last"

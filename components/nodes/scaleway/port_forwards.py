@@ -20,7 +20,7 @@ def create_port_forwards(
     topology: Topology, network: Network, addresses: Iterable[object], opts: pulumi.ResourceOptions
 ) -> None:
     """Create the PAT rules for these addresses if the stack file keeps the ports open permanently."""
-    if topology.platform.door is not True:
+    if topology.platform.port_forward_mode is not True:
         return
     assert network.gateway  # noqa: S101 - the cluster creates the gateway, or validation requires its ID
     targets = {str(address) for address in addresses}
@@ -40,9 +40,9 @@ def create_port_forwards(
 
 def warn_of_exposure(topology: Topology, state: Sequence[Resource]) -> None:
     """Warn that the nodes are exposed to the Internet, and that unconfigured nodes accept a config from anyone."""
-    if not topology.platform.door:
+    if not topology.platform.port_forward_mode:
         return
-    if topology.platform.door is True:
+    if topology.platform.port_forward_mode is True:
         rules = [rule.outputs for rule in StateIndex(state).existing(_RULE).values() if rule.outputs]
         since = f"since {min(str(rule.get('createdAt')) for rule in rules)}" if rules else "from this update on"
         pulumi.log.warn(

@@ -78,7 +78,7 @@ def _evaluate(
 
 
 def _find_blockers(context: ClusterContext, members: EtcdCluster, leftovers: Leftovers) -> Iterator[str]:
-    migration = context.topology.move
+    migration = context.topology.migration
     for node in migration.later if migration else ():
         yield f"{node.name} has not joined yet, because it comes after `kubeadm.upTo`"
     for name in leftovers.machines:

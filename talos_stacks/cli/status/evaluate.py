@@ -83,7 +83,7 @@ def _pending_changes(desired: DesiredState, observed: ClusterObservation) -> Ite
 
 def _pending_migrations(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
     """Yield the nodes that still run kubeadm, and their replacements."""
-    migration = topology.move
+    migration = topology.migration
     successors = {node.replaces: node.name for node in migration.order} if migration else {}
     members = {membership.info.hostname for membership in observed.etcd.etcd.members}
     for old in migration.kubeadm.nodes if migration else ():
@@ -178,12 +178,12 @@ _CONFIG_PROBLEMS = {
 
 
 def _cluster_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
-    if not topology.move and all(observed.machines[node.name].maintenance for node in topology.controlplanes):
+    if not topology.migration and all(observed.machines[node.name].maintenance for node in topology.controlplanes):
         return  # there is no etcd and no Kubernetes to report on
     etcd = observed.etcd.etcd
     already_reported = {name for name, report in observed.machines.items() if report.unknown}
     # kubeadm's members can only be queried with the keys in the state. Without those, they appear as unknown members.
-    kubeadm_names = {node.name for node in topology.move.control_planes} if topology.move else set()
+    kubeadm_names = {node.name for node in topology.migration.control_planes} if topology.migration else set()
     expected = [
         describe_unknown_member(membership, etcd)
         for membership in etcd.unknown_members

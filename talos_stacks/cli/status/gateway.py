@@ -31,7 +31,7 @@ def findings(stack: str, topology: Topology, open_ports: OpenPorts, reports: Map
     exposed = [node.name for node in topology.nodes if str(node.address) in open_ports.since]
     if exposed:
         hint = f"unless an update is running, close the ports with `make recover STACK={stack}`"
-        if topology.platform.door is True:
+        if topology.platform.port_forward_mode is True:
             hint = "set platform.talosApi.open to false or during-up when this is no longer needed"
         yield f"open to the whole Internet since {min(open_ports.since.values())}: {', '.join(exposed)}; {hint}"
     for name in exposed:

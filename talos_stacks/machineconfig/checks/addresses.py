@@ -95,7 +95,7 @@ def check_endpoint_host_entry(final: FinalConfig) -> Iterator[Finding]:
     The node uses the host entry and never queries DNS for that name.
     """
     network, platform = final.topology.network, final.topology.platform
-    shared = {*network.vips, *final.topology.api_server.load_balancers, *platform.entrances}
+    shared = {*network.vips, *final.topology.api_server.load_balancers, *platform.gateway_addresses}
     control_planes = final.topology.controlplanes
     own = {
         address

@@ -48,8 +48,8 @@ def check_api_server_sans(final: FinalConfig) -> Iterator[Finding]:
     topology, sans = final.topology, _normalize_sans(final.find(*_SANS))
     if adds_endpoint_san(final.configuration.release):
         sans.add(_normalize_san(topology.endpoint.host))
-    balancers, entrances = topology.api_server.load_balancers, topology.platform.entrances
-    clients = [topology.endpoint.host, *topology.network.vips, *balancers, *entrances]
+    balancers, gateways = topology.api_server.load_balancers, topology.platform.gateway_addresses
+    clients = [topology.endpoint.host, *topology.network.vips, *balancers, *gateways]
     for client in dict.fromkeys(_normalize_san(name) for name in (*clients, *topology.api_server.cert_sans) if name):
         if client not in sans:
             message = (
@@ -75,7 +75,7 @@ def check_api_server_port(final: FinalConfig) -> Iterator[Finding]:
 def check_machine_sans(final: FinalConfig) -> Iterator[Finding]:
     """Reject a Talos API certificate that lacks an address used to reach the node."""
     sans = _normalize_sans(final.find(*_MACHINE_SANS)) | set(_static_addresses(final))
-    for address in map(str, (*final.node.addresses, *final.topology.platform.entrances)):
+    for address in map(str, (*final.node.addresses, *final.topology.platform.gateway_addresses)):
         if address not in sans:
             message = f"machine.certSANs is missing {address}, which talosctl uses to reach the node"
             yield final.finding(message, f"add {address}, {_KEEP_BUILT_IN}", path=_MACHINE_SANS)

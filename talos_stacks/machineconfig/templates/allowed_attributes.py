@@ -29,6 +29,13 @@ _VARIABLES = """address address_with_prefix addressed_link addresses addressing 
     talosconfig_endpoints talosconfig_nodes topology total tpm_setting unit url values vip vip_documents vips volume
     volumes waived warnings workers zone"""
 """The properties and dataclass fields that templates may read. A name that is added here can never be removed."""
+ATTRIBUTES = {
+    "door": "port_forward_mode",
+    "entrances": "gateway_addresses",
+    "move": "migration",
+    "stands_on": "foundation_stack",
+}
+"""The Python attribute of each variable whose name differs from it."""
 _STRING_METHODS = (
     "endswith lower removeprefix removesuffix rsplit split splitlines startswith strip lstrip rstrip upper"
 )
@@ -59,6 +66,7 @@ def _names_of(kind: Any) -> frozenset[str]:
     for base in kind.__mro__:
         if base.__module__.startswith(_EXPOSED_MODULES):
             data = {name for name, value in vars(base).items() if isinstance(value, property | cached_property)}
+            data |= {variable for variable, attribute in ATTRIBUTES.items() if attribute in data}
             fields = inspect.get_annotations(base).keys()
             allowed |= (data | fields & getattr(kind, "__dataclass_fields__", {}).keys()) & set(_VARIABLES.split())
             allowed |= fields & getattr(kind, "model_fields", {}).keys() | METHODS & vars(base).keys()

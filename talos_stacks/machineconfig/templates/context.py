@@ -139,8 +139,8 @@ class NodeFacts:
 
         Empty for workers, and while keepalived still holds the VIP on a kubeadm control plane node.
         """
-        move = self.topology.move
-        is_taken = move is not None and any(old.is_controlplane for old in move.left)
+        migration = self.topology.migration
+        is_taken = migration is not None and any(old.is_controlplane for old in migration.left)
         return self.topology.network.vips if self.node.is_controlplane and not is_taken else ()
 
     @property
@@ -235,14 +235,14 @@ class NodeFacts:
     @property
     def cert_sans(self) -> tuple[str, ...]:
         """The SANs of the node's Talos API certificate: the addresses that talosctl and talos-stacks use."""
-        return tuple(map(str, (*self.node.addresses, *self.topology.platform.entrances)))
+        return tuple(map(str, (*self.node.addresses, *self.topology.platform.gateway_addresses)))
 
     @property
     def api_server_cert_sans(self) -> tuple[str, ...]:
         """The SANs to add to the API server certificate. Up to contract v1.11, Talos adds the endpoint's host."""
         network, endpoint = self.topology.network, self.topology.endpoint
-        api_server, entrances = self.topology.api_server, self.topology.platform.entrances
-        names = _unique([*network.vips, endpoint.host, *api_server.load_balancers, *entrances, *api_server.cert_sans])
+        api_server, gateways = self.topology.api_server, self.topology.platform.gateway_addresses
+        names = _unique([*network.vips, endpoint.host, *api_server.load_balancers, *gateways, *api_server.cert_sans])
         return tuple(name for name in names if self.hostname_is_a_document or name != endpoint.host)
 
     @cached_property

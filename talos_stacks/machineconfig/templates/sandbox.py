@@ -13,7 +13,7 @@ from jinja2.runtime import Undefined
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machineconfig.templates.allowed_attributes import allowed_names
+from talos_stacks.machineconfig.templates.allowed_attributes import ATTRIBUTES, allowed_names
 from talos_stacks.machineconfig.templates.allowed_syntax import check_syntax
 from talos_stacks.machineconfig.templates.deprecated import find_variable
 from talos_stacks.machineconfig.templates.filters import COUNTING, FILTERS, TESTS, finalize_output
@@ -46,7 +46,7 @@ class Sandbox(ImmutableSandboxedEnvironment):
         """Read an allowed attribute, or else the entry with that key."""
         if attribute in allowed_names(type(obj)):
             try:
-                return getattr(obj, attribute)
+                return getattr(obj, ATTRIBUTES.get(attribute, attribute))
             except AttributeError:
                 return self.undefined(obj=obj, name=attribute)
         if variable := find_variable(obj, attribute):

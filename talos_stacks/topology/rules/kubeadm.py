@@ -53,7 +53,7 @@ def check_control_plane_replaced(topology: Topology) -> Iterator[Finding]:
 def check_up_to(topology: Topology) -> Iterator[Finding]:
     """Require ``upTo`` to name a node that joins."""
     name = topology.kubeadm.up_to if topology.kubeadm else None
-    order = [node.name for node in topology.move.order] if topology.move else []
+    order = [node.name for node in topology.migration.order] if topology.migration else []
     if name is not None and name not in order:
         hint = f"use one of {', '.join(order)}{did_you_mean(name, order)}"
         yield Finding.at((*_SECTION, "upTo"), name, "is not a node that joins the cluster", hint)
@@ -73,7 +73,11 @@ def check_address_reuse(topology: Topology) -> Iterator[Finding]:
             elif reuses and topology.platform.kind not in _ADDRESS_REUSE_PLATFORMS:
                 message = f"{owned}, which is still running when {node.name} is created"
                 yield Finding.at(path, node.address, message, "use another address", also)
-            elif reuses and machine.is_controlplane and len(topology.move.control_planes if topology.move else ()) == 1:
+            elif (
+                reuses
+                and machine.is_controlplane
+                and len(topology.migration.control_planes if topology.migration else ()) == 1
+            ):
                 message = f"{owned}, which would have to be removed first but has the only copy of the etcd data"
                 yield Finding.at(path, node.address, message, "use another address", also)
             elif node.name == machine.name and not reuses:

@@ -109,7 +109,7 @@ def check_network_source(topology: Topology) -> Iterator[Finding]:
 def check_gateway_id(topology: Topology) -> Iterator[Finding]:
     """Require the gateway ID for permanent port forwards, which are resources. Temporary ones find it by address."""
     settings = _settings(topology)
-    if settings.door is True and settings.private_network and settings.gateway.id is None:
+    if settings.port_forward_mode is True and settings.private_network and settings.gateway.id is None:
         message = "is required to keep ports open on an existing gateway"
         hint = "set it (`scw vpc-gw gateway list`), or set platform.talosApi.open: during-up"
         yield Finding.at(("platform", "gateway", "id"), NOTHING, message, hint)

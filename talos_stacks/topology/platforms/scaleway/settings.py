@@ -113,7 +113,7 @@ class ScalewaySettings(Platform):
         return region_of(self.zone)
 
     @property
-    def stands_on(self) -> str | None:
+    def foundation_stack(self) -> str | None:
         """The value of ``foundation``."""
         return self.foundation
 
@@ -123,12 +123,12 @@ class ScalewaySettings(Platform):
         return self.foundation is None and self.private_network is None
 
     @property
-    def entrances(self) -> tuple[IPv4Address, ...]:
+    def gateway_addresses(self) -> tuple[IPv4Address, ...]:
         """The gateway's public address."""
         return (self.gateway.address,)
 
     @property
-    def door(self) -> PortForwardMode:
+    def port_forward_mode(self) -> PortForwardMode:
         """The value of ``talosApi.open``."""
         return self.talos_api.open
 
