@@ -2,7 +2,7 @@
 
 import json
 from dataclasses import replace
-from typing import TypeVar, cast
+from typing import Any
 
 import pulumi
 
@@ -19,12 +19,10 @@ from talos_stacks.topology import KubeadmNode, Node, Topology
 from ..nodes.base import ProvisionedNode
 from ..providers import PACKAGE
 
-T = TypeVar("T")
 
-
-def deferred(value: pulumi.Input[T]) -> T:
+def deferred(value: pulumi.Input[object]) -> Any:
     """Let an output stand for its value in a resource's inputs. ``properties()`` passes it to Pulumi unchanged."""
-    return cast(T, value)
+    return value
 
 
 def machine_input(machine: ProvisionedNode) -> NodeRef:

@@ -54,12 +54,12 @@ class Secrets(ResourceInputs):
     timeout: float = field(metadata=wire_seconds("timeout"))
 
     @property
-    def objects(self) -> list[dict[str, Any]]:
+    def objects(self) -> list[Mapping[str, Any]]:
         """The Secrets, in the order of their names."""
         return [json.loads(text) for _, text in sorted(self.texts.items())]
 
     @property
-    def namespaces(self) -> list[dict[str, Any]]:
+    def namespaces(self) -> list[Mapping[str, Any]]:
         """The Namespaces as the inline manifests have them."""
         return list(json.loads(self.namespaces_text))
 
