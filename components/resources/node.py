@@ -20,7 +20,7 @@ from ..nodes.base import ProvisionedNode
 from ..providers import PACKAGE
 
 
-def deferred(value: pulumi.Input[object]) -> Any:
+def deferred(value: object) -> Any:
     """Let an output stand for its value in a resource's inputs. ``properties()`` passes it to Pulumi unchanged."""
     return value
 
