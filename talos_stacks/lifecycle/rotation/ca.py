@@ -3,6 +3,7 @@
 import ssl
 from collections.abc import Collection, Sequence
 from contextlib import AsyncExitStack
+from dataclasses import dataclass
 from functools import partial
 
 from talos_stacks.clients.kubernetes import Client as KubernetesClient
@@ -54,32 +55,25 @@ async def rotate(
         raise OperationError(str(error)) from None
 
 
+@dataclass(frozen=True, repr=False)
 class _CaRotation:
     """The rotation of a cluster's CAs."""
 
-    def __init__(
-        self,
-        authorities: CaHistory,
-        control_planes: Sequence[NodeRef],
-        workers: Sequence[NodeRef],
-        machines: ConfigUpdater,
-        wait_options: WaitOptions,
-    ) -> None:
-        self._authorities = authorities
-        self._control_planes = control_planes
-        self._workers = workers
-        self._machines = machines
-        self._wait_options = wait_options
+    authorities: CaHistory
+    control_planes: Sequence[NodeRef]
+    workers: Sequence[NodeRef]
+    machines: ConfigUpdater
+    wait_options: WaitOptions
 
     async def rotate_talos_ca(self) -> None:
         """Run the three steps. After each, every node must accept clients of the new CA."""
-        pairs = self._authorities.talos
+        pairs = self.authorities.talos
         for step in RotationStep:
             for machine in self._running():
-                await self._machines.apply_change(machine, *_change(step, CaKind.TALOS, pairs))
+                await self.machines.apply_change(machine, *_change(step, CaKind.TALOS, pairs))
             trusted = "\n".join(pair.crt for pair in pairs) if step is RotationStep.ACCEPT else pairs[-1].crt
             checks = [(machine, [API_RESPONDS]) for machine in self._running()]
-            await wait(checks, credentials(pairs[-1], trusted), wait_options=self._wait_options)
+            await wait(checks, credentials(pairs[-1], trusted), wait_options=self.wait_options)
 
     async def rotate_kubernetes_ca(self) -> None:
         """Run the three steps. Workers drop the old CA before the control planes do.
@@ -87,13 +81,13 @@ class _CaRotation:
         A kubelet keeps its client certificate as long as its own machine accepts the CA that signed it. An API server
         that dropped the old CA first would reject every kubelet that has not dropped it yet.
         """
-        pairs = self._authorities.kubernetes
-        restart = RollingRestart(self._control_planes, self._workers, self._machines, self._wait_options)
+        pairs = self.authorities.kubernetes
+        restart = RollingRestart(self.control_planes, self.workers, self.machines, self.wait_options)
         for step in (RotationStep.ACCEPT, RotationStep.ISSUE):
             await restart.change_all(*_change(step, CaKind.KUBERNETES, pairs))
         drop, context = _change(RotationStep.DROP, CaKind.KUBERNETES, pairs), _administrator(pairs[-1]).context()
-        control_planes = self._machines.running(self._control_planes)
-        for worker in self._machines.running(self._workers):
+        control_planes = self.machines.running(self.control_planes)
+        for worker in self.machines.running(self.workers):
             await restart.change_worker(worker, *drop)
             for control_plane in control_planes[-1:]:
                 await self._wait_for_heartbeat(worker, control_plane, context)
@@ -102,11 +96,11 @@ class _CaRotation:
             await self._wait_for_heartbeat(machine, machine, context)
 
     def _running(self) -> list[NodeRef]:
-        return self._machines.running((*self._control_planes, *self._workers))
+        return self.machines.running((*self.control_planes, *self.workers))
 
     async def _wait_for_heartbeat(self, machine: NodeRef, control_plane: NodeRef, context: ssl.SSLContext) -> None:
         """Wait until the kubelet that runs now has renewed its Lease, read with a client certificate of the new CA."""
-        client_pool = self._machines.newest
+        client_pool = self.machines.newest
         hint = f"`talosctl -n {machine.address} logs kubelet` shows why; run `up` again to resume"
         waiting_for = "a heartbeat of its kubelet with a certificate of the new CA"
 
@@ -122,7 +116,7 @@ class _CaRotation:
 
         if machine in self._running():
             async with KubernetesClient(client_pool.kubernetes_url(control_plane), context) as api:
-                await poll_until(machine, poll, self._wait_options)
+                await poll_until(machine, poll, self.wait_options)
 
 
 def _change(step: RotationStep, ca_kind: CaKind, pairs: Sequence[KeyPair]) -> tuple[Change, str]:
