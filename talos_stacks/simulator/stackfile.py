@@ -72,7 +72,7 @@ class StackFile:
     @property
     def public_services(self) -> list[tuple[str, int]]:
         """The address and port of each public service: the Image Factory, object storage and Scaleway's API."""
-        factory = str(_parse_address(_host(self.factory)) or FACTORY_ADDRESS)
+        factory = str(parse_address(_host(self.factory)) or FACTORY_ADDRESS)
         return [(factory, self.factory_port), (STORAGE_ADDRESS, HTTPS), (SCALEWAY_ADDRESS, HTTPS)]
 
     @property
@@ -103,7 +103,7 @@ class StackFile:
     @property
     def cloud_address(self) -> str:
         """The address of that API in the lab."""
-        return str(_parse_address(_host(self.cloud_api)) or CLOUD_ADDRESS)
+        return str(parse_address(_host(self.cloud_api)) or CLOUD_ADDRESS)
 
     @property
     def cloud_port(self) -> int:
@@ -148,7 +148,7 @@ class StackFile:
         machines = [entry["address"] for entry in self.kubeadm] + [
             address for entry in _valid_nodes(self.cluster.get("nodes")) for address in _as_list(entry["address"])
         ]
-        return [address for host in [*machines, *hosts] if (address := _parse_address(host))]
+        return [address for host in [*machines, *hosts] if (address := parse_address(host))]
 
     @property
     def vips(self) -> list[str]:
@@ -159,7 +159,7 @@ class StackFile:
     def load_balancers(self) -> list[str]:
         """The addresses of the load balancer in front of the Kubernetes API."""
         configured = mapping(self.cluster.get("apiServer")).get("loadBalancers")
-        parsed = [_parse_address(str(address)) for address in configured] if isinstance(configured, list) else []
+        parsed = [parse_address(str(address)) for address in configured] if isinstance(configured, list) else []
         return [str(address) for address in parsed if address]
 
     @property
@@ -199,13 +199,13 @@ class StackFile:
     @property
     def listeners(self) -> Iterator[tuple[str, int]]:
         """Every address and port that the lab listens on, except services that are configured by hostname."""
-        if _parse_address(_host(self.factory)):
+        if parse_address(_host(self.factory)):
             yield _host(self.factory), self.factory_port
         for entry in self.nodes:
             yield str(entry["address"]), TALOS_API_PORT
         for address in self.control_planes:
             yield from ((address, port) for port in (KUBERNETES_API_PORT, *ETCD_PORTS))
-        yield from ((vip, KUBERNETES_API_PORT) for vip in self.vips if _parse_address(vip))
+        yield from ((vip, KUBERNETES_API_PORT) for vip in self.vips if parse_address(vip))
         yield from ((address, self.endpoint_port) for address in self.load_balancers)
 
     def hardware(self, upcoming: "StackFile | None" = None) -> list[dict[str, Any]]:
@@ -236,7 +236,7 @@ class StackFile:
             hosts |= {self.object_storage: [STORAGE_ADDRESS], SCALEWAY_HOST: [SCALEWAY_ADDRESS]}
         for host in _hosts(self.cluster):
             hosts.setdefault(host, [UNREACHABLE_ADDRESS])
-        return {host: addresses for host, addresses in hosts.items() if host and addresses and not _parse_address(host)}
+        return {host: addresses for host, addresses in hosts.items() if host and addresses and not parse_address(host)}
 
 
 def _machines(nodes: Any) -> list[Mapping[str, Any]]:
@@ -247,7 +247,7 @@ def _valid_nodes(nodes: Any) -> list[Mapping[str, Any]]:
     """Return the entries that have a name and a valid address."""
     entries = [entry for entry in nodes if isinstance(entry, Mapping)] if isinstance(nodes, list) else []
     return [
-        entry for entry in entries if entry.get("name") and any(map(_parse_address, _as_list(entry.get("address"))[:1]))
+        entry for entry in entries if entry.get("name") and any(map(parse_address, _as_list(entry.get("address"))[:1]))
     ]
 
 
@@ -302,7 +302,8 @@ def _port(url: str) -> int | None:
         return None
 
 
-def _parse_address(text: str) -> IPv4Address | IPv6Address | None:
+def parse_address(text: str) -> IPv4Address | IPv6Address | None:
+    """Return the IP address in ``text``, or None if it is not one."""
     try:
         return ip_address(text)
     except ValueError:

@@ -27,7 +27,7 @@ def replacements(state: Properties, planned: Properties, changed: list[str]) -> 
     names: set[str] = {"vmId", "clone", "amdSev"} & set(changed)
     if "nodeName" in changed and planned.get("migrate") is not True:
         names.add("nodeName")
-    if any(_differ(state, planned, "initialization", name) for name in _CLOUD_INIT_FILES):
+    if any(get(state, "initialization", name) != get(planned, "initialization", name) for name in _CLOUD_INIT_FILES):
         names.add("initialization")
     if _both_differ(state, planned, "tpmState", "version"):
         names.add("tpmState")
@@ -91,10 +91,6 @@ def _without_live_keys(disk: Properties) -> Properties:
 
 def _disks(properties: Properties) -> dict[str, Properties]:
     return {str(disk.get("interface")): disk for disk in get(properties, "disks", default=[])}
-
-
-def _differ(state: Properties, planned: Properties, *path: str) -> bool:
-    return bool(get(state, *path) != get(planned, *path))
 
 
 def _both_differ(state: Properties, planned: Properties, *path: str) -> bool:

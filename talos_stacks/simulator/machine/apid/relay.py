@@ -1,7 +1,6 @@
 """Proxy calls to other nodes, as apid does for the ``node`` and ``nodes`` metadata."""
 
 import asyncio
-import ipaddress
 import ssl
 from collections.abc import AsyncIterator, Iterable, Sequence
 from typing import Any
@@ -17,6 +16,7 @@ from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.clients.talos.connection import NoDetails
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.simulator.machine.apid.roles import ROLE_METADATA
+from talos_stacks.simulator.stackfile import parse_address
 
 _PROXY_METADATA = ("node", "nodes", "proxyfrom", ROLE_METADATA)
 _ONE_TO_MANY_SERVICES = ("machine.MachineService", "cluster.ClusterService", "storage.StorageService")
@@ -55,7 +55,7 @@ class Proxy:
         roles: Iterable[str],
     ) -> AsyncIterator[Message]:
         """Call ``target`` and yield its responses. Raises GRPCError with the target's status, or UNAVAILABLE."""
-        if not target or (":" in target and not _is_ipv6(target)):
+        if not target or (":" in target and not parse_address(target)):
             raise GRPCError(Status.INTERNAL, f"invalid target {target!r}")
         outgoing = MultiDict((key, value) for key, value in metadata.items() if key not in _PROXY_METADATA)
         outgoing.extend((ROLE_METADATA, role) for role in sorted(roles))
@@ -133,10 +133,3 @@ def _set_error(metadata: Any, error: GRPCError) -> None:
     metadata.error = f"rpc error: code = {error.status.name.title().replace('_', '')} desc = {error.message}"
     metadata.status.code = error.status.value
     metadata.status.message = error.message or ""
-
-
-def _is_ipv6(target: str) -> bool:
-    try:
-        return ipaddress.ip_address(target).version == 6
-    except ValueError:
-        return False

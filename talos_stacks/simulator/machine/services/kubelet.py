@@ -16,6 +16,7 @@ from talos_stacks.simulator.machine.firewall import can_connect
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.mini_apiserver.objects import merge_patch
 from talos_stacks.simulator.machine.pki import client_context, issued_by
+from talos_stacks.simulator.stackfile import parse_address
 
 _RETRIES_PER_SECOND = 50
 """The limit on retries per real second of all kubelets together. Hundreds of kubelets would starve the cluster."""
@@ -137,7 +138,7 @@ def servers(session: BootContext) -> list[tuple[str, int]]:
         candidates += [(peer.address, KUBERNETES_API_PORT) for peer in session.control_planes()]
     blocked = {peer.address for peer in session.control_planes() if not can_connect(session, peer, KUBERNETES_API_PORT)}
     candidates = [server for server in candidates if server[0] not in blocked]
-    return [server for server in dict.fromkeys(candidates) if _is_address(server[0])] or candidates
+    return [server for server in dict.fromkeys(candidates) if parse_address(server[0])] or candidates
 
 
 def _has_api_server(session: BootContext) -> bool:
@@ -157,10 +158,3 @@ def _taints(session: BootContext) -> list[dict[str, str]]:
         else taints.keys() & {CONTROL_PLANE}
     )
     return [*configured, *(taints[key] for key in sorted(keys - {taint["key"] for taint in configured}))]
-
-
-def _is_address(host: str) -> bool:
-    try:
-        return bool(ipaddress.ip_address(host))
-    except ValueError:
-        return False
