@@ -5,7 +5,7 @@ import shutil
 import sysconfig
 from collections.abc import Mapping
 from pathlib import Path
-from typing import cast
+from typing import Any, cast
 
 import pulumi
 import pulumiverse_talos as talos
@@ -15,6 +15,11 @@ from talos_stacks.machinery.yaml.load import load
 
 PACKAGE = "talos-lifecycle"
 _PROJECT_FILES = ("Pulumi.yaml", "Pulumi.yml", "Pulumi.json")
+
+
+def deferred(value: object) -> Any:
+    """Let an output stand for its value in a resource's inputs. ``properties()`` passes it to Pulumi unchanged."""
+    return value
 
 
 def provider_of(resource: pulumi.Resource, package: str) -> pulumi.ProviderResource | None:

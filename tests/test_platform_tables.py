@@ -12,6 +12,7 @@ from talos_stacks import topology
 from talos_stacks.cli import cost
 from talos_stacks.cli.import_ import tofu
 from talos_stacks.cli.new.questions import _BY_PLATFORM
+from talos_stacks.pulumi_state import StateResource, tokens
 from talos_stacks.simulator import images
 from talos_stacks.simulator.machine import hardware
 from talos_stacks.topology import inputs
@@ -34,6 +35,10 @@ def member(module, name):
         return getattr(import_module(module), name, None)
     except ModuleNotFoundError:
         return None
+
+
+def is_machine(token, parent="talos-stacks:any:Node"):
+    return StateResource.of({"urn": f"urn:pulumi:a::talos-stacks::{parent}${token}::cp-1", "type": token}).is_machine
 
 
 def has_sdk_contract(kind):
@@ -84,6 +89,7 @@ def platforms_with_provider(kind):
         f"{package.capitalize()} in talos_stacks/simulator/fake_providers/{package}/provider.py": member(
             f"talos_stacks.simulator.fake_providers.{package}.provider", package.capitalize()
         ),
+        "MACHINES in talos_stacks/pulumi_state/tokens.py": is_machine(kind.provider.machine_type),
         "dependencies in pyproject.toml": f'"{distribution}==' in text("pyproject.toml"),
         "requirements.txt (make lock)": re.search(f"^{distribution}==", text("requirements.txt"), re.M),
         "the SDK's contract in importlinter.toml": has_sdk_contract(kind),
@@ -120,3 +126,9 @@ def test_machine_type_is_a_resource_of_the_sdk(provider):
     folder = module.partition("/")[0]
     resource = getattr(sdk if folder == "index" else import_module(f"{sdk.__name__}.{folder}"), name)
     assert resource.pulumi_type == provider.machine_type
+
+
+def test_machine_is_a_child_of_a_node_with_a_declared_type():
+    assert set(tokens.MACHINES) == {provider.machine_type for provider in PROVIDERS.values()}
+    assert not is_machine(tokens.SCALEWAY_DATABASE)
+    assert not is_machine(tokens.SCALEWAY_SERVER, parent="users:index:Bastion")

@@ -19,8 +19,8 @@ from ..nodes.base import FoundationNetwork
 from ..nodes.scaleway.network import Network, attach_gateway, create_private_network, create_public_gateway
 from ..nodes.scaleway.provider import Locality, ScalewayLifecycleProvider, provider
 from ..plan import default_config, validation_error
+from ..providers import deferred
 from ..registry import current_program
-from ..resources.node import deferred
 from ..sdk_patches import run_blocking
 from ..state.failed_updates import require_refresh_after_failure
 from ..state.previous import PreviousState

@@ -9,8 +9,9 @@ from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
 
 from ..nodes.base import ProvisionedNode
+from ..providers import deferred
 from ..state.deployed import kubernetes_images
-from .node import deferred, machine_input
+from .node import machine_input
 
 
 class Kubernetes(pulumi.CustomResource):

@@ -16,7 +16,8 @@ from talos_stacks.machineconfig.redaction import looks_secret, manifest_looks_se
 from talos_stacks.pulumi_state import tokens
 
 from ..nodes.base import ProvisionedNode
-from .node import deferred, machine_input
+from ..providers import deferred
+from .node import machine_input
 
 _SECRET_KIND = re.compile(r"(?:^|[{,])[\s-]*[\"']?kind[\"']?\s*:\s*[\"']?Secret\b", re.MULTILINE)
 """Matches a Secret object, which is hidden whatever its values look like."""
@@ -40,13 +41,15 @@ class Manifests(pulumi.CustomResource):
         names = [node.name for node in topology.controlplanes]
         # The configs as a whole are secrets, but manifests that the patches contain in plaintext may be shown.
         texts = pulumi.Output.unsecret(pulumi.Output.all(*(configs[name] for name in names)))
+        manifests: pulumi.Output[dict[str, str]] = texts.apply(partial(_manifest_inputs, visible_manifests(plan)))
+        settings: pulumi.Output[str] = texts.apply(_settings_digest)
         inputs = spec.Manifests(
             control_planes=tuple(machine_input(machines[name]) for name in names),
-            texts=deferred(texts.apply(partial(_manifest_inputs, visible_manifests(plan)))),
+            texts=deferred(manifests),
             timeout=topology.rollout.timeout,
             secrets=sorted(secrets),
             talos=str(topology.versions.talos),
-            settings=deferred(texts.apply(_settings_digest)),
+            settings=deferred(settings),
             cluster_exists=is_bootstrapped,
         )
         super().__init__(tokens.MANIFESTS, "manifests", inputs.properties(), opts)

@@ -2,7 +2,6 @@
 
 import json
 from dataclasses import replace
-from typing import Any
 
 import pulumi
 
@@ -17,12 +16,7 @@ from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..nodes.base import ProvisionedNode
-from ..providers import PACKAGE
-
-
-def deferred(value: object) -> Any:
-    """Let an output stand for its value in a resource's inputs. ``properties()`` passes it to Pulumi unchanged."""
-    return value
+from ..providers import PACKAGE, deferred
 
 
 def machine_input(machine: ProvisionedNode) -> NodeRef:

@@ -13,7 +13,7 @@ from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.pulumi_state import tokens
 
 from ..nodes.base import SecretInputs
-from .node import deferred
+from ..providers import deferred
 
 
 class ManifestSecrets(pulumi.CustomResource):
@@ -29,12 +29,12 @@ class ManifestSecrets(pulumi.CustomResource):
     ) -> None:
         """``config`` is a control plane's machine config, whose manifests have the namespaces of the Secrets."""
         namespaces = {key.partition("/")[0] for key in secrets}
-        texts = {
-            key: deferred(pulumi.Output.secret(pulumi.Output.json_dumps(secret, sort_keys=True)))
+        texts: dict[str, pulumi.Output[str]] = {
+            key: pulumi.Output.secret(pulumi.Output.json_dumps(secret, sort_keys=True))
             for key, secret in secrets.items()
         }
-        namespaces_text = deferred(pulumi.Output.secret(config.apply(partial(_namespaces_json, namespaces))))
-        inputs = Secrets(tuple(map(NodeRef.of, control_planes)), texts, namespaces_text, timeout)
+        namespaces_text: pulumi.Output[str] = pulumi.Output.secret(config.apply(partial(_namespaces_json, namespaces)))
+        inputs = Secrets(tuple(map(NodeRef.of, control_planes)), deferred(texts), deferred(namespaces_text), timeout)
         super().__init__(tokens.MANIFEST_SECRETS, "manifest-secrets", inputs.properties(), opts)
 
 

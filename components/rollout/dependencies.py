@@ -12,6 +12,7 @@ import pulumi
 
 from talos_stacks.machineconfig import Plan
 from talos_stacks.topology import Node, Topology
+from talos_stacks.versions import image_version
 
 from ..once import Once
 from ..state.deployed import DeployedState, InstalledTalos, kubernetes_images
@@ -150,7 +151,7 @@ class NodeOrder:
 
     def _images_differ(self, running: Mapping[str, str], config: str | None) -> bool:
         if config is None:  # unknown in a preview, for example before a rotation
-            return any(f":{self._plan.topology.versions.kubernetes}" not in image for image in running.values())
+            return any(image_version(image) != self._plan.topology.versions.kubernetes for image in running.values())
         return running != kubernetes_images(config)
 
 

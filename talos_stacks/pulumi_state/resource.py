@@ -5,12 +5,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.secrets import reveal
 
 Resource = Mapping[str, Any]
 """One undecoded entry of the state's ``resources`` list."""
 
-_MACHINE_URN = re.compile(r"talos-stacks:[\w-]+:Node\$[^$]+:(?:Instance|Server|VmLegacy)::")
+_NODE_CHILD = re.compile(r"talos-stacks:[\w-]+:Node\$([^$]+?)::")
 _INIT_ERROR = re.compile(r"(creating|updating) urn:\S+: (?:1 error occurred:\s+\* )?(.*)", re.DOTALL)
 
 
@@ -99,7 +100,8 @@ class StateResource:
     @property
     def is_machine(self) -> bool:
         """Whether this is the VM of a node."""
-        return bool(_MACHINE_URN.search(self.urn))
+        child = _NODE_CHILD.search(self.urn)
+        return child is not None and child[1] in tokens.MACHINES
 
     @property
     def creation_error(self) -> str:

@@ -35,6 +35,12 @@ ROTATED_SECRETS = "talos-lifecycle:index:RotatedSecrets"
 ROTATION = "talos-lifecycle:index:Rotation"
 TALOS_ACCESS = "talos-lifecycle:index:TalosAccess"
 
+# The VMs of nodes. Each is the ``machine_type`` of one platform.
+OPENSTACK_SERVER = "openstack:compute/instance:Instance"
+PROXMOX_VM = "proxmoxve:index/vmLegacy:VmLegacy"
+SCALEWAY_SERVER = "scaleway:instance/server:Server"
+MACHINES = (OPENSTACK_SERVER, PROXMOX_VM, SCALEWAY_SERVER)
+
 # Other providers
 BOOTSTRAP = "talos:machine/bootstrap:Bootstrap"
 CONFIGURATION_APPLY = "talos:machine/configurationApply:ConfigurationApply"

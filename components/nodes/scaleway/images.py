@@ -13,7 +13,7 @@ from talos_stacks.machineconfig import disk_image
 from talos_stacks.pulumi_state import Resource, StateIndex, tokens
 from talos_stacks.topology import Node
 
-from ...resources.node import deferred
+from ...providers import deferred
 from ..base import PlatformArgs
 from .provider import ScalewayLifecycleProvider, locality_of, object_storage_url, settings_of
 

@@ -8,7 +8,7 @@ from talos_stacks.compatibility import upgrade_path_error
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.provider.inputs import check_inputs, wire
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
-from talos_stacks.versions import read_version
+from talos_stacks.versions import ImageRef, read_version
 
 UNFINISHED = "unfinished"
 """The output that a refresh sets if it finds the marker of an interrupted upgrade. The next update finishes it."""
@@ -42,7 +42,7 @@ def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     if isinstance(version, str):
         if read_version(version) is None:
             yield "version", f"{version} is not a version such as v1.13.9"
-        elif isinstance(image, str) and not image.endswith(f":{version}"):
+        elif isinstance(image, str) and ImageRef.parse(image).tag != version:
             yield "image", f"{image} is not an installer for {version}"
 
 

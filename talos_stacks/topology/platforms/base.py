@@ -28,7 +28,7 @@ class PulumiProvider:
     distribution: str
     """Its Python SDK on PyPI."""
     machine_type: str
-    """The type token of a node's VM."""
+    """The type token of a node's VM, from ``tokens.MACHINES``."""
 
 
 @dataclass(frozen=True)

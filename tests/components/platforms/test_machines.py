@@ -10,6 +10,7 @@ from components.state.deployed import DeployedState
 from components.state.previous import PreviousState
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.pulumi_state import creation_error, machines_by_node, resource_kind
+from talos_stacks.topology.platforms import PROVIDERS
 from tests.components.changes.support import PLATFORM, ROOT
 from tests.components.mocked import requests
 from tests.components.platforms.deployment import Deployment
@@ -69,7 +70,7 @@ def test_retiring_vm_is_registered_only_to_lift_its_protection(kind, is_protecte
     cluster, key = small_cluster(kind), (MACHINE_TYPES[kind], "old")
     cluster["nodes"].append({**cluster["nodes"][0], "name": "old", "address": "10.30.0.112", "retire": True})
     cluster["endpoint"] = "https://k8s.example.net:6443"
-    node, vm = f"urn:pulumi:small::talos-stacks::talos-stacks:{kind}:Node", f"{kind}:index:{key[0]}"
+    node, vm = f"urn:pulumi:small::talos-stacks::talos-stacks:{kind}:Node", PROVIDERS[kind].machine_type
     state = [{"urn": f"{node}${vm}::old", "type": vm, "parent": f"{node}::old", "protect": is_protected, "inputs": {}}]
     with patch.object(PreviousState, "resources", state):
         resources = requests(cluster, secrets=SECRETS, preview=True)

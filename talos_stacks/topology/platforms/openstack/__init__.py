@@ -1,5 +1,6 @@
 """The OpenStack platform: settings, node model and rules."""
 
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology.platforms.base import ApiLocation, PlatformKind, PulumiProvider
 from talos_stacks.topology.platforms.openstack import rules
 from talos_stacks.topology.platforms.openstack.node import OpenStackNode
@@ -9,7 +10,7 @@ from talos_stacks.topology.rules.rule import Rule
 _PLATFORM = ("platform", "*")
 _BALANCERS = ("apiServer", "loadBalancers")
 
-PROVIDER = PulumiProvider("openstack", "pulumi-openstack", "openstack:compute/instance:Instance")
+PROVIDER = PulumiProvider("openstack", "pulumi-openstack", tokens.OPENSTACK_SERVER)
 PLATFORM = PlatformKind(
     kind="openstack",
     settings=OpenStackSettings,

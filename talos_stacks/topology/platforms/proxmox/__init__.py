@@ -1,12 +1,13 @@
 """The Proxmox VE platform: settings, node model and rules."""
 
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology.platforms.base import ApiLocation, PlatformKind, PulumiProvider
 from talos_stacks.topology.platforms.proxmox import rules
 from talos_stacks.topology.platforms.proxmox.node import ProxmoxNode
 from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings
 from talos_stacks.topology.rules.rule import Rule
 
-PROVIDER = PulumiProvider("proxmoxve", "pulumi-proxmoxve", "proxmoxve:index/vmLegacy:VmLegacy")
+PROVIDER = PulumiProvider("proxmoxve", "pulumi-proxmoxve", tokens.PROXMOX_VM)
 PLATFORM = PlatformKind(
     kind="proxmox",
     settings=ProxmoxSettings,

@@ -1,5 +1,6 @@
 """The Scaleway platform: settings, node model and rules."""
 
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import port_forwards
 from talos_stacks.topology.platforms.base import PlatformKind, PulumiProvider
 from talos_stacks.topology.platforms.scaleway import rules
@@ -11,7 +12,7 @@ _PLATFORM = ("platform", "*")
 _BALANCERS = ("apiServer", "loadBalancers")
 _NODES = ("network", "nodes")
 
-PROVIDER = PulumiProvider("scaleway", "pulumiverse-scaleway", "scaleway:instance/server:Server")
+PROVIDER = PulumiProvider("scaleway", "pulumiverse-scaleway", tokens.SCALEWAY_SERVER)
 PLATFORM = PlatformKind(
     kind="scaleway",
     settings=ScalewaySettings,
