@@ -108,6 +108,23 @@ def _priority(item: pytest.Item) -> tuple[bool, bool, bool]:
     return file not in (*REAL_KUBERNETES, *KUBEADM), file not in LONGEST, item.get_closest_marker("stack") is None
 
 
+@pytest.fixture(scope="session")
+def engine() -> Path:
+    """The Pulumi CLI."""
+    from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
+
+    return ensure_tool(PULUMI)
+
+
+@pytest_asyncio.fixture
+async def lab(tmp_path: Path) -> AsyncIterator["Lab"]:
+    """A fresh lab without etcd, in the test process."""
+    from tests.simulator.machine.lab import running
+
+    async for lab in running(tmp_path):
+        yield lab
+
+
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator["Lab"]:
     """Three simulated control planes with real etcd, and a worker, in the test process. A module's tests share it."""

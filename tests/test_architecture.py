@@ -132,3 +132,12 @@ def test_code_cites_only_existing_decision_records():
     cited = {int(number) for path in files(*PACKAGES) for number in re.findall(r"\bADR (\d+)", path.read_text())}
     assert cited
     assert cited <= {int(path.name[:4]) for path in RECORDS}
+
+
+def test_tests_share_code_only_through_support_modules():
+    def imported(path):
+        statements = (node for node in syntax(path) if isinstance(node, ast.ImportFrom) and node.module)
+        return {f"{node.module}.{alias.name}" for node in statements for alias in node.names}
+
+    shared = {name for path in set(files("tests")) - set(files("tests.compatibility")) for name in imported(path)}
+    assert {name for name in shared if re.match(r"tests\.(.*\.)?(test_|conftest)|components\.", name)} == set()

@@ -15,9 +15,9 @@ from types import SimpleNamespace
 from typing import Any
 
 import pulumi
+from talos_stacks.components.resources.node import talos_installation
+from talos_stacks.components.rollout.hooks import Rollout
 
-from components.resources.node import talos_installation
-from components.rollout.hooks import Rollout
 from talos_stacks.clients.kubernetes import nodes
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.polling import WaitOptions

@@ -1,7 +1,6 @@
 """Fixtures that run commands in a small project."""
 
 import shutil
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -10,9 +9,7 @@ from talos_stacks.cli.main import main
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets, talosconfig
 from tests.cli.fake_nodes import FakeNodes
-
-ROOT = Path(__file__).parents[2]
-Run = Callable[..., tuple[int, str, str]]
+from tests.cli.support import ROOT, Run
 
 
 @pytest.fixture
@@ -60,3 +57,23 @@ def run(capsys: pytest.CaptureFixture[str]) -> Run:
         return code, captured.out, captured.err
 
     return command
+
+
+@pytest.fixture
+def fake_pulumi(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Return the fake pulumi's folder. It prints the file named like its subcommand, and records its arguments."""
+    folder = tmp_path / "engine"
+    folder.mkdir()
+    script = folder / "pulumi"
+    script.write_text(
+        f"""#!/bin/sh
+cd {folder}
+[ "$1" = version ] && echo v3.274.1 && exit
+echo "$@" >> arguments
+[ -e fails ] && cat fails >&2 && exit 1
+cat "$1"
+"""
+    )
+    script.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{folder}:/usr/bin:/bin")
+    return folder

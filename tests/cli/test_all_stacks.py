@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.conftest import ROOT, Run
+from tests.cli.support import ROOT, Run
 
 
 def copy(checkout: Path, name: str, **changes: str) -> None:

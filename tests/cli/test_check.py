@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.machineconfig.checks import CHECKS
-from tests.cli.conftest import ROOT, Run
+from tests.cli.support import ROOT, Run
 from tests.migration.kubeadm.clusters import configuration
 from tests.migration.kubeadm.fake_pki import pki, write
 

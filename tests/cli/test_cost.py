@@ -13,9 +13,9 @@ from talos_stacks.cli.cost.bill import Part, PriceList
 from talos_stacks.cli.cost.platforms import PLATFORMS, scaleway
 from talos_stacks.topology import Topology, load
 from talos_stacks.topology.platforms.scaleway.foundation import load_foundation
-from tests.cli.conftest import ROOT, Run
+from tests.cli.support import ROOT, Run
+from tests.topology.samples import ID, staging
 from tests.topology.stacks import valid
-from tests.topology.test_foundation import ID, staging
 
 LISTS = sorted((ROOT / "talos_stacks/cli/cost/prices").glob("*.toml"))
 

@@ -10,8 +10,8 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.running_configs import RunningConfig
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import Bundle, KeyPair, generate_secrets, talosconfig
-from tests.cli.conftest import Run
 from tests.cli.fake_nodes import FakeNodes
+from tests.cli.support import Run
 
 PATCH = "machine:\n  sysctls:\n    vm.max_map_count: '262144'\n"
 SECRET = 'machine:\n  sysctls:\n    vm.own: {{ secret("own") | flow }}\n'

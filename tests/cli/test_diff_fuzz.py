@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from tests.cli.conftest import Run
 from tests.cli.fake_nodes import FakeNodes
+from tests.cli.support import Run
 
 WORD = "correcthorse"
 FORMS = ("", " ~ 'x'", " | default('y')", " | string")

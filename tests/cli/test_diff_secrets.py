@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.conftest import Run
 from tests.cli.fake_nodes import FakeNodes
+from tests.cli.support import Run
 
 SECRET = "correcthorse"
 QUOTED = 'battery"staple\\x'

@@ -19,7 +19,7 @@ from talos_stacks.cli.doctor.network import check_factory_and_clock
 from talos_stacks.cli.doctor.proxy import check_proxy
 from talos_stacks.cli.doctor.results import CheckTarget
 from talos_stacks.topology import load
-from tests.cli.conftest import Run
+from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
 from tests.e2e.support.small import small_cluster
 

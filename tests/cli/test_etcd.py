@@ -12,7 +12,7 @@ from talos_stacks.simulator.machine.etcd_client import EtcdClient
 from tests.cli.machines import IDENTITY, Commands
 from tests.compatibility.pins import assert_pinned_keys
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_etcd import state as etcd_state
+from tests.simulator.machine.support import state as etcd_state
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 

@@ -10,7 +10,7 @@ from talos_stacks.cli import backend, stackfile
 from talos_stacks.cli.main import main
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
-from tests.cli.conftest import ROOT
+from tests.cli.support import ROOT
 
 
 def test_rotation_replaces_the_recipient_and_keeps_the_old_identity(

@@ -1,7 +1,7 @@
 import json
 from pathlib import Path
 
-from tests.cli.conftest import Run
+from tests.cli.support import Run
 
 KUBEPRISM = "patches/all/31-kubeprism.yaml.j2"
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import yaml
 
-from tests.cli.conftest import ROOT, Run
+from tests.cli.support import ROOT, Run
 
 
 def copy_staging(checkout: Path, name: str = "staging") -> None:

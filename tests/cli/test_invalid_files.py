@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.conftest import Run
+from tests.cli.support import Run
 
 
 def dangling_link(path: Path) -> None:

@@ -17,11 +17,11 @@ from talos_stacks.clients.talos.models import EtcdMember
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig_of
 from talos_stacks.migration.kubeadm.leftovers import NODES, TOKENS
-from tests.cli.conftest import Run
 from tests.cli.fake_nodes import FakeNodes
+from tests.cli.support import Run
 from tests.clients.kubernetes.store import Store
 from tests.compatibility.pins import assert_pinned_keys
-from tests.migration.kubeadm import test_leftovers
+from tests.migration.kubeadm import leftovers
 
 CONTROL_PLANES = ("lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03")
 NAMESPACE = "/api/v1/namespaces/kube-system"
@@ -48,7 +48,7 @@ def cluster(fake_nodes: FakeNodes, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     """The lab stack as a migrated cluster that has all of kubeadm's leftovers."""
     store = Store()
     store.put(NAMESPACE, "Namespace")
-    for path, objects in test_leftovers.lists(bindings=[test_leftovers.RENEWAL]).items():
+    for path, objects in leftovers.lists(bindings=[leftovers.RENEWAL]).items():
         for item in objects:
             metadata = {**item["metadata"], "namespace": "kube-system"}
             store.put(f"{path}/{metadata['name']}", "", **{**item, "metadata": metadata})
@@ -75,7 +75,7 @@ def cluster(fake_nodes: FakeNodes, monkeypatch: pytest.MonkeyPatch) -> Cluster:
 
 
 def test_remaining_steps_are_listed_in_order_without_changes(cluster: Cluster, run: Run) -> None:
-    old = test_leftovers.token("ownown", f"{test_leftovers.OLD},{test_leftovers.NEW}")
+    old = leftovers.token("ownown", f"{leftovers.OLD},{leftovers.NEW}")
     cluster.store.put(f"{TOKENS}/bootstrap-token-ownown", "", **old)
     code, out, _ = run("kubeadm", "finish", "--stack", "lab")
     lines = out.splitlines()
@@ -107,7 +107,7 @@ def test_unused_objects_are_deleted_once(cluster: Cluster, run: Run) -> None:
 def test_token_is_replaced_only_without_other_pending_changes(
     cluster: Cluster, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    old, new = test_leftovers.token("ownown", test_leftovers.OLD), test_leftovers.token("newnew", test_leftovers.NEW)
+    old, new = leftovers.token("ownown", leftovers.OLD), leftovers.token("newnew", leftovers.NEW)
     cluster.store.put(f"{TOKENS}/bootstrap-token-ownown", "", **old)
     steps, rotated = [Step("update", "talos", "ConfigurationApply", "lab-worker-01", (), {}, {})], list[str]()
 
@@ -140,7 +140,7 @@ def test_nothing_is_deleted_before_the_migration_is_complete(
     cluster: Cluster, run: Run, blocker: str, message: str
 ) -> None:
     if blocker == "node":
-        cluster.store.put(f"{NODES}/old-1", "", **test_leftovers.node("old-1"))
+        cluster.store.put(f"{NODES}/old-1", "", **leftovers.node("old-1"))
     elif blocker == "member":
         cluster.members.append("master-3")
     else:

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from talos_stacks.machinery import read_secrets_yaml
-from tests.cli.conftest import Run
+from tests.cli.support import Run
 from tests.migration.kubeadm.fake_pki import TOKEN, packed, pki, write
 
 Secrets = dict[str, str]

@@ -22,7 +22,7 @@ from talos_stacks.clients.talos import https
 from talos_stacks.machinery import Bundle, client_certificate
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.preflight import LISTS
-from tests.cli.conftest import Run
+from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
 from tests.migration.kubeadm import golden
 from tests.migration.kubeadm.clusters import configuration

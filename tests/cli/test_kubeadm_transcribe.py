@@ -9,7 +9,7 @@ import pytest
 
 from talos_stacks.cli.kubeadm import reading
 from talos_stacks.clients.kubernetes import Client
-from tests.cli.conftest import Run
+from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
 from tests.migration.kubeadm import golden
 from tests.migration.kubeadm.clusters import arguments, configuration

@@ -6,7 +6,7 @@ from talos_stacks.cli import backend, projectfile, state
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.project import is_project
 from talos_stacks.pulumi_cli.stack import project_name
-from tests.cli.test_state import exported, secret
+from tests.cli.states import exported, secret
 
 STACK = SimpleNamespace(name="lab")
 CLUSTER = "example:index:Site$talos-stacks:index:Cluster"

@@ -18,7 +18,7 @@ import pytest
 import yaml
 
 from talos_stacks.machinery import client_certificate, generate_secrets, talosconfig
-from tests.cli.conftest import Run
+from tests.cli.support import Run
 from tests.clients.talos.machines import server_context
 from tests.clients.talos.pki import Authority
 from tests.compatibility.pins import assert_pinned_keys

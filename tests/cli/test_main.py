@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.cli.main import COMMANDS, parser
-from tests.cli.conftest import ROOT, Run
+from tests.cli.support import ROOT, Run
 
 
 @pytest.mark.parametrize("name", COMMANDS)

@@ -14,7 +14,7 @@ from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_f
 from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.machineconfig.placeholder import placeholder
 from tests.cli.charts import Charts
-from tests.cli.conftest import ROOT, Run
+from tests.cli.support import ROOT, Run
 
 RENDERED = "patches/manifests/lab"
 CONFIG_MAP = """apiVersion: v1

@@ -15,7 +15,7 @@ import yaml
 
 from talos_stacks.cli.new.files import project_files
 from talos_stacks.cli.new.questions import prompt
-from tests.cli.conftest import ROOT, Run
+from tests.cli.support import ROOT, Run
 from tests.pipelines.gitlab import commit, git
 
 MACHINES = {

@@ -9,7 +9,7 @@ from talos_stacks.cli.state import State
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.machinery import Bundle, client_certificate
-from tests.cli.conftest import ROOT, Run
+from tests.cli.support import ROOT, Run
 
 SECRET = "hunter2-registry"
 PATCH = 'machine:\n  sysctls:\n    vm.own: {{ secret("own") | flow }}\n'

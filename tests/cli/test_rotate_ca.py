@@ -18,13 +18,11 @@ from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.topology import Node
-from tests.cli import test_state
-from tests.cli.test_state import exported, secret
+from tests.cli.states import exported, secret
 
 APPLIED = {"type": "talos:machine/configurationApply:ConfigurationApply", "urn": "a::cp", "inputs": {}}
 
 
-engine = test_state.engine
 """The fixture with the fake Pulumi."""
 
 
@@ -50,9 +48,9 @@ def state_of(bundle: Bundle, *, generated: int, done: int) -> tuple[dict[str, An
     return export, rotated
 
 
-def write_state(engine: Path, export: dict[str, Any]) -> None:
-    (engine / "stack").write_text(json.dumps(export))
-    (engine / "config").write_text("{}")
+def write_state(fake_pulumi: Path, export: dict[str, Any]) -> None:
+    (fake_pulumi / "stack").write_text(json.dumps(export))
+    (fake_pulumi / "config").write_text("{}")
 
 
 def is_issued_by(crt: bytes, authority: dict[str, str]) -> bool:
@@ -65,10 +63,10 @@ def is_issued_by(crt: bytes, authority: dict[str, str]) -> bool:
     return True
 
 
-def test_commands_use_the_newest_ca(engine: Path, checkout: Path) -> None:
+def test_commands_use_the_newest_ca(fake_pulumi: Path, checkout: Path) -> None:
     bundle = generate_secrets("v1.6")
     export, rotated = state_of(bundle, generated=2, done=2)
-    write_state(engine, export)
+    write_state(fake_pulumi, export)
     stack_state = state.read(read("lab", checkout))
     newest = rotated["talosPairs"][2]
     assert as_dict(stack_state.bundle.os) == newest and stack_state.bundle.k8s == bundle.k8s
@@ -79,10 +77,10 @@ def test_commands_use_the_newest_ca(engine: Path, checkout: Path) -> None:
 
 @pytest.mark.parametrize(("accepted", "called_with"), [("12", 1), ("1", 1), ("2", 2)], ids=["both", "old", "new"])
 def test_credentials_that_nodes_accept_are_used_during_rotation(
-    accepted: str, called_with: int, engine: Path, checkout: Path, monkeypatch: pytest.MonkeyPatch
+    accepted: str, called_with: int, fake_pulumi: Path, checkout: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     export, rotated = state_of(generate_secrets("v1.6"), generated=2, done=1)
-    write_state(engine, export)
+    write_state(fake_pulumi, export)
     pairs = rotated["talosPairs"]
 
     def ask(nodes: Sequence[Node], credentials: Credentials) -> tuple[RunningConfig, ...]:
@@ -97,8 +95,10 @@ def test_credentials_that_nodes_accept_are_used_during_rotation(
     assert is_issued_by(accepted_credentials(load_topology(stack).nodes, stack_state).crt, pairs[called_with])
 
 
-def test_access_is_rejected_during_rotation(engine: Path, checkout: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    write_state(engine, state_of(generate_secrets("v1.6"), generated=2, done=1)[0])
+def test_access_is_rejected_during_rotation(
+    fake_pulumi: Path, checkout: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    write_state(fake_pulumi, state_of(generate_secrets("v1.6"), generated=2, done=1)[0])
     assert main(["access", "--stack", "lab", "--user", "jane"]) == 1
     output = capsys.readouterr()
     assert "the Talos CA is being rotated; finish that first with `make up STACK=lab`" in output.err and not output.out
@@ -106,11 +106,11 @@ def test_access_is_rejected_during_rotation(engine: Path, checkout: Path, capsys
 
 @pytest.mark.parametrize(("counter", "increments"), [(0, True), (1, True), (2, False)])
 def test_counter_is_incremented_only_after_the_last_rotation_completes(
-    counter: int, increments: bool, engine: Path, checkout: Path, capsys: pytest.CaptureFixture[str]
+    counter: int, increments: bool, fake_pulumi: Path, checkout: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     export, _ = state_of(generate_secrets("v1.6"), generated=1, done=1)
-    write_state(engine, export)
-    (engine / "up").write_text("")
+    write_state(fake_pulumi, export)
+    (fake_pulumi / "up").write_text("")
     file = checkout / "Pulumi.lab.yaml"
     rotations = f"{{ generate: true, rotations: {{ talos: {counter} }} }}"
     file.write_text(file.read_text().replace("{ generate: true }", rotations))
@@ -118,24 +118,26 @@ def test_counter_is_incremented_only_after_the_last_rotation_completes(
     output = capsys.readouterr().err
     assert ("set secrets.rotations.talos to 2 in Pulumi.lab.yaml" in output) is increments
     assert ("has a rotation that is not complete yet; resuming it" in output) is not increments
-    calls = (engine / "arguments").read_text().splitlines()
+    calls = (fake_pulumi / "arguments").read_text().splitlines()
     runs = [line for line in calls if line.startswith(("config set", "up"))]
     increment = "config set --path talos-stacks:cluster.secrets.rotations.talos 2 --stack lab --non-interactive"
     increment += " --color never"
     assert runs == [*([increment] if increments else []), "up --yes --skip-preview --non-interactive --stack lab"]
 
 
-def test_rotate_token_increments_its_own_counter(engine: Path, checkout: Path) -> None:
-    write_state(engine, state_of(generate_secrets("v1.6"), generated=0, done=0)[0])
-    (engine / "up").write_text("")
+def test_rotate_token_increments_its_own_counter(fake_pulumi: Path, checkout: Path) -> None:
+    write_state(fake_pulumi, state_of(generate_secrets("v1.6"), generated=0, done=0)[0])
+    (fake_pulumi / "up").write_text("")
     assert main(["rotate-token", "--stack", "lab", "--yes"]) == 0
     increment = "config set --path talos-stacks:cluster.secrets.rotations.token 2 --stack lab --non-interactive"
     increment += " --color never"
-    assert increment in (engine / "arguments").read_text()
+    assert increment in (fake_pulumi / "arguments").read_text()
 
 
-def test_rotation_requires_a_deployed_cluster(engine: Path, checkout: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    write_state(engine, {"deployment": {"resources": []}})
+def test_rotation_requires_a_deployed_cluster(
+    fake_pulumi: Path, checkout: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    write_state(fake_pulumi, {"deployment": {"resources": []}})
     before = (checkout / "Pulumi.lab.yaml").read_text()
     assert main(["rotate-ca", "kubernetes", "--stack", "lab", "--yes"]) == 1
     assert "the state of lab has no nodes; run `make up STACK=lab` first" in capsys.readouterr().err

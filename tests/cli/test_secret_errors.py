@@ -3,8 +3,8 @@
 import pytest
 
 from talos_stacks.machinery import ConfigError
-from tests.cli.conftest import Run
 from tests.cli.fake_nodes import FakeNodes
+from tests.cli.support import Run
 
 USE_SECRET = '{{ secret("pw") }}'
 

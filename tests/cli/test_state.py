@@ -1,11 +1,9 @@
 """Reading a stack's state, and the errors when that fails, with a fake pulumi script."""
 
-import base64
 import json
 import shutil
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
 
 import pytest
 from cryptography import x509
@@ -13,88 +11,20 @@ from cryptography import x509
 from talos_stacks.cli import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.stackfile import read
-from talos_stacks.machinery import Bundle, KeyPair, client_certificate, generate_secrets
+from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.pulumi_cli.tools import PULUMI, cache_folder
-
-SIGNATURE = "4dabf18193072939515e22adb298388d"
-
-
-def secret(value: Any) -> dict[str, str]:
-    return {SIGNATURE: "1b47061264138c4ac30d75fd1eb44270", "plaintext": json.dumps(value)}
+from tests.cli.states import exported
 
 
-def pair(key_pair: KeyPair) -> dict[str, Any]:
-    return {
-        "cert": base64.b64encode(key_pair.crt.encode()).decode(),
-        "key": secret(base64.b64encode(key_pair.key.encode()).decode()),
-    }
-
-
-def exported(bundle: Bundle, client: KeyPair) -> dict[str, Any]:
-    """Return a state as Pulumi exports it, with one key in the spelling of old provider plugins."""
-    outputs = {
-        "machineSecrets": {
-            "cluster": {"id": bundle.cluster_id, "secret": secret(bundle.cluster_secret)},
-            "secrets": secret(
-                {
-                    "bootstrap_token": bundle.bootstrap_token,
-                    "secretboxEncryptionSecret": bundle.secretbox_encryption_secret,
-                }
-            ),
-            "trustdinfo": {"token": secret(bundle.trustd_token)},
-            "certs": {
-                "etcd": pair(bundle.etcd),
-                "k8s": pair(bundle.k8s),
-                "k8sAggregator": pair(bundle.k8s_aggregator),
-                "k8sServiceaccount": {
-                    "key": secret(base64.b64encode(bundle.k8s_service_account.key.encode()).decode())
-                },
-                "os": pair(bundle.os),
-            },
-        },
-        "clientConfiguration": {
-            "caCertificate": base64.b64encode(bundle.os.crt.encode()).decode(),
-            "clientCertificate": base64.b64encode(client.crt.encode()).decode(),
-            "clientKey": secret(base64.b64encode(client.key.encode()).decode()),
-        },
-    }
-    resources = [
-        {"type": "pulumi:pulumi:Stack"},
-        {"type": "talos:machine/secrets:Secrets", "delete": True, "outputs": {"machineSecrets": {}}},
-        {"type": "talos:machine/secrets:Secrets", "outputs": outputs},
-    ]
-    return {"version": 3, "deployment": {"resources": resources}}
-
-
-@pytest.fixture
-def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Return the fake pulumi's folder. It prints the file named like its subcommand, and records its arguments."""
-    folder = tmp_path / "engine"
-    folder.mkdir()
-    script = folder / "pulumi"
-    script.write_text(
-        f"""#!/bin/sh
-cd {folder}
-[ "$1" = version ] && echo v3.274.1 && exit
-echo "$@" >> arguments
-[ -e fails ] && cat fails >&2 && exit 1
-cat "$1"
-"""
-    )
-    script.chmod(0o755)
-    monkeypatch.setenv("PATH", f"{folder}:/usr/bin:/bin")
-    return folder
-
-
-def test_secrets_and_credentials_come_from_the_state(engine: Path, checkout: Path) -> None:
+def test_secrets_and_credentials_come_from_the_state(fake_pulumi: Path, checkout: Path) -> None:
     bundle = generate_secrets("v1.6")
     client = client_certificate(bundle.os)
-    (engine / "stack").write_text(json.dumps(exported(bundle, client)))
+    (fake_pulumi / "stack").write_text(json.dumps(exported(bundle, client)))
     config = {
         "talos-stacks:own": {"value": "hunter2", "secret": True},
         "talos-stacks:plain": {"value": "x", "secret": False},
     }
-    (engine / "config").write_text(f"warning: something\n{json.dumps(config)}\n")
+    (fake_pulumi / "config").write_text(f"warning: something\n{json.dumps(config)}\n")
     with (checkout / "Pulumi.lab.yaml").open("a") as file:
         file.write("  talos-stacks:own: { secure: v1:x }\n")
     stack_state = state.read(read("lab", checkout))
@@ -102,38 +32,38 @@ def test_secrets_and_credentials_come_from_the_state(engine: Path, checkout: Pat
     assert stack_state.credentials.crt == client.crt.encode() and stack_state.credentials.key == client.key.encode()
     assert dict(stack_state.config) == {"own": "hunter2"}
     assert "hunter2" not in repr(stack_state) and bundle.trustd_token not in repr(stack_state)
-    assert sorted((engine / "arguments").read_text().splitlines()) == [
+    assert sorted((fake_pulumi / "arguments").read_text().splitlines()) == [
         "config --show-secrets --json --stack lab --non-interactive --color never",
         "stack export --show-secrets --stack lab --non-interactive --color never",
     ]
 
 
 def test_outdated_pulumi_on_path_falls_back_to_the_cached_one(
-    engine: Path, checkout: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    fake_pulumi: Path, checkout: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     bundle = generate_secrets("v1.6")
-    (engine / "stack").write_text(json.dumps(exported(bundle, client_certificate(bundle.os))))
+    (fake_pulumi / "stack").write_text(json.dumps(exported(bundle, client_certificate(bundle.os))))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
-    shutil.copytree(engine, cache_folder() / f"pulumi-{PULUMI.version}")
-    (engine / "pulumi").write_text('#!/bin/sh\n[ "$1" = version ] && echo v3.100.0\n')
+    shutil.copytree(fake_pulumi, cache_folder() / f"pulumi-{PULUMI.version}")
+    (fake_pulumi / "pulumi").write_text('#!/bin/sh\n[ "$1" = version ] && echo v3.100.0\n')
     assert state.read(read("lab", checkout)).bundle == bundle
 
 
-def test_config_is_not_read_if_the_stack_file_has_no_secrets(engine: Path, checkout: Path) -> None:
+def test_config_is_not_read_if_the_stack_file_has_no_secrets(fake_pulumi: Path, checkout: Path) -> None:
     bundle = generate_secrets("v1.6")
-    (engine / "stack").write_text(json.dumps(exported(bundle, client_certificate(bundle.os))))
+    (fake_pulumi / "stack").write_text(json.dumps(exported(bundle, client_certificate(bundle.os))))
     assert state.read(read("lab", checkout)).config == {}
     assert (
-        engine / "arguments"
+        fake_pulumi / "arguments"
     ).read_text() == "stack export --show-secrets --stack lab --non-interactive --color never\n"
 
 
 @pytest.mark.parametrize("days", [-100, 29])
-def test_expiring_certificate_is_replaced_with_one_for_an_hour(days: int, engine: Path, checkout: Path) -> None:
+def test_expiring_certificate_is_replaced_with_one_for_an_hour(days: int, fake_pulumi: Path, checkout: Path) -> None:
     bundle, now = generate_secrets("v1.6"), datetime.now(UTC)
     old = client_certificate(bundle.os, lifetime=timedelta(days=365), now=now - timedelta(days=365 - days))
-    (engine / "stack").write_text(json.dumps(exported(bundle, old)))
-    (engine / "config").write_text("{}")
+    (fake_pulumi / "stack").write_text(json.dumps(exported(bundle, old)))
+    (fake_pulumi / "config").write_text("{}")
     stack_state = state.read(read("lab", checkout))
     assert (
         stack_state.client_certificate == old.crt.encode()
@@ -156,17 +86,17 @@ def test_expiring_certificate_is_replaced_with_one_for_an_hour(days: int, engine
         ("\n", "no error message"),
     ],
 )
-def test_pulumi_error_becomes_one_line(stderr: str, message: str, engine: Path, checkout: Path) -> None:
-    (engine / "fails").write_text(stderr)
+def test_pulumi_error_becomes_one_line(stderr: str, message: str, fake_pulumi: Path, checkout: Path) -> None:
+    (fake_pulumi / "fails").write_text(stderr)
     with pytest.raises(CliError) as caught:
         state.read(read("lab", checkout))
     assert message in str(caught.value) and "\n" not in str(caught.value)
 
 
 def test_error_mentions_a_running_lab(
-    engine: Path, checkout: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    fake_pulumi: Path, checkout: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (engine / "fails").write_text("error: PULUMI_ACCESS_TOKEN must be set")
+    (fake_pulumi / "fails").write_text("error: PULUMI_ACCESS_TOKEN must be set")
     for name in ("LAB_HOME", "LAB_STACK"):
         monkeypatch.delenv(name, raising=False)
 
@@ -196,27 +126,27 @@ def test_error_mentions_a_running_lab(
 
 
 @pytest.mark.parametrize("text", ["", "hunter2", "{}", '{"deployment": null}', '{"deployment": {"resources": []}}'])
-def test_state_without_machine_secrets_is_an_error(text: str, engine: Path, checkout: Path) -> None:
-    (engine / "stack").write_text(text)
+def test_state_without_machine_secrets_is_an_error(text: str, fake_pulumi: Path, checkout: Path) -> None:
+    (fake_pulumi / "stack").write_text(text)
     with pytest.raises(CliError) as caught:
         state.read(read("lab", checkout))
     assert "hunter2" not in str(caught.value)
 
 
-def test_corrupt_secrets_are_reported_but_not_shown(engine: Path, checkout: Path) -> None:
+def test_corrupt_secrets_are_reported_but_not_shown(fake_pulumi: Path, checkout: Path) -> None:
     bundle = generate_secrets("v1.6")
     export = exported(bundle, client_certificate(bundle.os))
     export["deployment"]["resources"][2]["outputs"]["machineSecrets"]["certs"]["os"]["key"] = "hunter2!"
-    (engine / "stack").write_text(json.dumps(export))
+    (fake_pulumi / "stack").write_text(json.dumps(export))
     with pytest.raises(CliError, match="cannot be read") as caught:
         state.read(read("lab", checkout))
     assert "hunter2" not in str(caught.value)
 
 
-def test_unconfirmed_replace_does_not_refresh_the_stack(engine: Path, checkout: Path, run) -> None:
+def test_unconfirmed_replace_does_not_refresh_the_stack(fake_pulumi: Path, checkout: Path, run) -> None:
     urn = "urn:pulumi:lab::talos-stacks::talos-stacks:openstack:Node$openstack:compute/instance:Instance::worker"
     server = {"urn": urn, "type": "openstack:compute/instance:Instance", "initErrors": [f"updating {urn}: no quota"]}
-    (engine / "stack").write_text(json.dumps({"version": 3, "deployment": {"resources": [server]}}))
+    (fake_pulumi / "stack").write_text(json.dumps({"version": 3, "deployment": {"resources": [server]}}))
     code, _, err = run("replace", "worker", "--yes", "--project", str(checkout), "--stack", "lab")
     assert code == 1 and "repeat without --yes" in err
-    assert not any(line.startswith("up") for line in (engine / "arguments").read_text().splitlines())
+    assert not any(line.startswith("up") for line in (fake_pulumi / "arguments").read_text().splitlines())

@@ -16,10 +16,10 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.rendered_configs import PreparedStack
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
-from tests.cli.conftest import ROOT
 from tests.cli.machines import Commands
+from tests.cli.support import ROOT
 from tests.compatibility.pins import assert_pinned_keys
-from tests.lifecycle.kubernetes_upgrade.test_run import MACHINES, api
+from tests.lifecycle.kubernetes_upgrade.support import MACHINES, api
 from tests.simulator.machine.lab import Lab, bring_up, etcd, running, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]

@@ -19,7 +19,7 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.checks.configuration import build_final_config
 from talos_stacks.project_lock import ProjectLock, digest
 from talos_stacks.topology import stackfile
-from tests.cli.conftest import Run
+from tests.cli.support import Run
 from tests.projects import copied_checkout, old_project, read_files, released_files, write_files
 
 TIME, DISCOVERY = "patches/all/26-time.yaml.j2", "patches/all/35-discovery.yaml.j2"

@@ -1,11 +1,11 @@
 import pulumi
 import pytest
 from pulumi.runtime import resource
+from talos_stacks.components.sdk_patches import disable_debug_data
 
-from components.sdk_patches import disable_debug_data
 from talos_stacks.process import DEBUG_VARIABLE
 from tests.components.mocked import requests
-from tests.components.test_options import cluster
+from tests.components.options import cluster
 
 
 @pytest.fixture(autouse=True)

@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 from google.protobuf.json_format import MessageToDict
+from talos_stacks.components.nodes import PLATFORMS
+from talos_stacks.components.nodes.disks import check_disk_sizes
 
-from components.nodes import PLATFORMS
-from components.nodes.disks import check_disk_sizes
 from talos_stacks.topology import load
+from tests.components.imported import SECRETS
 from tests.components.mocked import requests
-from tests.components.test_imports import SECRETS
 from tests.e2e.support.small import small_cluster
 
 SIZES: dict[str, dict[str, Callable[[int], dict[str, Any]]]] = {

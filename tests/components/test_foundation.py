@@ -6,27 +6,14 @@ from typing import Any
 
 import pulumi
 import pytest
+from talos_stacks.components.state.previous import PreviousState
 
-from components.state.previous import PreviousState
 from tests.components.mocked import Request, plain, registered, requests
-from tests.components.test_scaleway import SECRETS, of_kind
+from tests.components.scaleway import SECRETS, of_kind, outputs
+from tests.topology.samples import ID, staging
 from tests.topology.stacks import ROOT, cluster, valid
-from tests.topology.test_foundation import ID, staging
 
 Resources = Mapping[tuple[str, str], Mapping[str, Any]]
-
-
-def outputs(kind: str, name: str) -> Mapping[str, Any]:
-    """Return the outputs that Scaleway computes."""
-    endpoint = {"pnId": "network-id", "ip": "172.16.20.253", "port": 5432}
-    computed: dict[str, Mapping[str, Any]] = {
-        "Instance": {"privateNetwork": endpoint},
-        "PrivateNetwork": {"ipv4Subnet": {"subnet": "172.16.20.0/24"}},
-        "Namespace": {"endpoint": "rg.fr-par.scw.cloud/staging"},
-        "Password": {"value": "a-password"},
-        "Bucket": {"name": f"{name}-bucket"},
-    }
-    return computed.get(kind, {})
 
 
 @cache

@@ -2,8 +2,7 @@
 
 import pulumi
 import pytest
-
-from components.images import verify_schematic_id
+from talos_stacks.components.images import verify_schematic_id
 
 
 def test_different_schematic_id_fails_the_update() -> None:

@@ -4,14 +4,13 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from talos_stacks.components.nodes.imports import ResourceImporter, check_unchanged
+from talos_stacks.components.nodes.inputs import diff_inputs
 
-from components.nodes.imports import ResourceImporter, check_unchanged
-from components.nodes.inputs import diff_inputs
+from tests.components.imported import SECRETS
 from tests.components.mocked import Request, requests
 from tests.e2e.support.small import small_cluster
 
-_SCALEWAY_SECRETS = (f"scaleway{owner}{key}Key" for owner in ("", "Cluster") for key in ("Access", "Secret"))
-SECRETS = dict.fromkeys(("proxmoxApiToken", "openstackSecret", *_SCALEWAY_SECRETS), "none")
 ONE, TWO, THREE, FOUR, FIVE = (f"6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a0{number}" for number in range(1, 6))
 INSTANCE = {"id": ONE, "privateNic": TWO, "address": THREE}
 CONTROL_PLANE, WORKER = "small-controlplane", "small-worker"

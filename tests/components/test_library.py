@@ -13,10 +13,9 @@ import pulumi_proxmoxve as proxmoxve
 import pulumiverse_talos as talos
 import pytest
 import yaml
+from talos_stacks.components.providers import check_lifecycle_plugin
 
 import talos_stacks
-from components import health, plan
-from components.providers import check_lifecycle_plugin
 from talos_stacks import (
     BareMetalNodeArgs,
     BareMetalSettingsArgs,
@@ -33,13 +32,15 @@ from talos_stacks import (
     VersionsArgs,
 )
 from talos_stacks.clients.talos import CredentialsError
+from talos_stacks.components import health, plan
 from talos_stacks.topology.state_check import ONLY_STATE
 from tests.checkout import ROOT
-from tests.components import test_foundation, test_scaleway
 from tests.components.mocked import KUBECONFIG, plain, requests, run_program
+from tests.components.scaleway import SECRETS as SCALEWAY_SECRETS
+from tests.components.scaleway import outputs as scaleway_outputs
 from tests.e2e.support.small import small_cluster
+from tests.topology.samples import staging
 from tests.topology.stacks import cluster as read_cluster
-from tests.topology.test_foundation import staging
 
 DISK = "/dev/disk/by-id/nvme-system"
 TYPED = TopologyArgs(
@@ -343,8 +344,8 @@ def run_main(monkeypatch, exports):
     mocks = preview(
         program,
         config={"talos-stacks:cluster": topology, "talos-stacks:foundation": staging()},
-        secrets={f"talos-stacks:{key}": value for key, value in test_scaleway.SECRETS.items()},
-        outputs=test_foundation.outputs,
+        secrets={f"talos-stacks:{key}": value for key, value in SCALEWAY_SECRETS.items()},
+        outputs=scaleway_outputs,
         stack="staging",
     )
     return topology, mocks.requests
@@ -354,7 +355,7 @@ def test_main_registers_same_resources_as_program(monkeypatch):
     exports = {}
     topology, resources = run_main(monkeypatch, exports)
     assert exports.keys() == {"foundation", "endpoint", "nodes", "kubeconfig", "talosconfig"}
-    expected = requests(topology, foundation=staging(), secrets=test_scaleway.SECRETS, preview=True)
+    expected = requests(topology, foundation=staging(), secrets=SCALEWAY_SECRETS, preview=True)
     assert {key: request.parent for key, request in resources.items()} == {
         key: request.parent for key, request in expected.items()
     }

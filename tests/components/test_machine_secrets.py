@@ -6,11 +6,11 @@ from typing import Any
 import pulumi
 import pytest
 
-from components import machine_secrets
+from talos_stacks.components import machine_secrets
 from talos_stacks.machinery import generate_secrets, read_secrets_yaml
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from tests.components.mocked import requests
-from tests.components.test_options import cluster
+from tests.components.options import cluster
 from tests.migration.kubeadm.fake_pki import TOKEN, pki, write
 
 

@@ -5,9 +5,8 @@ from typing import Any
 
 import pulumi
 import pytest
-
-from components.nodes import PLATFORMS as COMPONENTS
-from components.nodes.base import (
+from talos_stacks.components.nodes import PLATFORMS as COMPONENTS
+from talos_stacks.components.nodes.base import (
     NodeArgs,
     NodeComponent,
     OutputsLookup,
@@ -16,12 +15,13 @@ from components.nodes.base import (
     ProvisionedNode,
     ResizableDisk,
 )
+
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.platforms.base import PlatformKind
 from tests.components.mocked import registered
-from tests.topology.test_platforms import CloudNode, CloudSettings
+from tests.topology.samples import CloudNode, CloudSettings
 
 
 class CloudPlatform(pulumi.ComponentResource):

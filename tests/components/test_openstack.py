@@ -6,9 +6,9 @@ from functools import cache
 from typing import Any
 
 import pytest
+from talos_stacks.components.nodes.openstack import environment
+from talos_stacks.components.plan import check_environment
 
-from components.nodes.openstack import environment
-from components.plan import check_environment
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.topology import load

@@ -2,18 +2,16 @@
 
 from collections.abc import Iterable, Mapping
 from functools import cache
-from pathlib import Path
 
 import pytest
-import yaml
 from google.protobuf.json_format import MessageToDict
+from talos_stacks.components.nodes.openstack.deployed import CREATE_ONLY_INPUTS
 
-from components.nodes.openstack.deployed import CREATE_ONLY_INPUTS
 from talos_stacks.topology import Topology, load
 from talos_stacks.topology.platforms.scaleway import PLATFORM as SCALEWAY
 from tests.components.mocked import Request, requests
+from tests.components.options import cluster
 
-ROOT = Path(__file__).parents[2]
 STACKS = ("lab", "homelab", "openstack", "prod", "staging")
 SECRETS = {
     "homelab": {"proxmoxApiToken": "root@pam!talos=none"},
@@ -31,13 +29,6 @@ ATTACHED = {
     "PrivateNic": "scaleway:instance/privateNic:PrivateNic",
 }
 Requests = Mapping[tuple[str, str], Request]
-
-
-def cluster(stack: str) -> dict[str, object]:
-    topology: dict[str, object] = yaml.safe_load((ROOT / f"Pulumi.{stack}.yaml").read_text())["config"][
-        "talos-stacks:cluster"
-    ]
-    return topology
 
 
 @cache

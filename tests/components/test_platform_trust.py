@@ -5,8 +5,8 @@ from unittest.mock import Mock
 
 import pulumi
 import pytest
+from talos_stacks.components.state.previous import PreviousState
 
-from components.state.previous import PreviousState
 from talos_stacks.pulumi_state import MEMBERSHIP_TYPE
 from talos_stacks.topology import load
 from talos_stacks.topology.platform_trust import TRUST_PLATFORM, check_platform_trust

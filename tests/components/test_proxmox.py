@@ -4,9 +4,9 @@ from typing import Any
 
 import pulumi
 from google.protobuf.json_format import MessageToDict
+from talos_stacks.components.nodes.base import PlatformArgs
+from talos_stacks.components.nodes.proxmox.platform import describe_migrated_vms
 
-from components.nodes.base import PlatformArgs
-from components.nodes.proxmox.platform import describe_migrated_vms
 from talos_stacks.topology import load
 from tests.components.mocked import registered, requests
 from tests.topology.stacks import valid

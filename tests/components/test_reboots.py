@@ -6,14 +6,14 @@ from typing import Any
 
 import pytest
 from google.protobuf.json_format import MessageToDict
+from talos_stacks.components.nodes import PLATFORMS
+from talos_stacks.components.nodes.reboots import RebootWarnings, reboot_causes
 
-from components.nodes import PLATFORMS
-from components.nodes.reboots import RebootWarnings, reboot_causes
 from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.proxmoxve.vm_changes import needs_reboot
 from talos_stacks.topology import load
+from tests.components.imported import SECRETS
 from tests.components.mocked import requests
-from tests.components.test_imports import SECRETS
 from tests.e2e.support.small import small_cluster
 
 DISK = {"slot": 1, "size": 100}

@@ -7,23 +7,17 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
+from talos_stacks.components.nodes.scaleway import environment, platform, port_forwards, route
+from talos_stacks.components.nodes.scaleway.images import images_in_use, require_available
+from talos_stacks.components.plan import check_environment
 
-from components.nodes.scaleway import environment, platform, port_forwards, route
-from components.nodes.scaleway.images import images_in_use, require_available
-from components.plan import check_environment
 from talos_stacks.topology import load
 from tests.components.mocked import registered, requests
+from tests.components.scaleway import SECRETS, Resources, of_kind
 from tests.topology.stacks import valid
 
-SECRETS = {
-    "scalewayAccessKey": "SCWXXXXXXXXXXXXXXXXX",
-    "scalewaySecretKey": "not-to-be-shown",
-    "scalewayClusterAccessKey": "SCWYYYYYYYYYYYYYYYYY",
-    "scalewayClusterSecretKey": "not-to-be-shown-either",
-}
 PROJECT = "2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40"
 IMAGE = "talos-v1.13.9-37656798-scaleway-amd64.qcow2"
-Resources = Mapping[tuple[str, str], Mapping[str, Any]]
 PROVIDER_VARIABLES = [
     "SCW_ACCESS_KEY",
     "SCW_SECRET_KEY",
@@ -58,10 +52,6 @@ def small() -> Resources:
 @cache
 def full() -> Resources:
     return registered(valid("scaleway-every-key"), secrets=SECRETS)
-
-
-def of_kind(resources: Resources, kind: str) -> dict[str, Mapping[str, Any]]:
-    return {name: inputs for (resource_kind, name), inputs in resources.items() if resource_kind == kind}
 
 
 def test_image_is_imported_through_bucket_and_snapshot() -> None:

@@ -16,7 +16,7 @@ from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.sites import Site
 from tests.e2e.support.small import small_cluster
-from tests.pulumi_cli.test_orphans import InterruptedStack
+from tests.pulumi_cli.interrupted import InterruptedStack
 from tests.simulator.scaleway_api import LabApi, answer_with
 
 WORKER, ID = "small-worker", "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"

@@ -6,14 +6,14 @@ from typing import Any
 import pulumi
 import pytest
 import yaml
+from talos_stacks.components.stack import assemble
 
-from components.stack import assemble
 from talos_stacks.lifecycle.talos_access.spec import failures
 from talos_stacks.topology import load
 from talos_stacks.topology.port_forwards import permanent_forward
 from tests.components.mocked import Mocks, plain, run_program
+from tests.machineconfig.single_sign_on import OIDC, SSO
 from tests.machineconfig.stacks import BARE_METAL, raw
-from tests.machineconfig.test_talos_access import OIDC, SSO
 from tests.topology.stacks import valid
 
 RESOURCE = ("TalosAccess", "talos-access")

@@ -6,9 +6,9 @@ from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
 from talos_stacks.simulator.registry import Registry
 from tests.contract.calls import ADMIN, Inputs
 from tests.contract.differences import METAL_DIFFERENCES, SHARED_DIFFERENCES
+from tests.contract.mismatches import mismatches
 from tests.contract.recorder import record
 from tests.contract.recordings import METAL, METAL_STATES, load
-from tests.contract.test_simulator import mismatches
 from tests.simulator.machine.devices import (
     ENCRYPTION,
     configure,
@@ -19,7 +19,7 @@ from tests.simulator.machine.devices import (
     volume,
     volume_status,
 )
-from tests.simulator.machine.test_reset import labels
+from tests.simulator.machine.support import labels
 
 MAINTENANCE, INSTALLED, INSTALLER_FAILS = METAL_STATES
 (SCHEMATIC,) = Registry().schematics

@@ -1,29 +1,14 @@
 """The simulator, in each recorded state and for each recorded role, answers as real Talos did."""
 
-from collections.abc import Iterator
-from typing import NamedTuple
-
 import pytest
 import pytest_asyncio
 
 from tests.contract.differences import DIFFERENCES
-from tests.contract.facts import facts
+from tests.contract.mismatches import mismatches
 from tests.contract.phases import recorded_phases
-from tests.contract.recordings import STATES, find, load
+from tests.contract.recordings import STATES, find
 from tests.contract.walk import Walk
 from tests.simulator.machine.lab import etcd, running
-
-
-class Mismatch(NamedTuple):
-    recording: str
-    call: str
-    role: str
-    path: str
-    real: object
-    simulated: object
-
-    def is_covered_by(self, difference):
-        return difference.covers(self.recording, self.call, self.path)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -36,14 +21,6 @@ async def simulated(tmp_path_factory):
             await walk.run()
             counterparts |= walk.recordings | walk.timelines
     return counterparts
-
-
-def mismatches(name, simulated) -> Iterator[Mismatch]:
-    for real_call, simulated_call in zip(load(name)["calls"], simulated[name]["calls"], strict=True):
-        real, ours = facts(real_call), facts(simulated_call)
-        for path in sorted(real.keys() | ours.keys()):
-            if real.get(path) != ours.get(path):
-                yield Mismatch(name, real_call["call"], real_call["as"], path, real.get(path), ours.get(path))
 
 
 @pytest.mark.parametrize("name", STATES)

@@ -10,7 +10,7 @@ from tests.e2e.support.kubeadm import migration_topology
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.migration.kubeadm import fake_pki
 from tests.migration.kubeadm.clusters import arguments, configuration
-from tests.migration.kubeadm.test_pki import INVALID_PKI
+from tests.migration.kubeadm.invalid_pki import INVALID_PKI
 
 pytestmark = pytest.mark.stack
 UNSUPPORTED: dict[str, Any] = {

@@ -10,7 +10,7 @@ import yaml
 
 from talos_stacks.pulumi_cli.shims import write_script
 from talos_stacks.simulator import plugins
-from tests.components import test_every_key as every_key
+from tests.components import every_key
 from tests.e2e.support.rehearsal import Rehearsal, first_json
 from tests.topology.stacks import valid
 

@@ -17,7 +17,7 @@ from talos_stacks.machinery.pem import read_key
 from talos_stacks.machinery.pki import client_certificate
 from tests.e2e.support.certificates import contains_pair, export_state, replace_client_certificates, talos_client_pair
 from tests.e2e.support.rehearsal import Rehearsal
-from tests.machinery.test_secrets import secrets_yaml
+from tests.machinery.samples import secrets_yaml
 
 pytestmark = pytest.mark.stack
 

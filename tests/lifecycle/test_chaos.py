@@ -16,10 +16,10 @@ from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
-from tests.lifecycle.node.test_staged_config import changed, has_config
-from tests.lifecycle.node_removal.test_run import Removal
-from tests.lifecycle.talos_upgrade.test_interrupted import killed
-from tests.lifecycle.talos_upgrade.test_run import PLANES, TalosUpgrade
+from tests.lifecycle.node.support import changed, has_config
+from tests.lifecycle.node_removal.support import Removal
+from tests.lifecycle.talos_upgrade.kills import killed
+from tests.lifecycle.talos_upgrade.support import PLANES, TalosUpgrade
 from tests.simulator.machine.lab import Lab, has_booted, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.exhaustive]

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.machineconfig.queries import plan_errors
 from tests.machineconfig.stacks import OLD
-from tests.machineconfig.test_mutations import plan_errors
 
 
 def errors(folder: Path, text: str, file: str = "worker/70-x.yaml") -> list[str]:

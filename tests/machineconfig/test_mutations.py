@@ -14,6 +14,7 @@ from talos_stacks.machineconfig.checks.expected_settings import UNAPPLIED_CHECKS
 from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS as SECRETS
 from talos_stacks.topology.platforms import PLATFORMS
+from tests.machineconfig.queries import plan_errors
 from tests.machineconfig.stacks import (
     BARE_METAL,
     BONDED,
@@ -70,10 +71,6 @@ STACKS: dict[str, dict[str, Any]] = {
     | {"network__vip": None, **DNS_ENDPOINT},
 }
 TAINT = {"worker/70-x.yaml": 'machine:\n  nodeTaints:\n    gpu: "true:NoSchedule"\n'}
-
-
-def plan_errors(folder: Path, files: dict[str, str], **changes: Any) -> tuple[str, ...]:
-    return errors_and_warnings(folder, files, **changes)[0]
 
 
 def mutations() -> list[dict[str, Any]]:

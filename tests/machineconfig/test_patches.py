@@ -1,27 +1,12 @@
 """The output of the built-in patches, for each contract and platform."""
 
-from typing import Any
-
 import pytest
-from ruamel.yaml import YAML
 
-from talos_stacks.topology import Topology
-from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, rendered, stack
+from tests.machineconfig.queries import values_at
+from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, stack
 
 CONTROL_PLANE = {"name": "cp1", "role": "controlplane", "address": "192.168.1.121", "cores": 4, "memory": 8192}
 LABEL = "node.kubernetes.io/exclude-from-external-load-balancers"
-
-
-def values_at(topology: Topology, name: str, *path: str) -> list[Any]:
-    """Return every value that a node's patches set at a path, in order."""
-    values = []
-    for patch in rendered(topology, name):
-        for document in YAML(typ="safe", pure=True).load_all(patch.text):
-            for key in path:
-                document = document.get(key) if isinstance(document, dict) else None
-            if document is not None:
-                values.append(document)
-    return values
 
 
 def test_hostname_is_a_document_from_contract_1_12() -> None:

@@ -10,8 +10,8 @@ from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
 from talos_stacks.topology import Topology
 from tests.machineconfig import golden
+from tests.machineconfig.queries import values_at
 from tests.machineconfig.stacks import BARE_METAL, PATCHES, raw, stack, write
-from tests.machineconfig.test_patches import values_at
 
 NODES = BARE_METAL["nodes"]
 PORTS = ["0000:18:00.0", "0000:18:00.1"]

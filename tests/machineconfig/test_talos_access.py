@@ -12,12 +12,11 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
 from talos_stacks.machineconfig.checks.talos_access_sections import API_ACCESS, AUDIT, AUDIT_RULE
+from tests.machineconfig.single_sign_on import OIDC, SSO
 from tests.machineconfig.stacks import IN_DOCUMENTS, OLD, raw, stack, write
 from tests.projects import old_project
 from tests.topology.stacks import valid
 
-OIDC = {"issuer": "https://login.example.net", "clientId": "k8s", "groupsClaim": "groups", "groupsPrefix": "sso:"}
-SSO: dict[str, Any] = {"apiServer__oidc": OIDC, "talosAccess": {"on-call": "os:operator", "developers": "os:reader"}}
 FORMATS = pytest.mark.parametrize("versions", [OLD, IN_DOCUMENTS], ids=["fields", "documents"])
 OWN = "controlplane/72-own.yaml"
 OWN_RULES = [{"level": "None", "verbs": ["get"]}, {"level": "RequestResponse"}]

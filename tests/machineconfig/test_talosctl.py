@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig.checks import talosctl
+from tests.machineconfig.queries import plan_errors
 from tests.machineconfig.stacks import raw
-from tests.machineconfig.test_mutations import plan_errors
 
 ERROR_OUTPUT = (
     "1 error occurred:\n\t* v1alpha1.Config: 1 error occurred:\n"

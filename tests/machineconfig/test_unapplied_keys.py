@@ -16,7 +16,7 @@ from talos_stacks.machineconfig.checks import configuration, unapplied_keys
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
 from talos_stacks.topology import load
 from talos_stacks.topology.platforms import PLATFORMS
-from tests.components.test_every_key import keys, stack
+from tests.components.every_key import keys, stack
 from tests.machineconfig.stacks import DUAL, IN_DOCUMENTS, raw, write
 from tests.projects import old_project
 

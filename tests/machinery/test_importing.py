@@ -1,14 +1,12 @@
 """Importing existing secrets converts or rejects them, and never shows their values."""
 
 import base64
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from typing import Any
 
 import pytest
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import dsa, ec, ed25519, rsa
 from cryptography.hazmat.primitives.serialization import (
     BestAvailableEncryption,
@@ -22,43 +20,12 @@ from talos_stacks.machinery import Bundle, KeyPair, generate_secrets
 from talos_stacks.machinery.importing import SECRETS_YAML_PATHS, SecretsImportError, import_secrets_yaml
 from talos_stacks.machinery.pem import pem_label, read_key, write_key
 from talos_stacks.machinery.secrets import write_secrets_yaml
-
-NOW = datetime.now(UTC)
-YEAR = timedelta(days=365)
-Signer = rsa.RSAPrivateKey | ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey
+from tests.machinery.samples import NOW, YEAR, Signer, make_ca
 
 
 @pytest.fixture(scope="module")
 def bundle() -> Bundle:
     return generate_secrets("v1.6")
-
-
-def make_ca(
-    key: Signer | None = None,
-    issuer: Signer | None = None,
-    *,
-    begin: datetime = NOW - timedelta(days=1),
-    end: datetime = NOW + 10 * YEAR,
-    is_ca: bool | None = True,
-    signs: bool = True,
-    usages: Sequence[x509.ObjectIdentifier] = (),
-) -> KeyPair:
-    subject_key = key or ec.generate_private_key(ec.SECP256R1())
-    name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "kubernetes")])
-    issuer_name = name if issuer is None else x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "root")])
-    builder = x509.CertificateBuilder().subject_name(name).issuer_name(issuer_name).public_key(subject_key.public_key())
-    builder = builder.serial_number(7).not_valid_before(begin).not_valid_after(end)
-    if is_ca is not None:
-        builder = builder.add_extension(x509.BasicConstraints(ca=is_ca, path_length=None), critical=True)
-    bits = {"digital_signature": True, "key_cert_sign": signs, "crl_sign": signs}
-    others = ("content_commitment", "key_encipherment", "data_encipherment", "key_agreement")
-    usage = x509.KeyUsage(**bits, **dict.fromkeys((*others, "encipher_only", "decipher_only"), False))
-    builder = builder.add_extension(usage, critical=True)
-    if usages:
-        builder = builder.add_extension(x509.ExtendedKeyUsage(usages), critical=False)
-    signer = issuer or subject_key
-    algorithm = None if isinstance(signer, ed25519.Ed25519PrivateKey) else hashes.SHA256()
-    return KeyPair(builder.sign(signer, algorithm).public_bytes(Encoding.PEM).decode(), write_key(subject_key))
 
 
 def import_errors(bundle: Bundle) -> list[str]:

@@ -1,7 +1,7 @@
 """Generating and parsing cluster secrets, and creating client configs from them."""
 
 import ssl
-from base64 import b64decode, b64encode
+from base64 import b64decode
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -23,6 +23,7 @@ from talos_stacks.machinery import (
 from talos_stacks.machinery.pem import pem_label, read_key
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
+from tests.machinery.samples import encoded, secrets_yaml
 
 
 @pytest.fixture(scope="module")
@@ -32,24 +33,6 @@ def bundle() -> Bundle:
 
 def certificate(text: str) -> x509.Certificate:
     return x509.load_pem_x509_certificate(text.encode())
-
-
-def encoded(text: str) -> str:
-    return b64encode(text.encode()).decode()
-
-
-def secrets_yaml(bundle: Bundle) -> dict[str, Any]:
-    names = {"etcd": bundle.etcd, "k8s": bundle.k8s, "k8saggregator": bundle.k8s_aggregator, "os": bundle.os}
-    certs = {name: {"crt": encoded(pair.crt), "key": encoded(pair.key)} for name, pair in names.items()}
-    return {
-        "cluster": {"id": bundle.cluster_id, "secret": bundle.cluster_secret},
-        "secrets": {
-            "bootstraptoken": bundle.bootstrap_token,
-            "secretboxencryptionsecret": bundle.secretbox_encryption_secret,
-        },
-        "trustdinfo": {"token": bundle.trustd_token},
-        "certs": {**certs, "k8sserviceaccount": {"key": encoded(bundle.k8s_service_account.key)}},
-    }
 
 
 @pytest.mark.parametrize(

@@ -6,13 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
 from tests.checkout import ROOT
-
-
-@pytest.fixture(scope="session")
-def engine() -> Path:
-    return ensure_tool(PULUMI)
 
 
 @pytest.fixture

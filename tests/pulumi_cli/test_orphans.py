@@ -1,18 +1,15 @@
 """Recovery deletes the Scaleway resources that an interrupted update orphaned, and no others."""
 
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Any
 
 import httpx
 import pytest
 
 from talos_stacks.pulumi_cli.recover import clean_up_operation
-from talos_stacks.pulumi_cli.stack import PulumiStack
+from tests.pulumi_cli.interrupted import IN_STATE, NETWORK, TAGS, InterruptedStack
 from tests.simulator.scaleway_api import answer_with
 
-TAGS = ["talos-stacks", "stack=staging"]
-NETWORK, IN_STATE = "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01", "on-record"
 IMAGE = {"name": "talos", "projectId": "project", "tags": TAGS, "zone": "fr-par-1"}
 ADDRESS = {
     "address": "172.16.20.11",
@@ -27,19 +24,6 @@ KINDS: dict[str, tuple[Mapping[str, Any], str]] = {
     "block/volume:Volume": (IMAGE, "/block/v1/zones/fr-par-1/volumes"),
     "instance/image:Image": (IMAGE, "/instance/v1/zones/fr-par-1/images"),
 }
-
-
-class InterruptedStack(PulumiStack):
-    """A stack with one image, address or snapshot in its state."""
-
-    def __init__(self) -> None:
-        super().__init__(Path("pulumi"), "staging")
-
-    def config(self, *options: str) -> dict[str, Any]:
-        return {"talos-stacks:scalewaySecretKey": {"value": "not-to-be-shown"}} if "--show-secrets" in options else {}
-
-    def deployment(self) -> dict[str, Any]:
-        return {"resources": [{"id": f"fr-par-1/{IN_STATE}"}]}
 
 
 class FakeApi:

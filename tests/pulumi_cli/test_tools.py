@@ -11,13 +11,7 @@ from talos_stacks.pulumi_cli import tools
 from talos_stacks.pulumi_cli.tools import PULUMI, Tool, ToolError, ensure_tool
 from talos_stacks.pulumi_cli.tools.build import GO_VERSION
 from talos_stacks.simulator.tools import ETCD, OLDER_ETCD, TOOLS
-
-
-def script(path: Path, text: str) -> Path:
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(f"#!/bin/sh\n{text}\n")
-    path.chmod(0o755)
-    return path
+from tests.pulumi_cli.scripts import script
 
 
 @pytest.fixture

@@ -18,7 +18,7 @@ from talos_stacks.simulator.tools.kubernetes import (
 )
 from talos_stacks.simulator.tools.kubernetes.__main__ import main
 from talos_stacks.versions import Contract
-from tests.pulumi_cli.test_tools import script
+from tests.pulumi_cli.scripts import script
 
 V33, V34, V35 = (Contract(1, minor) for minor in (33, 34, 35))
 

@@ -1,39 +1,20 @@
 """A platform is one package and one table entry. No other code refers to a platform by name."""
 
 from collections.abc import Iterator
-from typing import ClassVar, Literal
 
 import pulumi
 import pytest
+from talos_stacks.components.nodes import PLATFORMS as COMPONENTS
+from talos_stacks.components.nodes.base import NodeComponent
 
-from components.nodes import PLATFORMS as COMPONENTS
-from components.nodes.base import NodeComponent
 from talos_stacks.findings import Finding
-from talos_stacks.topology import Node, Platform, Topology, TopologyError, load
+from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.platforms.base import PlatformKind
 from talos_stacks.topology.rules.rule import Rule
 from talos_stacks.topology.schema import stack_schema
-from talos_stacks.topology.types import Text
+from tests.topology.samples import CloudNode, CloudSettings
 from tests.topology.stacks import ROOT, valid
-
-
-class CloudSettings(Platform):
-    """A fake platform."""
-
-    image_platform: ClassVar[str] = "openstack"
-
-    kind: Literal["cloud"]
-    """Selects the fake platform."""
-    region: Text
-    """The region."""
-
-
-class CloudNode(Node):
-    """A node on the fake platform."""
-
-    flavor: Text
-    """The node's size."""
 
 
 def check_flavor(topology: Topology) -> Iterator[Finding]:

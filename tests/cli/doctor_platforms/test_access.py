@@ -8,8 +8,8 @@ from unittest.mock import Mock
 import httpx
 import pytest
 
-from tests.cli.conftest import ROOT
 from tests.cli.doctor_platforms.support import diagnose, problems
+from tests.cli.support import ROOT
 from tests.components.platforms.sites import KINDS, SECRETS
 from tests.e2e.support.small import small_cluster
 

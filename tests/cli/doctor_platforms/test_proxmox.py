@@ -5,8 +5,8 @@ import re
 import httpx
 import pytest
 
-from tests.cli.conftest import ROOT
 from tests.cli.doctor_platforms.support import deployed_state, diagnose, problems
+from tests.cli.support import ROOT
 from tests.components.platforms.sites import SECRETS
 from tests.e2e.support.small import small_cluster
 

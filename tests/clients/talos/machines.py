@@ -20,7 +20,7 @@ from grpclib.const import Handler, Status
 from grpclib.exceptions import GRPCError
 from grpclib.server import Server
 
-from talos_stacks.clients.talos import Credentials, tls
+from talos_stacks.clients.talos import Client, Credentials, tls
 from talos_stacks.clients.talos.connection import NoDetails
 from talos_stacks.clients.talos.gen import common_pb2, cosi_pb2, kubernetes_pb2, machine_pb2, resources_pb2
 from talos_stacks.clients.talos.gen.cosi_grpc import StateBase
@@ -342,3 +342,9 @@ def archive(text: str, name: str = "kubeconfig") -> bytes:
     entry = tarfile.TarInfo(name)
     entry.size = len(text.encode())
     return gzip.compress(entry.tobuf(tarfile.USTAR_FORMAT) + text.encode())
+
+
+def client(cluster: FakeCluster, **options: object) -> Client:
+    machine = cluster.machines[0]
+    options = {"name": machine.name, "port": cluster.ports.talos, **options}
+    return Client(machine.address, options.pop("credentials", cluster.credentials), **options)  # type: ignore[arg-type]

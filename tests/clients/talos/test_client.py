@@ -3,17 +3,11 @@ import datetime
 
 import pytest
 
-from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, TalosError
+from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import redact
 from tests.clients.talos import machines
-from tests.clients.talos.machines import FakeCluster
+from tests.clients.talos.machines import client
 from tests.clients.talos.pki import Authority
-
-
-def client(cluster: FakeCluster, **options: object) -> Client:
-    machine = cluster.machines[0]
-    options = {"name": machine.name, "port": cluster.ports.talos, **options}
-    return Client(machine.address, options.pop("credentials", cluster.credentials), **options)  # type: ignore[arg-type]
 
 
 async def test_responses_are_decoded_to_typed_values() -> None:

@@ -9,7 +9,7 @@ from talos_stacks.clients.talos import cluster as gates
 from talos_stacks.clients.talos.conditions import WORKER, rebooted, unless_in_maintenance
 from tests.clients.talos import machines
 from tests.clients.talos.pki import Authority
-from tests.clients.talos.test_conditions import ONE_POLL, wait_options
+from tests.clients.talos.polls import ONE_POLL, wait_options
 
 
 def down(call: str) -> None:

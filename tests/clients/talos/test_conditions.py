@@ -11,18 +11,10 @@ from talos_stacks.clients.talos import NotReady, kubernetes, polling
 from talos_stacks.clients.talos.cluster import wait_for_healthy_cluster
 from talos_stacks.clients.talos.conditions import WORKER, control_plane
 from talos_stacks.clients.talos.gen import resources_pb2
-from talos_stacks.clients.talos.polling import Backoff, WaitOptions
 from tests.clients.talos import machines
 from tests.clients.talos.machines import FakeCluster
 from tests.clients.talos.pki import Authority
-
-QUICK = Backoff(first=0.01, factor=1.0, longest=0.01)
-ONE_POLL = Backoff(first=1000.0)  # the second poll would be after the deadline
-
-
-def wait_options(cluster: FakeCluster, **options: object) -> WaitOptions:
-    options = {"timeout": 60.0, "backoff": QUICK, **options}
-    return WaitOptions(ports=cluster.ports, **options)  # type: ignore[arg-type]
+from tests.clients.talos.polls import ONE_POLL, wait_options
 
 
 async def wait(cluster: FakeCluster, **options: object) -> None:

@@ -7,7 +7,7 @@ from grpclib.config import Configuration
 from talos_stacks.clients.talos.channel import BATCH
 from talos_stacks.clients.talos.connection import Connection
 from tests.clients.talos import machines
-from tests.clients.talos.test_client import client
+from tests.clients.talos.machines import client
 from tests.lifecycle.snapshots.files import snapshot
 
 

@@ -13,7 +13,7 @@ from talos_stacks.clients.talos.quorum import Decision, MemberOperation
 from tests.clients.talos import machines
 from tests.clients.talos.machines import FakeCluster, FakeMachine
 from tests.clients.talos.pki import Authority
-from tests.clients.talos.test_conditions import ONE_POLL, wait_options
+from tests.clients.talos.polls import ONE_POLL, wait_options
 
 
 def down(call: str) -> None:

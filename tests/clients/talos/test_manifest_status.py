@@ -4,8 +4,8 @@ import json
 from pathlib import Path
 
 import pytest
+from talos_stacks.components.rollout.first_manifests import wait_for_first_manifests
 
-from components.rollout.first_manifests import wait_for_first_manifests
 from talos_stacks.clients.talos import Client, NotReady, propagation
 from talos_stacks.clients.talos.manifest_errors import is_permanent, quotable_part
 from talos_stacks.clients.talos.manifest_status import manifest_faults, unloaded_manifests

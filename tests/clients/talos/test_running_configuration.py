@@ -7,40 +7,16 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.clients.talos import Client, NotReady, crashes, vip
-from talos_stacks.clients.talos.conditions import KUBERNETES, RUNS_KUBERNETES, WORKER, first_unmet
+from talos_stacks.clients.talos.conditions import KUBERNETES
 from talos_stacks.clients.talos.models import Resource
-from talos_stacks.clients.talos.polling import WaitOptions, wait
 from talos_stacks.clients.talos.propagation import is_pending
-from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery.pki import new_token
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.mini_apiserver import server as kubeapi
+from tests.clients.talos.polls import WAIT_OPTIONS, Node
 from tests.simulator.machine.lab import until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
-WAIT_OPTIONS = WaitOptions(timeout=90)
-
-
-class Node:
-    """A simulated node of the module's cluster, with its health gate."""
-
-    def __init__(self, lab, name):
-        self.lab, self.simulated = lab, lab.named(name)
-        self.machine = NodeRef(name, self.simulated.hardware.address)
-        self.role, self.gate = ("worker", WORKER) if name == "w1" else ("controlplane", RUNS_KUBERNETES)
-
-    async def apply(self, *patches):
-        await self.lab.apply(self.simulated, self.lab.configuration(self.machine.name, self.role, *patches, vip=True))
-
-    async def unmet(self, *conditions):
-        async with WAIT_OPTIONS.client_pool(self.lab.credentials()) as client_pool:
-            return await first_unmet(client_pool, self.machine, conditions or self.gate)
-
-    async def passes_gate(self):
-        await wait([(self.machine, self.gate)], self.lab.credentials(), wait_options=WAIT_OPTIONS)
-
-    def containers(self):
-        return {container.pod.name: container.id for container in self.simulated.session.containers}
 
 
 @pytest.fixture

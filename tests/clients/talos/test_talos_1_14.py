@@ -11,7 +11,7 @@ from talos_stacks.clients.talos.kubernetes_images import API_SERVER, SCHEDULER
 from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.spec import NodeRef
-from tests.clients.talos.test_running_configuration import WAIT_OPTIONS, Node
+from tests.clients.talos.polls import WAIT_OPTIONS, Node
 from tests.simulator.machine.lab import etcd, running
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

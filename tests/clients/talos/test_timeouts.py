@@ -9,7 +9,7 @@ from grpclib.metadata import decode_timeout, encode_timeout
 
 from talos_stacks.clients.talos import Client, Code, TalosError
 from tests.clients.talos import machines
-from tests.clients.talos.test_client import client
+from tests.clients.talos.machines import client
 
 
 def hang(*calls):

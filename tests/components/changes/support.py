@@ -5,12 +5,12 @@ from pathlib import Path
 from typing import Any
 
 import yaml
+from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze, describe
+from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.nodes.bare_metal import BareMetal
+from talos_stacks.components.nodes.base import PlatformMessages
+from talos_stacks.components.state.deployed import DeployedState
 
-from components.changes.analysis import ERRORS, WARNINGS, analyze, describe
-from components.changes.change import StackChange
-from components.nodes.base import PlatformMessages
-from components.state.deployed import DeployedState
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import Plan, make_plan
 from talos_stacks.machineconfig.checks.configuration import build_final_config

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
+from talos_stacks.components.changes.config_impact import ConfigImpactReporter
 
-from components.changes.config_impact import ConfigImpactReporter
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle

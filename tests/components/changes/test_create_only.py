@@ -3,7 +3,8 @@
 from dataclasses import replace
 from pathlib import Path
 
-from components.state.deployed import AppliedConfig
+from talos_stacks.components.state.deployed import AppliedConfig
+
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source

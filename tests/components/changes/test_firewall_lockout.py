@@ -3,9 +3,9 @@
 from ipaddress import IPv4Address
 
 import pytest
+from talos_stacks.components.changes import firewall_lockout
+from talos_stacks.components.changes.firewall_lockout import check_firewall_lockout, source_address
 
-from components.changes import firewall_lockout
-from components.changes.firewall_lockout import check_firewall_lockout, source_address
 from tests.machineconfig.stacks import stack
 
 FIREWALL = {"talosApi": "10.1.0.0/16"}

@@ -3,8 +3,7 @@
 from types import SimpleNamespace
 
 import pytest
-
-from components.changes.manifests import _report
+from talos_stacks.components.changes.manifests import _report
 
 CONFIG_MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: hello}\ndata: {a: b}\n"
 

@@ -1,9 +1,9 @@
 """The errors and notes during a kubeadm migration."""
 
 import pytest
+from talos_stacks.components.changes.change import StackChange
+from talos_stacks.components.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 
-from components.changes.change import StackChange
-from components.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 from talos_stacks.machineconfig import NodeFacts, make_plan
 from talos_stacks.machineconfig.ingress import Ingress
 from tests.components.changes.support import PLATFORM, ROOT, errors, notes, unchanged

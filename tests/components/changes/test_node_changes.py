@@ -3,9 +3,9 @@
 from dataclasses import replace
 
 import pytest
+from talos_stacks.components.changes.change import StackChange
+from talos_stacks.components.changes.node_removal import describe_replacement
 
-from components.changes.change import StackChange
-from components.changes.node_removal import describe_replacement
 from tests.components.changes.support import (
     PLATFORM,
     VirtualPlatform,

@@ -2,7 +2,8 @@
 
 from pathlib import Path
 
-from components.changes.pinned_images import effective_installer
+from talos_stacks.components.changes.pinned_images import effective_installer
+
 from tests.components.changes.support import (
     Edit,
     change_of,

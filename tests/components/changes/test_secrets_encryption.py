@@ -1,8 +1,8 @@
 """Changing the encryption at rest of Secrets in a running cluster."""
 
 import pytest
+from talos_stacks.components.changes.change import StackChange
 
-from components.changes.change import StackChange
 from tests.components.changes.support import Edit, change_of, errors, lab_plan, notes, warnings
 
 MANUAL = "(docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest)"

@@ -10,8 +10,8 @@ from typing import Any
 from unittest.mock import patch
 
 from pulumi.runtime._callbacks import _CallbackServicer
+from talos_stacks.components.state.previous import PreviousState
 
-from components.state.previous import PreviousState
 from talos_stacks.pulumi_state import resource_kind, resource_name
 from tests.components.mocked import run_program, standard_program
 from tests.components.platforms.engine import Engine, Resource, Step

@@ -5,19 +5,17 @@ from types import SimpleNamespace
 
 import pulumi
 import pytest
+from talos_stacks.components.relay.server import Relay
 
-from components.relay.server import Relay
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, TalosError
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import client_certificate, talosconfig
 from talos_stacks.simulator.fake_providers.talos.connect import call_in_any_mode
 from tests.impostor import impostor_at
 from tests.programs import find_program
-from tests.simulator.machine.conftest import lab
 from tests.simulator.machine.lab import until
-from tests.simulator.machine.test_life import start_machine
+from tests.simulator.machine.support import start_machine
 
-__all__ = ["lab"]
 TALOSCTL = find_program("talosctl")
 
 

@@ -4,9 +4,9 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
+from talos_stacks.components.relay.trust import NodeTrust
+from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
-from components.relay.trust import NodeTrust
-from components.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.clients.talos.reconfigure import RECONFIGURE
 from talos_stacks.pulumi_state import StateResource
 from talos_stacks.topology import load

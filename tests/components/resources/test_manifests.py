@@ -7,8 +7,8 @@ from typing import Any
 import pulumi
 import pytest
 import yaml
+from talos_stacks.components.resources.manifests import _manifest_inputs, visible_manifests
 
-from components.resources.manifests import _manifest_inputs, visible_manifests
 from talos_stacks.machineconfig import make_plan
 
 ROOT = Path(__file__).parents[3]

@@ -14,5 +14,5 @@ async def probe(monkeypatch, tmp_path):
     for kind in ("resource", "error"):
         monkeypatch.setattr(f"pulumi.resource_hooks.register_{kind}_hook", lambda _: None)
     for gate in ("hooks.HardwareGate", "effect_gate.EffectGate"):  # they query nodes, and have tests of their own
-        monkeypatch.setattr(f"components.rollout.{gate}", lambda *_: AsyncMock())
+        monkeypatch.setattr(f"talos_stacks.components.rollout.{gate}", lambda *_: AsyncMock())
     return FakeProbe()

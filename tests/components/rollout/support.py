@@ -4,8 +4,8 @@ import asyncio
 from typing import Any
 
 import yaml
+from talos_stacks.components.rollout.health import HealthProbe
 
-from components.rollout.health import HealthProbe
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.quorum import Decision
 from talos_stacks.topology import Topology, load

@@ -7,11 +7,11 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from pulumi.runtime import rpc
+from talos_stacks.components.rollout import dependencies
+from talos_stacks.components.rollout.dependencies import MachineOrder, NodeOrder
+from talos_stacks.components.rollout.registry import NodeRegistry
+from talos_stacks.components.state.deployed import DeployedState, InstalledTalos
 
-from components.rollout import dependencies
-from components.rollout.dependencies import MachineOrder, NodeOrder
-from components.rollout.registry import NodeRegistry
-from components.state.deployed import DeployedState, InstalledTalos
 from talos_stacks.machineconfig.plan import unchecked_plan
 from tests.components.mocked import requests
 from tests.components.rollout.support import lab_topology, settle

@@ -5,9 +5,9 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
+from talos_stacks.components.rollout.firewall_access import FirewallAccess
+from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
-from components.rollout.firewall_access import FirewallAccess
-from components.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.simulator.machine.firewall import can_connect

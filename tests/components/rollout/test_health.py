@@ -2,7 +2,8 @@
 
 from unittest.mock import AsyncMock
 
-from components.rollout import health
+from talos_stacks.components.rollout import health
+
 from talos_stacks.clients.talos.polling import WaitOptions
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, lab_topology
 

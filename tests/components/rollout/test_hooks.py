@@ -9,12 +9,12 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
+from talos_stacks.components.rollout import scheduler
+from talos_stacks.components.rollout.hooks import Rollout
+from talos_stacks.components.rollout.scheduler import RolloutStopped
+from talos_stacks.components.rollout.upgrade_preflight import UpgradePreflight
+from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
-from components.rollout import scheduler
-from components.rollout.hooks import Rollout
-from components.rollout.scheduler import RolloutStopped
-from components.rollout.upgrade_preflight import UpgradePreflight
-from components.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.clients.talos import Code, NotReady, TalosError, polling
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock

@@ -5,22 +5,19 @@ from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
+from talos_stacks.components.rollout import effect_gate
+from talos_stacks.components.rollout.effect_gate import EffectGate
+from talos_stacks.components.rollout.hardware_gate import HardwareGate
+from talos_stacks.components.rollout.health import HealthProbe
+from talos_stacks.components.rollout.registry import NodeRegistry
+from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
-from components.rollout import effect_gate
-from components.rollout.effect_gate import EffectGate
-from components.rollout.hardware_gate import HardwareGate
-from components.rollout.health import HealthProbe
-from components.rollout.registry import NodeRegistry
-from components.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.clients.talos import NotReady, installation
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.machinery import GenerateArgs, generate_configuration
 from tests.components.rollout.support import lab_topology
-from tests.simulator.machine.conftest import lab
 from tests.simulator.machine.devices import configure, document, install, volume, volume_status
 from tests.simulator.machine.lab import until
-
-__all__ = ["lab"]
 
 OCTETS = {"a": 11, "b": 12, "c": 13}
 HARDWARE = {"disks": [{"serial": "SYS"}, {"name": "/dev/sdb", "serial": "DATA", "size": 4 << 30}], "assumes": ()}

@@ -5,9 +5,9 @@ import contextlib
 from unittest.mock import AsyncMock
 
 import pytest
+from talos_stacks.components.rollout import migration_gates, migration_preflight
+from talos_stacks.components.rollout.migration_gates import MigrationGates
 
-from components.rollout import migration_gates, migration_preflight
-from components.rollout.migration_gates import MigrationGates
 from talos_stacks.clients.talos import NotReady, https
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.topology import load

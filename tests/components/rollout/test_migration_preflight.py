@@ -6,8 +6,8 @@ from typing import Any
 
 import pulumi
 import pytest
+from talos_stacks.components.rollout import migration_preflight
 
-from components.rollout import migration_preflight
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubeadm import KubeadmCredentials

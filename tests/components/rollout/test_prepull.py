@@ -6,15 +6,14 @@ from types import SimpleNamespace
 
 import pytest
 import pytest_asyncio
+from talos_stacks.components.rollout import prepull
+from talos_stacks.components.rollout.prepull import InstallerPullError, pull_installers
 
-from components.rollout import prepull
-from components.rollout.prepull import InstallerPullError, pull_installers
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.polling import WaitOptions
-from tests.lifecycle.talos_upgrade.test_image_pulls import HINT, shorten_pulls
+from tests.lifecycle.talos_upgrade.pulls import HINT, shorten_pulls
 from tests.simulator.machine.lab import Lab, running
-from tests.simulator.machine.test_apply import start_machine_with_version
-from tests.simulator.machine.test_upgrade import NEXT, SCHEMATIC
+from tests.simulator.machine.support import NEXT, SCHEMATIC, start_machine_with_version
 
 
 @pytest_asyncio.fixture

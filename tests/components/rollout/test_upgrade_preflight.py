@@ -3,9 +3,9 @@
 from unittest.mock import AsyncMock
 
 import pytest
+from talos_stacks.components.rollout import upgrade_preflight
+from talos_stacks.components.rollout.upgrade_preflight import UpgradePreflight
 
-from components.rollout import upgrade_preflight
-from components.rollout.upgrade_preflight import UpgradePreflight
 from talos_stacks.clients.talos import NotReady, etcd
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.clients.talos.quorum import Decision

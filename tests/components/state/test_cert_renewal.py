@@ -6,8 +6,8 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pulumi
+from talos_stacks.components.state.cert_renewal import CertRenewal
 
-from components.state.cert_renewal import CertRenewal
 from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.lifecycle.rotation.spec import CA_KINDS
 from talos_stacks.machinery import client_certificate, generate_secrets

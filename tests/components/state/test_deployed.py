@@ -1,6 +1,7 @@
 """Reading the deployed cluster from the Pulumi state."""
 
-from components.state.deployed import ConfigImages
+from talos_stacks.components.state.deployed import ConfigImages
+
 from tests.components.changes.support import deployed_resources, lab_plan, read_state
 
 

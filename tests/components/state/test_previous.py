@@ -2,8 +2,7 @@
 
 import pulumi
 import pytest
-
-from components.state.previous import MACHINE_SECRETS, PreviousState
+from talos_stacks.components.state.previous import MACHINE_SECRETS, PreviousState
 
 
 @pytest.mark.parametrize(("outputs", "has_secrets"), [({"machineSecrets": {}}, True), ({}, False)])

@@ -2,8 +2,9 @@
 
 from unittest.mock import patch
 
-from components.state.previous import PreviousState
-from components.state.retained_components import BARE_METAL_NODE, MACHINE_CONFIG
+from talos_stacks.components.state.previous import PreviousState
+from talos_stacks.components.state.retained_components import BARE_METAL_NODE, MACHINE_CONFIG
+
 from tests.components.mocked import requests
 from tests.e2e.support.small import small_cluster
 

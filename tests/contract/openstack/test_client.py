@@ -23,7 +23,7 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server
 from talos_stacks.lifecycle.node.spec import NodeRef
-from tests.clients.talos.test_conditions import ONE_POLL
+from tests.clients.talos.polls import ONE_POLL
 from tests.contract.openstack.recordings import NAMES, Call, is_login, load, replay, response_of
 
 A, B = ("ef915904-6423-400e-93e3-f22184261056", "10.30.0.21"), ("3a475000-b6dc-4e89-84e5-b214c783eef3", "10.30.0.22")

@@ -12,7 +12,7 @@ from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.machine.http import Request, Response
 from talos_stacks.simulator.openstack.api import Api, build_services
 from tests.contract.openstack.recordings import NAMES, Call, is_login, load
-from tests.lifecycle.kubeadm_removal.test_openstack import OldMachine
+from tests.lifecycle.kubeadm_removal.support import OldMachine
 
 SERVICES = {5000: "", 8774: "/compute", 9696: "/network", 9876: "/load-balancer"}
 """The simulator's path prefix for each recorded port."""

@@ -1,7 +1,7 @@
 """How to replay the recordings of the real OpenStack plugin. ``replay.Platform`` describes these names."""
 
 from talos_stacks.simulator.fake_providers.store import Store
-from tests.components import test_every_key as every_key
+from tests.components import every_key
 from tests.components.platforms.sites import Site
 from tests.e2e.support.rehearsal import example_topology
 from tests.e2e.support.small import small_cluster

@@ -4,7 +4,7 @@ from contextlib import contextmanager
 
 from talos_stacks.simulator.fake_providers.proxmoxve import package
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
-from tests.components import test_every_key as every_key
+from tests.components import every_key
 from tests.components.platforms import sites
 from tests.components.platforms.deployment import Deployment
 from tests.e2e.support.small import small_cluster

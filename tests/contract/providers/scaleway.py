@@ -1,11 +1,11 @@
 """How to replay the recordings of pulumi-scaleway, which ran against a local API that follows recorded responses."""
 
 from talos_stacks.simulator.fake_providers.store import Store
-from tests.components import test_every_key as every_key
+from tests.components import every_key
 from tests.components.platforms.sites import SECRETS as STACK_SECRETS
 from tests.components.platforms.sites import Site
 from tests.e2e.support.rehearsal import example_topology
-from tests.topology.test_foundation import staging
+from tests.topology.samples import staging
 
 PACKAGE = "scaleway"
 SECRETS = {

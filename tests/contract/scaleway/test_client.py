@@ -24,7 +24,7 @@ from tests.contract.scaleway.recordings import (
     cassette,
     find,
 )
-from tests.pulumi_cli.test_orphans import TAGS, InterruptedStack
+from tests.pulumi_cli.interrupted import TAGS, InterruptedStack
 from tests.simulator.scaleway_api import answer_with
 
 Play = Callable[[Iterable[Exchange]], Replay]

@@ -1,7 +1,6 @@
 """Stopping kubeadm servers on OpenStack, guarding against wrong IDs, and releasing their ports and pool members."""
 
 from pathlib import Path
-from typing import Any
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -14,30 +13,11 @@ from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server
 from talos_stacks.lifecycle.kubeadm_removal.power import Power
 from talos_stacks.lifecycle.node.spec import NodeRef
-from tests.clients.talos.test_conditions import ONE_POLL
+from tests.clients.talos.polls import ONE_POLL
 from tests.lifecycle.kubeadm_removal.fake_openstack import POOL, SUBNET, cloud, server_resources
+from tests.lifecycle.kubeadm_removal.support import ADDRESS, OldMachine
 
 ID, PORT = (f"6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c1{end}" for end in (1, 5))
-ADDRESS = "10.0.0.11"
-
-
-class OldMachine:
-    """A fake kubeadm machine behind an OpenStack server."""
-
-    name = "master-1"
-
-    def __init__(self) -> None:
-        self.stage = "running"
-
-    def describe(self) -> dict[str, Any]:
-        return {"address": ADDRESS, "stage": self.stage}
-
-    def record(self, event: str, **fields: object) -> None:
-        """Discard journal events."""
-
-    async def stop(self, name: str) -> None:
-        assert name == self.name
-        self.stage = "off"
 
 
 def server_of(config: str, identity: str = ID, address: str = ADDRESS) -> Server:

@@ -13,7 +13,7 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.kubeadm_removal import verify
 from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
-from tests.clients.talos.test_conditions import ONE_POLL
+from tests.clients.talos.polls import ONE_POLL
 
 OLD, NEW = KubeadmMachine("master-1", "192.0.2.11"), NodeRef("cp-1", "192.0.2.31")
 

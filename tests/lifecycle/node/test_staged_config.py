@@ -10,17 +10,18 @@ from typing import Any, cast
 import pulumi
 import pytest
 import yaml
+from talos_stacks.components.rollout import health
+from talos_stacks.components.rollout.hooks import Rollout
 
-from components.rollout import health
-from components.rollout.hooks import Rollout
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import CHECKOUT
+from tests.lifecycle.node.support import changed, has_config
 from tests.lifecycle.stuck import stuck_on
-from tests.lifecycle.talos_upgrade.test_run import PLANES, SCHEMATIC, TalosUpgrade
+from tests.lifecycle.talos_upgrade.support import PLANES, SCHEMATIC, TalosUpgrade
 from tests.simulator.machine.lab import Lab, has_booted, until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -31,17 +32,6 @@ def without_pulumi_engine(monkeypatch: pytest.MonkeyPatch) -> None:
     for kind in ("resource", "error"):
         monkeypatch.setattr(f"pulumi.resource_hooks.register_{kind}_hook", lambda _: None)
     monkeypatch.setattr(health, "QUICK_PROBE", WaitOptions(timeout=0.5))
-
-
-def changed(upgrade: TalosUpgrade, value: str) -> str:
-    """Return the node's machine config with a changed environment variable."""
-    role = "worker" if upgrade.machine.name == "w1" else "controlplane"
-    return upgrade.lab.configuration(upgrade.machine.name, role, f"machine: {{env: {{WHO: {value}}}}}\n", vip=True)
-
-
-def has_config(upgrade: TalosUpgrade, value: str) -> bool:
-    session = upgrade.machine.session
-    return session is not None and f"WHO: {value}" in str(session.text)
 
 
 @pytest.mark.parametrize("name", ["w1", "cp2"])

@@ -8,18 +8,18 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 import pytest_asyncio
+from talos_stacks.components.rollout.hooks import Rollout
+from talos_stacks.components.rollout.machine_change import PowerBehavior
 
-from components.rollout.hooks import Rollout
-from components.rollout.machine_change import PowerBehavior
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, Phase
 from talos_stacks.simulator.machine import drain
 from talos_stacks.simulator.machine.services import kubelet
 from tests.components.rollout.support import lab_topology
-from tests.lifecycle.kubernetes_upgrade.test_run import api
-from tests.lifecycle.node.test_staged_config import changed
-from tests.lifecycle.talos_upgrade.test_run import PLANES, SCHEMATIC, TalosUpgrade
+from tests.lifecycle.kubernetes_upgrade.support import api
+from tests.lifecycle.node.support import changed
+from tests.lifecycle.talos_upgrade.support import PLANES, SCHEMATIC, TalosUpgrade
 from tests.simulator.machine.lab import Lab, until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

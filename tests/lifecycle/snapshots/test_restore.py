@@ -15,7 +15,7 @@ from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.topology import load
 from tests.clients.talos import machines
-from tests.clients.talos.test_conditions import wait_options
+from tests.clients.talos.polls import wait_options
 from tests.topology.stacks import valid
 
 PRE_STAGE = "Failed to run pre stage: error verifying snapshot: invalid database"

@@ -4,24 +4,15 @@ import asyncio
 
 import pytest
 
-from talos_stacks.clients.kubernetes import DrainError
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.talos_upgrade.observe import Observer
 from tests.lifecycle.stuck import stuck_on
-from tests.lifecycle.talos_upgrade.test_run import TalosUpgrade
+from tests.lifecycle.talos_upgrade.failures import assert_succeeds, blocked_drain
+from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab, until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
-
-
-async def assert_succeeds(upgrade: TalosUpgrade, times: int = 1) -> None:
-    """Run the upgrade, and check that it completes and leaves nothing on the Node."""
-    await upgrade.run()
-    assert upgrade.machine.version == upgrade.version
-    assert upgrade.count("installed") == times
-    assert await upgrade.leftovers() == []
-    assert upgrade.lab.events("violation") == []
 
 
 async def test_full_disk_fails_the_installer_without_a_reboot(cluster: Lab) -> None:
@@ -98,15 +89,6 @@ async def test_lagging_learner_blocks_upgrading_another_control_plane(cluster: L
     assert not upgrade.count("installed") and await upgrade.leftovers() == []
     cluster.faults.clear("cp3")
     await assert_succeeds(upgrade.again())
-
-
-DRAIN_ERROR = DrainError(
-    "w1", 5, {"default/web-1": "Cannot evict pod as it would violate the pod's disruption budget."}
-)
-
-
-async def blocked_drain(*_: object, **__: object) -> None:
-    raise DRAIN_ERROR
 
 
 async def test_drain_timeout_fails_the_upgrade_and_uncordons(cluster: Lab, monkeypatch: pytest.MonkeyPatch) -> None:

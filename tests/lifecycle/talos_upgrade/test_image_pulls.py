@@ -1,7 +1,6 @@
 """Upgrades cope with what Talos does by itself: retrying pulls, deleting images, draining, and skipping staging."""
 
 from dataclasses import replace
-from functools import partialmethod
 from typing import Any
 
 import pytest
@@ -13,25 +12,15 @@ from talos_stacks.lifecycle.node import reboot
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.image_gc import GRACE_SWEEPS, ImageCollector
-from tests.lifecycle.kubernetes_upgrade.test_run import KubernetesUpgrade
-from tests.lifecycle.talos_upgrade.test_failures import assert_succeeds, blocked_drain
-from tests.lifecycle.talos_upgrade.test_run import TalosUpgrade
+from tests.lifecycle.kubernetes_upgrade.support import KubernetesUpgrade
+from tests.lifecycle.talos_upgrade.failures import assert_succeeds, blocked_drain
+from tests.lifecycle.talos_upgrade.pulls import HINT, shorten_pulls
+from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
-HINT = r"check that the node can reach factory\.talos\.dev .*`talosctl -n [\d.]+ dmesg`"
 UNATTENDED = "apiVersion: v1alpha1\nkind: UnattendedInstallConfig\nprovisioning: {diskSelector: {match: system_disk}}\n"
-
-
-def shorten_pulls(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let pulls time out long before the simulator's retries end, and leave all other timeouts generous."""
-    for name in ("pull", "pull_component"):
-
-        def shortened(client: Client, call: Any, *arguments: Any, timeout: float) -> Any:
-            return call(client, *arguments, timeout=0.5)
-
-        monkeypatch.setattr(Client, name, partialmethod(shortened, getattr(Client, name)))
 
 
 def collect_images(machine: Machine) -> None:

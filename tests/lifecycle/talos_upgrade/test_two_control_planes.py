@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.lifecycle.errors import OperationError
-from tests.lifecycle.talos_upgrade.test_run import TalosUpgrade
+from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab, etcd, running, until
 
 PLANES = {"cp1": 11, "cp2": 12}

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from talos_stacks.machinery.pem import read_key, write_key
 from talos_stacks.migration.kubeadm.pki import CAS
-from tests.machinery.test_importing import make_ca
+from tests.machinery.samples import make_ca
 
 TOKEN = "abcdef.0123456789abcdef"
 

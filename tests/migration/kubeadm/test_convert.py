@@ -9,23 +9,9 @@ from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.conversion_report import ReportLine
 from talos_stacks.migration.kubeadm.objects import read_texts
 from tests.migration.kubeadm.clusters import arguments, configuration, converted
+from tests.migration.kubeadm.conversions import CONTROL_PLANES, NODES, at, patch
 
 OVERLAP = "patches/controlplane/70-corp-overlap.yaml.j2"
-CONTROL_PLANES = "patches/controlplane/71-corp-kubeadm.yaml.j2"
-NODES = "patches/all/71-corp-kubeadm.yaml.j2"
-
-
-def patch(files: Any, name: str) -> Any:
-    """Parse a patch after checking and removing its cluster name condition."""
-    lines = files[name].splitlines()
-    assert (lines[0], lines[-1]) == ('{% if cluster.name == "corp" %}', "{% endif %}")
-    return load("\n".join(lines[1:-1]))[0]
-
-
-def at(value: Any, path: str) -> Any:
-    for key in path.split("/"):
-        value = value[key]
-    return value
 
 
 @pytest.mark.parametrize(

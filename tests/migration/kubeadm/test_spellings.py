@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.machinery.yaml.load import load
 from tests.migration.kubeadm.clusters import configuration, converted
-from tests.migration.kubeadm.test_convert import CONTROL_PLANES, NODES, at, patch
+from tests.migration.kubeadm.conversions import CONTROL_PLANES, NODES, at, patch
 
 INIT = "apiVersion: kubeadm.k8s.io/v1beta4\nkind: InitConfiguration\n"
 

@@ -6,59 +6,28 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.scaleway import existing
 from talos_stacks.simulator.fake_providers.scaleway.cloud import LIMITS, Cloud
 from talos_stacks.simulator.fake_providers.scaleway.provider import Scaleway
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.fake_providers.values import decode
-from talos_stacks.simulator.images import FORMATS, build_image
 from talos_stacks.simulator.scaleway import ScalewayLoadBalancer
 from tests.simulator.fake_providers.plugin import Plugin, serve
 from tests.simulator.fake_providers.proxmox import SCHEMATIC, FakeMachines, error_of
+from tests.simulator.fake_providers.scaleway import ADDRESS, BUCKET, CONFIGURATION, PRIVATE, VPC, MemoryStorage, create
 from tests.topology.stacks import valid
 
-PROJECT = "2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40"
-CONFIGURATION = {
-    "accessKey": "SCWXXXXXXXXXXXXXXXXX",
-    "secretKey": "11111111-1111-1111-1111-111111111111",
-    "projectId": PROJECT,
-    "region": "nl-ams",
-    "zone": "nl-ams-2",
-}
 NETWORK = "nl-ams/6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"
 SERVER, NIC = "scaleway:instance/server:Server", "scaleway:instance/privateNic:PrivateNic"
 GROUP, IMAGE = "scaleway:instance/placementGroup:PlacementGroup", "scaleway:instance/image:Image"
 SNAPSHOT, VOLUME = "scaleway:block/snapshot:Snapshot", "scaleway:block/volume:Volume"
-ADDRESS, BUCKET = "scaleway:ipam/ip:Ip", "scaleway:object/bucket:Bucket"
 GATEWAY, GATEWAY_NETWORK = (
     "scaleway:network/publicGateway:PublicGateway",
     "scaleway:network/gatewayNetwork:GatewayNetwork",
 )
-PRIVATE, VPC = "scaleway:network/privateNetwork:PrivateNetwork", "scaleway:network/vpc:Vpc"
 BALANCER = "scaleway:loadbalancers/loadBalancer:LoadBalancer"
 BACKEND, FRONTEND = "scaleway:loadbalancers/backend:Backend", "scaleway:loadbalancers/frontend:Frontend"
 IP = "nl-ams-2/9d3e5a72-1c48-4b6f-b0d9-e27a6c8f4513"
-
-
-class MemoryStorage:
-    """In-memory object storage."""
-
-    def __init__(self) -> None:
-        good = build_image("scaleway-amd64.qcow2", SCHEMATIC, "v1.13.9") or b""
-        self.files = {"good": good, "raw": FORMATS["raw"]()}
-
-    def open(self, access_key: str, secret_key: str, region: str) -> None:
-        assert access_key == f"{CONFIGURATION['accessKey']}@{PROJECT}"
-
-    async def create(self, bucket: str) -> None: ...
-
-    async def delete(self, bucket: str, *, force: bool) -> None: ...
-
-    async def read(self, bucket: str, key: str) -> bytes:
-        if key not in self.files:
-            raise ProviderError(f"object {key} was not found in bucket {bucket}")
-        return self.files[key]
 
 
 @pytest.fixture
@@ -71,11 +40,6 @@ async def scaleway(tmp_path: Path, machines: FakeMachines) -> AsyncIterator[Plug
     async with serve(Scaleway(Cloud(machines, store, lambda: preexisting, MemoryStorage()))) as plugin:
         await plugin.configure(**CONFIGURATION)
         yield plugin
-
-
-async def create(scaleway: Plugin, kind: str, **inputs: Any) -> str:
-    assert (await scaleway.check(kind, inputs))[1] == []
-    return str((await scaleway.create(kind, inputs))[0])
 
 
 async def boot_image(scaleway: Plugin, file: str = "good") -> tuple[str, Mapping[str, Any]]:

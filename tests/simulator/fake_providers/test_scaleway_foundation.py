@@ -13,7 +13,7 @@ from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.fake_providers.values import decode
 from tests.simulator.fake_providers.plugin import Plugin, serve
 from tests.simulator.fake_providers.proxmox import FakeMachines, error_of
-from tests.simulator.fake_providers.test_scaleway import ADDRESS, CONFIGURATION, PRIVATE, MemoryStorage, create
+from tests.simulator.fake_providers.scaleway import ADDRESS, CONFIGURATION, PRIVATE, MemoryStorage, create
 
 ID = "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01"
 NETWORK = f"nl-ams/{ID}"

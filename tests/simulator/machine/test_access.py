@@ -9,7 +9,7 @@ from talos_stacks.clients.talos.errors import Code
 from talos_stacks.machinery.identity import issue_identity
 from talos_stacks.simulator.machine import Machine
 from tests.simulator.machine.lab import Lab
-from tests.simulator.machine.test_life import start_machine
+from tests.simulator.machine.support import start_machine
 
 
 def client(lab: Lab, machine: Machine, role: str, now: datetime | None = None) -> Client:

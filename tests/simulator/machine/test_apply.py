@@ -14,10 +14,8 @@ from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.configuration import needs_reboot, validate_config
 from tests.simulator.machine.lab import Lab, Mode, until
-from tests.simulator.machine.test_life import start_machine
+from tests.simulator.machine.support import FILE, SYSCTL, start_machine, start_machine_with_version
 
-SYSCTL = "machine:\n  sysctls:\n    net.core.somaxconn: '65535'\n"
-FILE = "machine:\n  files:\n  - path: /var/lib/x\n    content: hello\n    permissions: 0o644\n    op: create\n"
 VOLUME = """\
 apiVersion: v1alpha1
 kind: UserVolumeConfig
@@ -168,10 +166,6 @@ async def test_new_cert_san_takes_effect_without_reboot(lab: Lab) -> None:
         return True
 
     await until(certificate_has_name, "a certificate with the new name")
-
-
-async def start_machine_with_version(lab: Lab, version: str, role: str = "controlplane") -> Machine:
-    return await start_machine(lab, "a", 11, role, platform="nocloud", talos_version=version)
 
 
 async def test_apply_never_reboots_since_1_14(lab: Lab) -> None:

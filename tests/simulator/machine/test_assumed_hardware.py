@@ -11,7 +11,7 @@ from talos_stacks.simulator.machine.kernel_network import KernelNetwork
 from talos_stacks.simulator.machine.settings import Settings
 from tests.simulator.machine.devices import configure, install, volume, volume_status
 from tests.simulator.machine.lab import Lab
-from tests.simulator.machine.test_kernel_network import both_formats
+from tests.simulator.machine.support import both_formats
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import ReadRequest, ResetRequest
 from talos_stacks.clients.talos.gen.resources_pb2 import TimeStatusSpec
 from talos_stacks.simulator.machine.apid.roles import can_call
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_life import start_machine
+from tests.simulator.machine.support import start_machine
 
 
 @pytest.mark.parametrize(

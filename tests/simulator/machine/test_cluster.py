@@ -4,28 +4,20 @@ import asyncio
 import contextlib
 import gzip
 import tarfile
-from typing import Any
 
 import pytest
 from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen.cluster_pb2 import HealthCheckRequest
-from talos_stacks.clients.talos.gen.machine_pb2 import EtcdMemberListRequest, EtcdRemoveMemberByIDRequest, ResetRequest
+from talos_stacks.clients.talos.gen.machine_pb2 import EtcdRemoveMemberByIDRequest, ResetRequest
 from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.loadbalancer import LoadBalancer
-from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_apply import FILE
+from tests.simulator.machine.support import CONTROL_PLANES, FILE, healthy_again, members
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
-CONTROL_PLANES = ["cp1", "cp2", "cp3"]
-
-
-async def members(lab: Lab, via: str = "cp1", **request: bool) -> dict[str, Any]:
-    response = await lab.call(lab.named(via), "EtcdMemberList", EtcdMemberListRequest(**request))
-    return {member.hostname: member for member in response.messages[0].members}
 
 
 async def kubernetes(lab: Lab, host: str, path: str, organization: str | None = "system:masters") -> Response:
@@ -36,22 +28,6 @@ async def kubernetes(lab: Lab, host: str, path: str, organization: str | None = 
 
 def vip_holder(lab: Lab) -> str:
     return next((machine.name for machine in lab.simulation.machines.values() if machine.describe()["vips"]), "")
-
-
-async def healthy_again(lab: Lab, machine: Machine, boots: int) -> None:
-    def back() -> bool:
-        session = machine.session
-        return bool(
-            len(lab.events("boot", machine.name)) > boots
-            and session
-            and session.etcd
-            and session.etcd.healthy
-            and session.kubeapi
-            and session.kubeapi.running
-            and session.kubelet.joined
-        )
-
-    await until(back, f"{machine.name} is back")
 
 
 async def test_all_control_planes_vote_and_agree_on_members(cluster: Lab) -> None:

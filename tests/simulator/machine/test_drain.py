@@ -6,7 +6,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import UpgradeRequest
 from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_upgrade import NEXT
+from tests.simulator.machine.support import NEXT
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 

@@ -16,8 +16,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
 from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
 from talos_stacks.simulator.machine.services.etcd_process import EtcdProcess
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_cluster import CONTROL_PLANES, healthy_again, members
-from tests.simulator.machine.test_reset import labels
+from tests.simulator.machine.support import CONTROL_PLANES, all_healthy, healthy_again, labels, members, state
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 
@@ -206,15 +205,3 @@ async def test_graceful_reset_of_last_member_fails_and_reboots(cluster: Lab) -> 
 
 async def leaderless(cluster: Lab, name: str) -> bool:
     return not (await cluster.call(cluster.named(name), "EtcdStatus")).messages[0].member_status.leader
-
-
-def state(cluster: Lab, name: str) -> str:
-    """Return the state of a machine's etcd service, or an empty string if it has none."""
-    session = cluster.named(name).session
-    return session.etcd.state if session and session.etcd else ""
-
-
-def all_healthy(cluster: Lab) -> bool:
-    """Return whether every running etcd service is healthy."""
-    services = [machine.session.etcd for machine in cluster.simulation.machines.values() if machine.session]
-    return all(etcd.healthy for etcd in services if etcd)

@@ -11,8 +11,7 @@ from talos_stacks.simulator.machine import image_gc
 from talos_stacks.simulator.machine.api import images
 from talos_stacks.simulator.machine.image_gc import GRACE_SWEEPS, ImageCollector
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_apply import start_machine_with_version
-from tests.simulator.machine.test_upgrade import NEXT, pull, request_of
+from tests.simulator.machine.support import NEXT, pull, request_of, start_machine_with_version
 
 
 async def test_missing_kubernetes_image_is_not_found(lab: Lab) -> None:

@@ -8,7 +8,7 @@ from talos_stacks.machinery import GenerateArgs, generate_configuration
 from talos_stacks.simulator.registry import Registry
 from tests.simulator.machine.devices import configure, document, get, install, restart
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_reset import labels
+from tests.simulator.machine.support import labels
 
 (SCHEMATIC,) = Registry().schematics
 DISKS = [{"serial": "S1"}, {"name": "/dev/nvme0n1", "serial": "S2", "symlinks": ["/dev/disk/by-id/two"]}]

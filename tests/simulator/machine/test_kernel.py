@@ -3,18 +3,9 @@
 import pytest
 
 from talos_stacks.clients.talos.gen.machine_pb2 import ReadRequest, RebootRequest, ResetPartitionSpec, ResetRequest
-from talos_stacks.simulator.machine import Machine
 from talos_stacks.simulator.schematic import canonicalize, schematic_id
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_upgrade import wait_for_version
-
-
-async def installed(lab: Lab, patch: str, **hardware: object) -> Machine:
-    machine = await lab.in_maintenance("a", 11, **hardware)
-    await lab.apply(machine, lab.configuration("a", "controlplane", patch))
-    await until(lambda: machine.disk.installed, "the installation")
-    await wait_for_version(lab, machine, machine.next_entry.version)
-    return machine
+from tests.simulator.machine.support import installed, wait_for_version
 
 
 @pytest.mark.parametrize(

@@ -8,27 +8,9 @@ from talos_stacks.simulator.machine.kernel_network import KernelNetwork
 from talos_stacks.simulator.machine.links import addresses, vips
 from tests.simulator.machine.devices import configure, get
 from tests.simulator.machine.lab import Lab
+from tests.simulator.machine.support import LEGACY, both_formats
 
-LEGACY = """\
-machine:
-  network:
-    interfaces:
-      - interface: bond0
-        mtu: 9000
-        bond: {mode: 802.3ad, deviceSelectors: [{busPath: "0000:18:00.0"}, {busPath: "0000:18:00.1"}]}
-        vlans: [{vlanId: 110, addresses: [10.1.0.11/24], routes: [{gateway: 10.1.0.1}], vip: {ip: 10.1.0.5}}]
-      - {interface: eno9, addresses: [10.9.0.11/24]}
-"""
-DOCUMENTS = """\
-- {kind: VLANConfig, name: bond0.110, parent: bond0, vlanID: 110,
-   addresses: [{address: 10.1.0.11/24}], routes: [{gateway: 10.1.0.1}]}
-- {kind: LinkAliasConfig, name: net%d, selector: {match: "glob('0000:18:*', link.bus_path)"}}
-- {kind: BondConfig, name: bond0, mtu: 9000, links: [net0, net1]}
-- {kind: LinkConfig, name: eno9, addresses: [{address: 10.9.0.11/24}]}
-- {kind: Layer2VIPConfig, name: 10.1.0.5}
-"""
 ADDRESS = "10.1.0.11"
-both_formats = pytest.mark.parametrize("documents", [[yaml.safe_load(LEGACY)], yaml.safe_load(DOCUMENTS)])
 
 
 @both_formats

@@ -32,7 +32,7 @@ from talos_stacks.simulator.tools.kubernetes import ensure_programs
 from talos_stacks.versions import Contract
 from tests.checkout import ROOT
 from tests.clients.kubernetes.static_pods import StaticPod, static_pods
-from tests.lifecycle.talos_upgrade.test_run import TalosUpgrade
+from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab, etcd, running, until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -7,18 +7,9 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen.machine_pb2 import ResetRequest
 from talos_stacks.machinery import generate_secrets
-from talos_stacks.simulator.machine import Hardware, HardwareError, Machine
+from talos_stacks.simulator.machine import Hardware, HardwareError
 from tests.simulator.machine.lab import Lab, insecure, until
-
-
-async def start_machine(lab: Lab, name: str, octet: int, role: str = "controlplane", **hardware: object) -> Machine:
-    """Create and configure a machine, and wait until it has booted."""
-    machine = await lab.in_maintenance(name, octet, **hardware)
-    await lab.apply(machine, lab.configuration(name, role))
-    await until(lambda: machine.session and machine.session.cri, f"{name} runs")
-    if role == "controlplane":
-        await until(lambda: lab.is_reachable(machine), f"the API of {name}")
-    return machine
+from tests.simulator.machine.support import start_machine
 
 
 def event_names(lab: Lab, machine: str) -> list[str]:

@@ -4,18 +4,8 @@ import pytest
 from grpclib import GRPCError
 
 from talos_stacks.clients.talos.gen.common_pb2 import Data
-from talos_stacks.clients.talos.gen.machine_pb2 import ResetRequest
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_apply import start_machine_with_version
-from tests.simulator.machine.test_life import start_machine
-
-
-def labels(*names: str) -> ResetRequest:
-    """Return a non-graceful reset request for single partitions."""
-    request = ResetRequest(reboot=True)
-    for name in names:
-        request.system_partitions_to_wipe.add(label=name, wipe=True)
-    return request
+from tests.simulator.machine.support import labels, start_machine, start_machine_with_version
 
 
 @pytest.mark.parametrize(

@@ -11,9 +11,7 @@ import pytest_asyncio
 from talos_stacks.machinery import client_certificate, talosconfig
 from tests.programs import find_program
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_apply import SYSCTL
-from tests.simulator.machine.test_etcd import all_healthy
-from tests.simulator.machine.test_upgrade import NEXT, SCHEMATIC
+from tests.simulator.machine.support import NEXT, SCHEMATIC, SYSCTL, all_healthy
 
 TALOSCTL = find_program("talosctl")
 pytestmark = [

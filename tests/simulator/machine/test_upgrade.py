@@ -6,10 +6,9 @@ from typing import Any
 import pytest
 from grpclib import GRPCError, Status
 
-from talos_stacks.clients.talos.gen.common_pb2 import CRI, NS_CRI, NS_SYSTEM
+from talos_stacks.clients.talos.gen.common_pb2 import NS_CRI
 from talos_stacks.clients.talos.gen.cosi_pb2 import GetRequest, ListRequest
 from talos_stacks.clients.talos.gen.image_pb2 import ImageServicePullRequest
-from talos_stacks.clients.talos.gen.lifecycle_pb2 import LifecycleServiceUpgradeRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import ReadRequest, ResetRequest, SequenceEvent, UpgradeRequest
 from talos_stacks.clients.talos.gen.resources_pb2 import MACHINE_STAGE_RUNNING, MachineStatusSpec
 from talos_stacks.simulator.machine import Machine
@@ -18,33 +17,7 @@ from talos_stacks.simulator.machine.system_disk import SystemDisk, image_schemat
 from talos_stacks.simulator.registry import Registry
 from talos_stacks.simulator.schematic import canonicalize
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.test_life import start_machine
-
-SCHEMATIC = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
-NEXT = f"factory.talos.dev/metal-installer/{SCHEMATIC}:v1.14.1"
-
-
-async def wait_for_version(lab: Lab, machine: Machine, version: str) -> None:
-    """Wait until the machine runs this version and its API responds."""
-    await until(lambda: machine.version == version and machine.session and machine.session.cri, f"{version} runs")
-    await until(lambda: lab.is_reachable(machine), "the API")
-
-
-async def pull(lab: Lab, machine: Machine, image: str, namespace: Any = NS_SYSTEM) -> str:
-    """Pull an image and return its name with the digest."""
-    request = ImageServicePullRequest(image_ref=image)
-    request.containerd.driver, request.containerd.namespace = CRI, namespace
-    responses = await lab.stream(machine, "ImageService/Pull", request)
-    assert [step.WhichOneof("response") for step in responses[:-1]] == ["pull_progress"] * (len(responses) - 1)
-    return str(responses[-1].name)
-
-
-def request_of(image: str) -> LifecycleServiceUpgradeRequest:
-    """Return a LifecycleService request that installs a previously pulled image."""
-    request = LifecycleServiceUpgradeRequest()
-    request.containerd.driver, request.containerd.namespace = CRI, NS_SYSTEM
-    request.source.image_name = image
-    return request
+from tests.simulator.machine.support import NEXT, SCHEMATIC, pull, request_of, start_machine, wait_for_version
 
 
 async def install(lab: Lab, machine: Machine, image: str) -> tuple[int, str]:

@@ -10,7 +10,7 @@ import pytest
 
 from tests.checkout import ROOT
 from tests.pipelines.gitlab import commit, git
-from tests.simulator.simulation.conftest import STACK, Lab
+from tests.simulator.simulation.support import STACK, Lab
 from tests.waiting import eventually
 
 PROGRAM = """\

@@ -13,7 +13,7 @@ from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
 from talos_stacks.simulator.update import UpdateResult
 from tests.pipelines.gitlab import commit, git
-from tests.simulator.simulation.conftest import PROJECT, STACK
+from tests.simulator.simulation.support import PROJECT, STACK
 
 
 @pytest.fixture

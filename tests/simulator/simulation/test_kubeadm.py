@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.simulator import control, namespace
-from tests.simulator.simulation.conftest import STACK, Lab
+from tests.simulator.simulation.support import STACK, Lab
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.skipif(namespace.unavailable_reason() is not None, reason=f"{namespace.unavailable_reason()}")

@@ -15,7 +15,7 @@ from talos_stacks.pulumi_cli.statefiles import StateFiles
 from talos_stacks.simulator import control, lifecycle, namespace
 from talos_stacks.simulator.faults import EVERY
 from tests.checkout import ROOT
-from tests.simulator.simulation.conftest import STACK, Lab
+from tests.simulator.simulation.support import STACK, Lab
 from tests.waiting import eventually
 
 needs_namespaces = pytest.mark.skipif(

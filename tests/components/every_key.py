@@ -1,0 +1,58 @@
+"""Stacks that together set every key of the stack file."""
+
+import copy
+import itertools
+from collections.abc import Iterator
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from talos_stacks.topology.schema import stack_schema
+
+_CASES_FILE = yaml.safe_load(Path(__file__).with_name("key_changes.yaml").read_text())
+_SCHEMA = stack_schema()
+
+
+def section(kind: str, part: str) -> dict[str, Any]:
+    """Return a section of key_changes.yaml, merged with the platform's own."""
+    return {**_CASES_FILE[part], **_CASES_FILE["platforms"][kind].get(part, {})}
+
+
+def stack(kind: str) -> Any:
+    """Return a cluster that sets every key of a platform."""
+    platform, cluster = copy.deepcopy(_CASES_FILE["platforms"][kind]), copy.deepcopy(_CASES_FILE["stack"])
+    cluster["platform"] = {"kind": kind, **platform["platform"]}
+    cluster["network"] |= platform.get("network", {})
+    cluster["zones"] = platform.get("zones", cluster["zones"])
+    for node in cluster["nodes"]:
+        node |= copy.deepcopy(platform["node"] | (platform["worker"] if node["role"] == "worker" else {}))
+    return cluster
+
+
+def keys_of(schema: Any, parents: tuple[str, ...] = ()) -> Iterator[str]:
+    """Yield the path of every leaf key, with ``*`` for a list item or a user-defined name.
+
+    ``parents`` holds the enclosing definitions, because user-defined data is recursive.
+    """
+    if not isinstance(schema, dict):
+        return
+    name = schema.get("$ref", "").rpartition("/")[2]
+    if name and name not in parents:
+        yield from keys_of(_SCHEMA["$defs"][name], (*parents, name))
+    for key, child in schema.get("properties", {}).items():
+        yield from [f"{key}.{inner}" for inner in keys_of(child, parents)] or [key]
+    for child in (
+        schema.get("items"),
+        schema.get("additionalProperties"),
+        *schema.get("patternProperties", {}).values(),
+    ):
+        yield from (f"*.{inner}" for inner in keys_of(child, parents))
+    for child in itertools.chain(*(schema.get(keyword, ()) for keyword in ("anyOf", "allOf", "oneOf"))):
+        yield from keys_of(child, parents)
+
+
+@cache
+def keys(kind: str) -> frozenset[str]:
+    return frozenset(keys_of(_SCHEMA["$defs"][kind]))

@@ -1,0 +1,130 @@
+"""Start, change and observe simulated machines."""
+
+from typing import Any
+
+import pytest
+import yaml
+
+from talos_stacks.clients.talos.gen.common_pb2 import CRI, NS_SYSTEM
+from talos_stacks.clients.talos.gen.image_pb2 import ImageServicePullRequest
+from talos_stacks.clients.talos.gen.lifecycle_pb2 import LifecycleServiceUpgradeRequest
+from talos_stacks.clients.talos.gen.machine_pb2 import EtcdMemberListRequest, ResetRequest
+from talos_stacks.simulator.machine import Machine
+from tests.simulator.machine.lab import Lab, until
+
+SYSCTL = "machine:\n  sysctls:\n    net.core.somaxconn: '65535'\n"
+FILE = "machine:\n  files:\n  - path: /var/lib/x\n    content: hello\n    permissions: 0o644\n    op: create\n"
+
+
+async def start_machine_with_version(lab: Lab, version: str, role: str = "controlplane") -> Machine:
+    return await start_machine(lab, "a", 11, role, platform="nocloud", talos_version=version)
+
+
+CONTROL_PLANES = ["cp1", "cp2", "cp3"]
+
+
+async def members(lab: Lab, via: str = "cp1", **request: bool) -> dict[str, Any]:
+    response = await lab.call(lab.named(via), "EtcdMemberList", EtcdMemberListRequest(**request))
+    return {member.hostname: member for member in response.messages[0].members}
+
+
+async def healthy_again(lab: Lab, machine: Machine, boots: int) -> None:
+    def back() -> bool:
+        session = machine.session
+        return bool(
+            len(lab.events("boot", machine.name)) > boots
+            and session
+            and session.etcd
+            and session.etcd.healthy
+            and session.kubeapi
+            and session.kubeapi.running
+            and session.kubelet.joined
+        )
+
+    await until(back, f"{machine.name} is back")
+
+
+def state(cluster: Lab, name: str) -> str:
+    """Return the state of a machine's etcd service, or an empty string if it has none."""
+    session = cluster.named(name).session
+    return session.etcd.state if session and session.etcd else ""
+
+
+def all_healthy(cluster: Lab) -> bool:
+    """Return whether every running etcd service is healthy."""
+    services = [machine.session.etcd for machine in cluster.simulation.machines.values() if machine.session]
+    return all(etcd.healthy for etcd in services if etcd)
+
+
+async def installed(lab: Lab, patch: str, **hardware: object) -> Machine:
+    machine = await lab.in_maintenance("a", 11, **hardware)
+    await lab.apply(machine, lab.configuration("a", "controlplane", patch))
+    await until(lambda: machine.disk.installed, "the installation")
+    await wait_for_version(lab, machine, machine.next_entry.version)
+    return machine
+
+
+LEGACY = """\
+machine:
+  network:
+    interfaces:
+      - interface: bond0
+        mtu: 9000
+        bond: {mode: 802.3ad, deviceSelectors: [{busPath: "0000:18:00.0"}, {busPath: "0000:18:00.1"}]}
+        vlans: [{vlanId: 110, addresses: [10.1.0.11/24], routes: [{gateway: 10.1.0.1}], vip: {ip: 10.1.0.5}}]
+      - {interface: eno9, addresses: [10.9.0.11/24]}
+"""
+DOCUMENTS = """\
+- {kind: VLANConfig, name: bond0.110, parent: bond0, vlanID: 110,
+   addresses: [{address: 10.1.0.11/24}], routes: [{gateway: 10.1.0.1}]}
+- {kind: LinkAliasConfig, name: net%d, selector: {match: "glob('0000:18:*', link.bus_path)"}}
+- {kind: BondConfig, name: bond0, mtu: 9000, links: [net0, net1]}
+- {kind: LinkConfig, name: eno9, addresses: [{address: 10.9.0.11/24}]}
+- {kind: Layer2VIPConfig, name: 10.1.0.5}
+"""
+both_formats = pytest.mark.parametrize("documents", [[yaml.safe_load(LEGACY)], yaml.safe_load(DOCUMENTS)])
+
+
+async def start_machine(lab: Lab, name: str, octet: int, role: str = "controlplane", **hardware: object) -> Machine:
+    """Create and configure a machine, and wait until it has booted."""
+    machine = await lab.in_maintenance(name, octet, **hardware)
+    await lab.apply(machine, lab.configuration(name, role))
+    await until(lambda: machine.session and machine.session.cri, f"{name} runs")
+    if role == "controlplane":
+        await until(lambda: lab.is_reachable(machine), f"the API of {name}")
+    return machine
+
+
+def labels(*names: str) -> ResetRequest:
+    """Return a non-graceful reset request for single partitions."""
+    request = ResetRequest(reboot=True)
+    for name in names:
+        request.system_partitions_to_wipe.add(label=name, wipe=True)
+    return request
+
+
+SCHEMATIC = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
+NEXT = f"factory.talos.dev/metal-installer/{SCHEMATIC}:v1.14.1"
+
+
+async def wait_for_version(lab: Lab, machine: Machine, version: str) -> None:
+    """Wait until the machine runs this version and its API responds."""
+    await until(lambda: machine.version == version and machine.session and machine.session.cri, f"{version} runs")
+    await until(lambda: lab.is_reachable(machine), "the API")
+
+
+async def pull(lab: Lab, machine: Machine, image: str, namespace: Any = NS_SYSTEM) -> str:
+    """Pull an image and return its name with the digest."""
+    request = ImageServicePullRequest(image_ref=image)
+    request.containerd.driver, request.containerd.namespace = CRI, namespace
+    responses = await lab.stream(machine, "ImageService/Pull", request)
+    assert [step.WhichOneof("response") for step in responses[:-1]] == ["pull_progress"] * (len(responses) - 1)
+    return str(responses[-1].name)
+
+
+def request_of(image: str) -> LifecycleServiceUpgradeRequest:
+    """Return a LifecycleService request that installs a previously pulled image."""
+    request = LifecycleServiceUpgradeRequest()
+    request.containerd.driver, request.containerd.namespace = CRI, NS_SYSTEM
+    request.source.image_name = image
+    return request

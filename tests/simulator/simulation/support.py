@@ -1,0 +1,50 @@
+"""A project and its lab."""
+
+import os
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from talos_stacks.simulator.run import Run
+from tests.checkout import ROOT
+
+PROJECT = """\
+name: talos-stacks
+runtime: {name: python, options: {virtualenv: .venv}}
+main: __main__.py
+"""
+STACK = """\
+encryptionsalt: v1:AAAAAAAAAAA=:v1:not-the-labs:own
+config:
+  talos-stacks:registryPassword: {secure: "v1:of:somebody-else"}
+  talos-stacks:cluster:
+    name: trial
+    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    network: {nodes: 192.168.7.0/24, vip: 192.168.7.5, interface: eth0}
+    platform: {kind: bare-metal}
+    nodes:
+      - {name: cp-1, role: controlplane, address: 192.168.7.11, installDisk: {busPath: /pci0/virtio2}}
+      - {name: w-1, role: worker, address: 192.168.7.21, installDisk: {busPath: /pci0/virtio2}}
+"""
+
+
+@dataclass
+class Lab:
+    """Runs ``talos-stacks-lab`` on a temporary project, with its own LAB_HOME."""
+
+    project: Path
+    home: Path
+
+    def run(self, name: str = "trial") -> Run:
+        return Run(name, self.home)
+
+    def __call__(self, *arguments: str, **variables: str) -> "subprocess.CompletedProcess[str]":
+        return subprocess.run(
+            [sys.executable, "-m", "talos_stacks.simulator", "--project", str(self.project), *arguments],
+            cwd=ROOT,
+            env=os.environ | {"LAB_HOME": str(self.home)} | variables,
+            capture_output=True,
+            text=True,
+            timeout=300,
+        )
