@@ -11,8 +11,8 @@ from pulumi.resource import DependencyResource
 from pulumiverse_talos import cluster, machine
 
 from talos_stacks.clients.talos import Credentials, address_map
-from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.deprecated import renamed
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup

@@ -7,9 +7,9 @@ from typing import Any, cast
 import pulumi
 
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError, address_map
-from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.errors import NO_RESPONSE
-from talos_stacks.clients.talos.polling import WaitOptions, poll_until
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.machineconfig import Patch, Schematic
 from talos_stacks.machinery import Bundle, KeyPair, parse_configuration
 from talos_stacks.migration.secrets_source import SecretsSource

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.findings import Finding
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError

@@ -43,7 +43,7 @@ INTEGRATION = (
     "tests/simulator/machine/test_etcd.py",
     "tests/simulator/machine/test_cluster.py",
     "tests/simulator/machine/test_service_accounts.py",
-    "tests/clients/talos/test_etcd.py",
+    "tests/health/test_etcd.py",
     "tests/lifecycle/talos_upgrade/test_image_pulls.py",
     "tests/lifecycle/kubeadm_removal/test_run.py",
     "tests/lifecycle/node_removal/test_run.py",

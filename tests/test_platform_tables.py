@@ -9,11 +9,11 @@ import yaml
 from talos_stacks.components.nodes.base import PlatformModule
 
 from talos_stacks import topology
-from talos_stacks.cli import cost
-from talos_stacks.cli.import_ import tofu
-from talos_stacks.cli.new.questions import _BY_PLATFORM
+from talos_stacks.cli.commands import cost
+from talos_stacks.cli.commands.import_ import tofu
+from talos_stacks.cli.commands.new.questions import _BY_PLATFORM
 from talos_stacks.pulumi_state import StateResource, tokens
-from talos_stacks.simulator import images
+from talos_stacks.simulator.image_factory import images
 from talos_stacks.simulator.machine import hardware
 from talos_stacks.topology import inputs
 from talos_stacks.topology.platforms import PLATFORMS, PROVIDERS
@@ -58,11 +58,11 @@ def every_platform(kind):
         ),
         "talos_stacks/topology/exports.py": all(hasattr(topology, model) for model in models),
         "talos_stacks/topology/inputs.py (make schema)": all(hasattr(inputs, f"{model}Args") for model in models),
-        "_BY_PLATFORM in talos_stacks/cli/new/questions.py": kind.kind in _BY_PLATFORM,
-        "PLATFORMS in talos_stacks/cli/cost/platforms, or WITHOUT_PRICES in this test": (
+        "_BY_PLATFORM in talos_stacks/cli/commands/new/questions.py": kind.kind in _BY_PLATFORM,
+        "PLATFORMS in talos_stacks/cli/commands/cost/platforms, or WITHOUT_PRICES in this test": (
             kind.kind in {*cost.PLATFORMS, *WITHOUT_PRICES}
         ),
-        "PLATFORMS in talos_stacks/simulator/images.py": kind.settings.image_platform in images.PLATFORMS,
+        "PLATFORMS in talos_stacks/simulator/image_factory/images.py": kind.settings.image_platform in images.PLATFORMS,
         "PLATFORMS in the simulator's machine/hardware.py": kind.settings.image_platform in hardware.PLATFORMS,
         f"docs/how-to/{kind.kind}.md, listed in mkdocs.yml": f"how-to/{kind.kind}.md" in text("mkdocs.yml"),
         "_PLATFORMS in tests/e2e/support/small.py": kind.kind in small._PLATFORMS,
@@ -77,8 +77,8 @@ def platforms_with_provider(kind):
     """Return whether each place that the platforms with a Pulumi provider need has this one."""
     name, package, distribution = kind.module_name, kind.provider.package, kind.provider.distribution
     return {
-        f"check in talos_stacks/cli/doctor/platforms/{name}.py": member(
-            f"talos_stacks.cli.doctor.platforms.{name}", "check"
+        f"check in talos_stacks/cli/commands/doctor/platforms/{name}.py": member(
+            f"talos_stacks.cli.commands.doctor.platforms.{name}", "check"
         ),
         f"delete_orphan in talos_stacks/pulumi_cli/{name}_orphans.py": member(
             f"talos_stacks.pulumi_cli.{name}_orphans", "delete_orphan"

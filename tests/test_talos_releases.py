@@ -11,7 +11,7 @@ import pytest
 from talos_stacks.compatibility import ETCD_UPGRADE_FROM, LIBRARIES, NEWEST_TALOS, OLDEST_TALOS, SUPPORT
 from talos_stacks.component_arguments import FLAG, table_of
 from talos_stacks.machinery import contract as contracts
-from talos_stacks.simulator.registry import served_minor_version
+from talos_stacks.simulator.image_factory.registry import served_minor_version
 from talos_stacks.talos_features import Since
 from talos_stacks.versions import Contract, ImageRef, Version
 
@@ -30,7 +30,7 @@ OWNERS = (
     "talos_stacks/talos_features.py",
     "talos_stacks/deprecated/retired.py",  # It keeps the values of constants that earlier releases had.
     "talos_stacks/simulator/machine/releases.py",
-    "talos_stacks/simulator/registry.py",
+    "talos_stacks/simulator/image_factory/registry.py",
     "talos_stacks/simulator/fake_providers/",  # They describe a provider plugin, and the library that it embeds.
     "talos_stacks/simulator/tools/",  # They pin the versions of other programs.
 )

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
+from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
 

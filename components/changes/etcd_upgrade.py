@@ -11,8 +11,8 @@ from talos_stacks.compatibility import ETCD, ETCD_UPGRADE_FROM, etcd_join_error,
 from talos_stacks.component_arguments import settings_of, table_of
 from talos_stacks.findings import Finding, merge_by_node
 from talos_stacks.machineconfig.checks.arguments import missing_etcd_flags
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.waivers import ETCD_UPGRADE
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.arguments import managed_arguments
 from talos_stacks.machinery.contract import release_of

@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from talos_stacks.findings import Finding, Location, merge_by_node
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.waivers import TOKEN_ISSUER
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery import Configuration

@@ -1,10 +1,10 @@
 """Send a machine config to a node, over a verified connection unless its machine is expected to be new."""
 
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
-from talos_stacks.clients.talos.conditions import in_maintenance
-from talos_stacks.clients.talos.polling import WaitOptions, label
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.clients.talos.reconfigure import UNVERIFIED, reconfigure_hint
+from talos_stacks.health.conditions import in_maintenance
+from talos_stacks.health.polling import WaitOptions, label
+from talos_stacks.health.reconfigure import UNVERIFIED, reconfigure_hint
 from talos_stacks.topology import Node
 
 from .trust import NodeTrust

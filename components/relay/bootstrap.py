@@ -6,9 +6,10 @@ cluster without recording it.
 
 import pulumi
 
-from talos_stacks.clients.talos import Client, Code, Credentials, TalosError, etcd
-from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import WaitOptions, combine_errors, poll_until
+from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
+from talos_stacks.health import etcd
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import WaitOptions, combine_errors, poll_until
 from talos_stacks.topology import Topology
 
 from ..recovery import Recovery

@@ -4,7 +4,7 @@ Anyone on the network path can pose as such a machine, so nothing that the machi
 """
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.reconfigure import is_confirmed
+from talos_stacks.health.reconfigure import is_confirmed
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import Node, Topology

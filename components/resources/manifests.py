@@ -10,7 +10,7 @@ import pulumi
 from talos_stacks.clients.talos.manifests import declared
 from talos_stacks.lifecycle.manifests import spec
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
+from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.redaction import looks_secret, manifest_looks_secret
 from talos_stacks.pulumi_state import tokens

@@ -19,7 +19,7 @@ Four mechanisms produce this order. Each covers what the one before it cannot:
    The hook before a change acquires a rollout slot from the `scheduler`, and waits until the other nodes are healthy.
    The hook after it waits until the node is healthy again, and releases the slot. If a node fails, no other one starts.
 
-4. **The quorum check** (``talos_stacks.clients.talos.quorum``) runs right before a control plane reboots or leaves
+4. **The quorum check** (``talos_stacks.health.quorum``) runs right before a control plane reboots or leaves
    etcd. It also covers deletions, which run in the provider's process and have no hooks. A file lock
    (``talos_stacks.lifecycle.node.quorum_lock``) keeps the provider from removing one control plane while the platform
    is about to reboot another.

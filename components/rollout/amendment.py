@@ -4,10 +4,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from talos_stacks.clients.talos import ApplyMode, Client, Credentials, TalosError
-from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.errors import NO_RESPONSE
-from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
 from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.machinery import Configuration, parse_configuration
 
 

@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING
 
 import pulumi
 
-from talos_stacks.clients.talos import vip
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health import vip
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts

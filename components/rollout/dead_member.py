@@ -6,8 +6,8 @@ A retiring node is otherwise removed last, and every health gate would wait for 
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
-from talos_stacks.clients.talos.conditions import API_RESPONDS
-from talos_stacks.clients.talos.polling import WaitOptions, label, not_ready
+from talos_stacks.health.conditions import API_RESPONDS
+from talos_stacks.health.polling import WaitOptions, label, not_ready
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.topology import Node, Topology

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Sequence
 import pulumi
 
 from talos_stacks.clients.talos import TalosError
-from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import Backoff, WaitOptions, all_of, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import Backoff, WaitOptions, all_of, poll_until
 from talos_stacks.lifecycle.inspection.effects import GATED, Inspection, inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots.create import take_snapshot
 from talos_stacks.lifecycle.snapshots.settings import storage_for
 from talos_stacks.topology import Topology

@@ -12,9 +12,9 @@ from functools import partial
 import pulumi
 
 from talos_stacks.clients.talos import NotReady, TalosError
-from talos_stacks.clients.talos.conditions import API_RESPONDS
-from talos_stacks.clients.talos.polling import WaitOptions, all_of
 from talos_stacks.findings import join_names
+from talos_stacks.health.conditions import API_RESPONDS
+from talos_stacks.health.polling import WaitOptions, all_of
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.topology import Topology

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from talos_stacks.clients.talos import Code, NotReady, TalosError
-from talos_stacks.clients.talos.conditions import API_RESPONDS, Unmet, in_maintenance
-from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health.conditions import API_RESPONDS, Unmet, in_maintenance
+from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.topology import Node, Topology
 
 from ..once import Once

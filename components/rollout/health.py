@@ -6,9 +6,11 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 
 import pulumi
 
-from talos_stacks.clients.talos import Credentials, etcd
-from talos_stacks.clients.talos.cluster import wait_for_healthy_cluster, wait_for_member, wait_for_other_control_planes
-from talos_stacks.clients.talos.conditions import (
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health import etcd
+from talos_stacks.health.cluster import wait_for_healthy_cluster, wait_for_member, wait_for_other_control_planes
+from talos_stacks.health.conditions import (
     API_RESPONDS,
     INSTALLED,
     READY,
@@ -16,9 +18,8 @@ from talos_stacks.clients.talos.conditions import (
     control_plane,
     unless_in_maintenance,
 )
-from talos_stacks.clients.talos.polling import Backoff, WaitOptions, not_ready, wait, wait_for_api
-from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.clients.talos.quorum import Decision, MemberOperation
+from talos_stacks.health.polling import Backoff, WaitOptions, not_ready, wait, wait_for_api
+from talos_stacks.health.quorum import Decision, MemberOperation
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 GetCredentials = Callable[[], Awaitable[Credentials]]

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.polling import WaitOptions, label, report_heartbeats
+from talos_stacks.health.polling import WaitOptions, label, report_heartbeats
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.kernel_arguments import grub_arguments

@@ -4,7 +4,7 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.kubernetes_images import images
-from talos_stacks.clients.talos.polling import WaitOptions, label
+from talos_stacks.health.polling import WaitOptions, label
 from talos_stacks.topology import Node
 
 

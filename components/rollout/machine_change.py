@@ -6,7 +6,7 @@ from functools import partial
 
 import pulumi
 
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.topology import KubeadmNode, Node, Topology

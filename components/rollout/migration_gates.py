@@ -3,11 +3,12 @@
 import asyncio
 from collections.abc import Collection, Sequence
 
-from talos_stacks.clients.talos import etcd, https
-from talos_stacks.clients.talos.cluster import wait_to_join
-from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import WaitOptions, poll_until
+from talos_stacks.clients.talos import https
 from talos_stacks.clients.talos.pool import has_talos
+from talos_stacks.health import etcd
+from talos_stacks.health.cluster import wait_to_join
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import KubeadmNode, Node, Topology

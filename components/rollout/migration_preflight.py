@@ -9,8 +9,8 @@ import pulumi
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.kubernetes.kubeadm import read
 from talos_stacks.clients.talos import Credentials, https
-from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.findings import FindingsError, Location
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.migration.kubeadm.objects import Object, from_api, served_certificate

@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import Mapping
 
 from talos_stacks.clients.talos import Credentials, TalosError
-from talos_stacks.clients.talos.conditions import in_maintenance
 from talos_stacks.clients.talos.errors import NO_RESPONSE
-from talos_stacks.clients.talos.polling import WaitOptions, label, report_heartbeats
-from talos_stacks.clients.talos.pulling import explain_failed_pull
+from talos_stacks.health.conditions import in_maintenance
+from talos_stacks.health.polling import WaitOptions, label, report_heartbeats
+from talos_stacks.health.pulling import explain_failed_pull
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.topology import Node, Topology

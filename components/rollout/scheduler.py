@@ -6,7 +6,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos.propagation import SETTLE
+from talos_stacks.health.propagation import SETTLE
 from talos_stacks.topology import Node, Topology
 
 from ..once import Once

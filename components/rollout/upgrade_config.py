@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.machineconfig.impact import NO_KEXEC
 from talos_stacks.machinery import Configuration, parse_configuration
 from talos_stacks.talos_features import uses_uki_cmdline

@@ -5,9 +5,10 @@ from collections.abc import Mapping, Sequence
 
 import pulumi
 
-from talos_stacks.clients.talos import Credentials, NotReady, etcd
-from talos_stacks.clients.talos.polling import WaitOptions
-from talos_stacks.clients.talos.quorum import MemberOperation
+from talos_stacks.clients.talos import Credentials, NotReady
+from talos_stacks.health import etcd
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.quorum import MemberOperation
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node, Topology
 

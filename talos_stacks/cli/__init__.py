@@ -1,6 +1,5 @@
 """The ``talos-stacks`` command: create, validate, inspect, operate and migrate clusters.
 
-``main`` lists the commands. Each is a module or package of the same name with an ``add`` function that registers its
-parser, and is imported only when it is needed. The other modules are shared: ``options`` (common flags), ``stackfile``
-and ``state`` (inputs), ``backend`` and ``pulumi`` (the Pulumi CLI), and ``terminal`` (output).
+``main`` lists the ``commands``, and imports each only when it is needed. They share ``options`` (common flags),
+``project`` (its files), ``deployed`` (the Pulumi state and the nodes), ``configs`` (renderings) and ``output``.
 """

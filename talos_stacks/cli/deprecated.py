@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from talos_stacks.cli import backend
-from talos_stacks.cli.stackfile import StackFile
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex
 
 

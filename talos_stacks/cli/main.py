@@ -10,7 +10,7 @@ from types import ModuleType
 from typing import Any, NoReturn
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.terminal import colorize, print_result
+from talos_stacks.cli.output.terminal import colorize, print_result
 from talos_stacks.findings import FindingsError
 from talos_stacks.pulumi_cli.entrypoint import describe_internal_error
 
@@ -95,7 +95,7 @@ def import_commands(arguments: Sequence[str]) -> Sequence[str]:
 
 def _import_command(name: str) -> ModuleType:
     """Import a command's module. Python keywords get a trailing underscore (`import_`)."""
-    return importlib.import_module(f"{__package__}.{name.replace('-', '_')}{'_' * iskeyword(name)}")
+    return importlib.import_module(f"{__package__}.commands.{name.replace('-', '_')}{'_' * iskeyword(name)}")
 
 
 def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:

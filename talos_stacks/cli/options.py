@@ -7,11 +7,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.stack import StackRef
+from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.project import default_stack, find_project, is_project, stack_names
 
 if TYPE_CHECKING:  # the YAML modules are imported late, so that `status` can start Pulumi first
-    from talos_stacks.cli.stackfile import StackFile
+    from talos_stacks.cli.project.stackfile import StackFile
 
 EXIT_CODES = "exit codes:\n  0  success\n  1  error; see stderr"
 SINGLE_STACK = "$PULUMI_STACK, or the only stack, or lab"
@@ -112,7 +112,7 @@ def resolve_project(options: argparse.Namespace) -> Path:
 
     Raises CliError if that is not a project, or if its Pulumi.yaml is invalid.
     """
-    from talos_stacks.cli import projectfile
+    from talos_stacks.cli.project import projectfile
 
     folder = _project_folder(options)
     projectfile.check(folder)
@@ -137,7 +137,7 @@ def _nearest_project() -> Path:
 
 def selected_stacks(options: argparse.Namespace, *, clusters: bool = True) -> tuple["StackFile", ...]:
     """Read the stack that --stack names, or else all stacks. With ``clusters``, "all" skips those without a cluster."""
-    from talos_stacks.cli.stackfile import read
+    from talos_stacks.cli.project.stackfile import read
 
     folder = resolve_project(options)
     files = (read(name, folder) for name in selected_stack_names(options))
@@ -171,6 +171,6 @@ def selected_stack_ref(options: argparse.Namespace) -> StackRef:
 
 def selected_stack(options: argparse.Namespace) -> "StackFile":
     """Read the stack that --stack or PULUMI_STACK names, or else the default one."""
-    from talos_stacks.cli.stackfile import read
+    from talos_stacks.cli.project.stackfile import read
 
     return read(selected_stack_ref(options).name, resolve_project(options))

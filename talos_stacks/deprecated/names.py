@@ -1,6 +1,41 @@
 """The successors of the modules and names of earlier releases."""
 
+_REGROUPED = {
+    ("cli", "cli.commands"): (
+        "access check comment completion cost destroy diff doctor draw etcd explain export import_ kubeadm login "
+        "manifests new preview render replace reset rotate_ca rotate_token schema status take update wipe"
+    ),
+    ("cli", "cli.project"): ("all_stacks foundations keys projectfile revisions stack stackfile texts write_files"),
+    ("cli", "cli.deployed"): (
+        "audit backend cluster_context labs leftovers plugins pulumi rotation_state running_configs state"
+    ),
+    ("cli", "cli.configs"): ("compare difference render_input render_output rendered_configs secrets_file"),
+    ("cli", "cli.output"): ("confirm diagram html_report table terminal"),
+    ("simulator", "simulator.rehearsal"): (
+        "base bringup canary html_summary narrative outcome progress replay report restore starting_point timeline "
+        "update"
+    ),
+    ("simulator", "simulator.lab"): (
+        "certificates exec history inputs lifecycle passphrase plugins project server simulation"
+    ),
+    ("simulator", "simulator.networking"): ("external_network loadbalancer loopback namespace network"),
+    ("simulator", "simulator.cloud"): ("objectstorage openstack proxmox"),
+    ("simulator", "simulator.cloud.scaleway"): ("gateways"),
+    ("simulator", "simulator.image_factory"): ("factory images registry schematic"),
+    ("clients.talos", "health"): (
+        "clocks cluster conditions controllers crashes desired_pods etcd etcd_maintenance installation kubelet "
+        "manifest_errors manifest_status members node_status polling propagation pulling quorum quorum_loss "
+        "reconfigure static_pods unmet user_pods vip"
+    ),
+}
+"""Modules that kept their name, by their old and new package."""
+
 MODULES = {
+    **{
+        f"talos_stacks.{old}.{name}": f"talos_stacks.{new}.{name}"
+        for (old, new), names in _REGROUPED.items()
+        for name in names.split()
+    },
     "adoption": "talos_stacks.migration.talos",
     "bench": "tools.bench",
     "cli": "talos_stacks.cli",
@@ -36,7 +71,7 @@ MODULES = {
     "machinery.celnames": "talos_stacks.machinery.cel.declarations",
     "machinery.goform": "talos_stacks.machinery.go_formats",
     "nodelist": "talos_stacks.topology.node_ranges",
-    "page": "talos_stacks.cli.html_report",
+    "page": "talos_stacks.cli.output.html_report",
     "provider": "talos_stacks.lifecycle",
     "provider.ending_steps": "talos_stacks.lifecycle.node_removal.steps",
     "provider.going_down": "talos_stacks.lifecycle.node.reboot",
@@ -46,7 +81,7 @@ MODULES = {
     "scalewayapi": "talos_stacks.clients.scaleway",
     "snapshots": "talos_stacks.lifecycle.snapshots",
     "stackfile": "talos_stacks.topology.stackfile",
-    "talos_stacks.cli.background": "talos_stacks.cli.render",
+    "talos_stacks.cli.background": "talos_stacks.cli.commands.render",
     "talos_stacks.components.bootstrap_relay": "talos_stacks.components.relay.server",
     "talos_stacks.components.changes.messages": "talos_stacks.components.messages",
     "talos_stacks.components.rollout.dry_run": "talos_stacks.components.relay.apply",
@@ -56,6 +91,10 @@ MODULES = {
     "talos_stacks.components.state.endpoint_migration": "talos_stacks.components.state.address_mapping",
     "talos_stacks.pulumi_cli.orphans": "talos_stacks.pulumi_cli.scaleway_orphans",
     "talos_stacks.simulator.machine.resources.volumes": "talos_stacks.simulator.machine.resources.block",
+    "talos_stacks.simulator.lab_hardware": "talos_stacks.simulator.lab.hardware",
+    "talos_stacks.simulator.scaleway": "talos_stacks.simulator.cloud.scaleway.api",
+    "talos_stacks.simulator.scaleway_objects": "talos_stacks.simulator.cloud.scaleway.objects",
+    "talos_stacks.machineconfig.checks.configuration": "talos_stacks.machineconfig.final_config",
     "talosapi": "talos_stacks.clients.talos",
     "talosapi.fleet": "talos_stacks.clients.talos.pool",
     "talosapi.results": "talos_stacks.clients.talos.models",
@@ -89,7 +128,7 @@ NAMES = {
     "adoption.adopt": "talos_stacks.migration.talos.import_cluster",
     "adoption.machine_each": "talos_stacks.migration.talos.machines_per_file",
     "adoption.meant": "talos_stacks.migration.talos.normalize_config",
-    "cli.cost.platforms.Charging": "talos_stacks.cli.cost.platforms.PricedPlatform",
+    "cli.cost.platforms.Charging": "talos_stacks.cli.commands.cost.platforms.PricedPlatform",
     "components.foundation.look_at": "talos_stacks.components.foundation.check_cluster_fits",
     "components.foundation.settings_in": "talos_stacks.components.foundation.load_settings",
     "components.images.confirmed": "talos_stacks.components.images.verify_schematic_id",
@@ -117,16 +156,16 @@ NAMES = {
     "findings.path_of": "talos_stacks.findings.parse_path",
     "findings.said_once": "talos_stacks.findings.merge_by_node",
     "findings.written": "talos_stacks.findings.format_path",
-    "lab.plugins.STAND_INS": "talos_stacks.simulator.plugins.FAKE_PROVIDERS",
-    "lab.plugins.declared": "talos_stacks.simulator.plugins.plugin_declarations",
-    "lab.plugins.installed": "talos_stacks.simulator.plugins.user_plugin_folder",
-    "lab.plugins.missing": "talos_stacks.simulator.plugins.missing_real_plugins",
-    "lab.plugins.real_plugins": "talos_stacks.simulator.plugins.uses_real_plugins",
-    "lab.plugins.share_installed": "talos_stacks.simulator.plugins.link_user_plugins",
-    "lab.project.asked": "talos_stacks.simulator.project.required_secrets",
-    "lab.project.make_machines": "talos_stacks.simulator.project.drop_machine_imports",
-    "lab.project.make_up_machine_secrets": "talos_stacks.simulator.project.replace_secrets_import",
-    "lab.project.start_etcd": "talos_stacks.simulator.project.set_etcd_source",
+    "lab.plugins.STAND_INS": "talos_stacks.simulator.lab.plugins.FAKE_PROVIDERS",
+    "lab.plugins.declared": "talos_stacks.simulator.lab.plugins.plugin_declarations",
+    "lab.plugins.installed": "talos_stacks.simulator.lab.plugins.user_plugin_folder",
+    "lab.plugins.missing": "talos_stacks.simulator.lab.plugins.missing_real_plugins",
+    "lab.plugins.real_plugins": "talos_stacks.simulator.lab.plugins.uses_real_plugins",
+    "lab.plugins.share_installed": "talos_stacks.simulator.lab.plugins.link_user_plugins",
+    "lab.project.asked": "talos_stacks.simulator.lab.project.required_secrets",
+    "lab.project.make_machines": "talos_stacks.simulator.lab.project.drop_machine_imports",
+    "lab.project.make_up_machine_secrets": "talos_stacks.simulator.lab.project.replace_secrets_import",
+    "lab.project.start_etcd": "talos_stacks.simulator.lab.project.set_etcd_source",
     "machineconfig.bounds.RefusedError": "talos_stacks.machineconfig.templates.limits.TemplateRejectedError",
     "machineconfig.context.DOCUMENTS": "talos_stacks.deprecated.retired.DOCUMENTS",
     "machineconfig.context.HOSTNAME_DOCUMENT": "talos_stacks.deprecated.retired.HOSTNAME_DOCUMENT",
@@ -148,7 +187,7 @@ NAMES = {
     "talos_stacks.cli.state.is_bootstrapped": "talos_stacks.cli.deprecated.is_bootstrapped",
     "talos_stacks.cli.state.replacement_urns": "talos_stacks.cli.deprecated.replacement_urns",
     "stackfile.without_cluster": "talos_stacks.topology.stackfile.missing_cluster_error",
-    "talos_stacks.cli.doctor.platforms.base.Problem": "talos_stacks.cli.doctor.platforms.base.PlatformProblem",
+    "talos_stacks.cli.doctor.platforms.base.Problem": "talos_stacks.cli.commands.doctor.platforms.base.PlatformProblem",
     "talos_stacks.cli.foundations.foundation_errors": "talos_stacks.deprecated.retired.foundation_errors",
     "talos_stacks.cli.import_.rendered.machines_from_config": "talos_stacks.deprecated.retired.machines_from_config",
     "talos_stacks.cli.import_.rendered.read_yaml_map": "talos_stacks.deprecated.retired.read_yaml_map",
@@ -215,7 +254,7 @@ NAMES = {
     "talos_stacks.simulator.machine.boot.select_install_disk": (
         "talos_stacks.deprecated.retired_simulator.select_install_disk"
     ),
-    "talos_stacks.simulator.openstack.compute.Machine": "talos_stacks.simulator.openstack.compute.ServerMachine",
+    "talos_stacks.simulator.openstack.compute.Machine": "talos_stacks.simulator.cloud.openstack.compute.ServerMachine",
     "talosapi.results.Applied": "talos_stacks.clients.talos.models.ApplyResult",
     "talosapi.results.Installed": "talos_stacks.clients.talos.models.InstallResult",
     "talosapi.results.Running": "talos_stacks.clients.talos.models.ComponentImage",

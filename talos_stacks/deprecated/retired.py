@@ -5,10 +5,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.foundations import foundation_findings
-from talos_stacks.cli.import_.rendered import machines_of_hosts, nodes_in, parse_yaml_map
-from talos_stacks.cli.stackfile import StackFile
-from talos_stacks.cli.texts import read_text_file
+from talos_stacks.cli.commands.import_.rendered import machines_of_hosts, nodes_in, parse_yaml_map
+from talos_stacks.cli.project.foundations import foundation_findings
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.cli.project.texts import read_text_file
 from talos_stacks.deprecated.members import warn
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.manifests import build_manifest_patches

@@ -9,7 +9,6 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.checks.talos_access_sections import (
     ACCESS_SOURCE,
     API_ACCESS,
@@ -17,6 +16,7 @@ from talos_stacks.machineconfig.checks.talos_access_sections import (
     AUDIT_RULE,
     AUDIT_SOURCE,
 )
+from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import MAIN, Path
 from talos_stacks.machinery.base_multidoc import AUDIT_POLICY

@@ -10,13 +10,15 @@ from pathlib import Path
 from talos_stacks.findings import join_names
 from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli.tools import ToolError
-from talos_stacks.simulator import bringup, control, lifecycle, report, settings
-from talos_stacks.simulator.base import NO_TARGET
+from talos_stacks.simulator import control, settings
 from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.exec import execute
 from talos_stacks.simulator.faults import KINDS
-from talos_stacks.simulator.namespace import NamespaceError
-from talos_stacks.simulator.restore import rehearse_restore
+from talos_stacks.simulator.lab import lifecycle
+from talos_stacks.simulator.lab.exec import execute
+from talos_stacks.simulator.networking.namespace import NamespaceError
+from talos_stacks.simulator.rehearsal import bringup, report
+from talos_stacks.simulator.rehearsal.base import NO_TARGET
+from talos_stacks.simulator.rehearsal.restore import rehearse_restore
 from talos_stacks.simulator.run import STACK_NAME, Run
 from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, read
 

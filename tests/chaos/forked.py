@@ -13,8 +13,8 @@ from talos_stacks.cli.main import main
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.simulator import namespace
-from talos_stacks.simulator.project import add_machines
+from talos_stacks.simulator.lab.project import add_machines
+from talos_stacks.simulator.networking import namespace
 from talos_stacks.simulator.stackfile import read
 from tests.chaos import run
 from tests.chaos.cluster import Cluster

@@ -20,8 +20,8 @@ from talos_stacks.components.rollout.hooks import Rollout
 
 from talos_stacks.clients.kubernetes import nodes
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node_removal.run import remove_node

@@ -4,10 +4,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from talos_stacks.cli.rendered_configs import prepare
-from talos_stacks.cli.running_configs import RunningConfig
-from talos_stacks.cli.stackfile import StackFile, read
-from talos_stacks.cli.state import State
+from talos_stacks.cli.configs.rendered_configs import prepare
+from talos_stacks.cli.deployed.running_configs import RunningConfig
+from talos_stacks.cli.deployed.state import State
+from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import Bundle
 from talos_stacks.topology import Node

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from talos_stacks.cli import state
+from talos_stacks.cli.deployed import state
 from talos_stacks.cli.main import main
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.machinery import client_certificate, talosconfig
@@ -57,7 +57,7 @@ class Commands:
         """Make the commands read the fake state."""
         credentials = self.lab.credentials()
         stack_state = state.State(self.lab.secrets, credentials, self.config, client_certificate=credentials.crt)
-        monkeypatch.setattr("talos_stacks.cli.state.read", lambda _: stack_state)
+        monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: stack_state)
         monkeypatch.setenv("NO_COLOR", "1")
         monkeypatch.setenv("XDG_STATE_HOME", str(self.folder / "state"))
 

@@ -10,7 +10,8 @@ import pytest
 import yaml
 from cryptography import x509
 
-from talos_stacks.cli import access, audit, state
+from talos_stacks.cli.commands import access
+from talos_stacks.cli.deployed import audit, state
 from talos_stacks.cli.main import main
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import Bundle, generate_secrets

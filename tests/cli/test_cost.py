@@ -8,16 +8,16 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli.cost import bill
-from talos_stacks.cli.cost.bill import Part, PriceList
-from talos_stacks.cli.cost.platforms import PLATFORMS, scaleway
+from talos_stacks.cli.commands.cost import bill
+from talos_stacks.cli.commands.cost.bill import Part, PriceList
+from talos_stacks.cli.commands.cost.platforms import PLATFORMS, scaleway
 from talos_stacks.topology import Topology, load
 from talos_stacks.topology.platforms.scaleway.foundation import load_foundation
 from tests.cli.support import ROOT, Run
 from tests.topology.samples import ID, staging
 from tests.topology.stacks import valid
 
-LISTS = sorted((ROOT / "talos_stacks/cli/cost/prices").glob("*.toml"))
+LISTS = sorted((ROOT / "talos_stacks/cli/commands/cost/prices").glob("*.toml"))
 
 
 def test_bill_lists_parts_and_total_names_unknown_prices(run: Run) -> None:

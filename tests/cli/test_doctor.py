@@ -13,11 +13,11 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli import plugins as provider_plugins
-from talos_stacks.cli.doctor.machine import check_plugins, check_pulumi, check_virtualenv
-from talos_stacks.cli.doctor.network import check_factory_and_clock
-from talos_stacks.cli.doctor.proxy import check_proxy
-from talos_stacks.cli.doctor.results import CheckTarget
+from talos_stacks.cli.commands.doctor.machine import check_plugins, check_pulumi, check_virtualenv
+from talos_stacks.cli.commands.doctor.network import check_factory_and_clock
+from talos_stacks.cli.commands.doctor.proxy import check_proxy
+from talos_stacks.cli.commands.doctor.results import CheckTarget
+from talos_stacks.cli.deployed import plugins as provider_plugins
 from talos_stacks.topology import load
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
@@ -61,7 +61,7 @@ def test_missing_stack_is_reported_once(
 ) -> None:
     (tmp_path / "state").mkdir()
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}/state")
-    monkeypatch.setattr("talos_stacks.cli.doctor.network._is_reachable", lambda _: True)
+    monkeypatch.setattr("talos_stacks.cli.commands.doctor.network._is_reachable", lambda _: True)
     results = diagnose(run, "--stack", "lab")
     assert results["backend"]["state"] == "notice" and "is local to this machine" in results["backend"]["says"]
     assert results["stack"]["state"] == "bad" and results["stack"]["cure"].endswith(" stack init lab")
@@ -130,7 +130,7 @@ def test_pulumi_on_path_without_state_migrations_is_reported(tmp_path, monkeypat
         (tmp_path / name).write_text(f"#!/bin/sh\necho v{version}\n")
         (tmp_path / name).chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
-    monkeypatch.setattr("talos_stacks.cli.doctor.machine.find_tool", lambda _: tmp_path / "other")
+    monkeypatch.setattr("talos_stacks.cli.commands.doctor.machine.find_tool", lambda _: tmp_path / "other")
     used, on_path = check_pulumi(CheckTarget(tmp_path, None, None))
     assert (used.state, on_path.state) == ("good", "notice") and "is pulumi 3.259.0" in on_path.message
 

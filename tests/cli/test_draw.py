@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli import schema
-from talos_stacks.cli.diagram import MAX_BOXES, build_diagram
+from talos_stacks.cli.commands import schema
 from talos_stacks.cli.main import main
-from talos_stacks.cli.stackfile import read
+from talos_stacks.cli.output.diagram import MAX_BOXES, build_diagram
+from talos_stacks.cli.project.stackfile import read
 from talos_stacks.topology import load
 from talos_stacks.topology.stackfile import names as stacks
 from tests.machineconfig.stacks import stack

@@ -164,8 +164,10 @@ async def is_healthy(lab: Lab, name: str) -> bool:
 
 async def test_key_is_created_once_and_stored_as_a_secret(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
     secrets: dict[str, str] = {}
-    monkeypatch.setattr("talos_stacks.cli.backend.secret_config", lambda _: secrets)
-    monkeypatch.setattr("talos_stacks.cli.backend.set_secret", lambda _, key, value: secrets.update({key: value}))
+    monkeypatch.setattr("talos_stacks.cli.deployed.backend.secret_config", lambda _: secrets)
+    monkeypatch.setattr(
+        "talos_stacks.cli.deployed.backend.set_secret", lambda _, key, value: secrets.update({key: value})
+    )
     code, out, err = await commands.run("etcd", "key")
     assert code == 0 and list(secrets) == ["snapshotIdentity"]
     assert out.strip() == keys.recipient_of(secrets["snapshotIdentity"])
@@ -263,7 +265,7 @@ async def test_interrupted_restore_resumes_and_recovers_every_key(
     assert "all of /var (the EPHEMERAL partition) is erased on cp1" in err and "run workloads" not in err
 
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr("talos_stacks.cli.etcd.restore._Checkpoint.write", interrupt)
+        patch.setattr("talos_stacks.cli.commands.etcd.restore._Checkpoint.write", interrupt)
         await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")
     with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
         patch.setattr("talos_stacks.lifecycle.snapshots.restore.wait_for_control_planes", interrupt)

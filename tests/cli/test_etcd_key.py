@@ -6,8 +6,9 @@ from pathlib import Path
 import pyrage
 import pytest
 
-from talos_stacks.cli import backend, stackfile
+from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.main import main
+from talos_stacks.cli.project import stackfile
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from tests.cli.support import ROOT

@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli.preview.pulumi_preview import PulumiPreview, Step
-from talos_stacks.cli.state import State
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
+from talos_stacks.cli.deployed.state import State
 from talos_stacks.clients.kubernetes import Client
-from talos_stacks.clients.talos.members import NodeView
 from talos_stacks.clients.talos.models import EtcdMember
+from talos_stacks.health.members import NodeView
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig_of
 from talos_stacks.migration.kubeadm.leftovers import NODES, TOKENS
@@ -68,9 +68,9 @@ def cluster(fake_nodes: FakeNodes, monkeypatch: pytest.MonkeyPatch) -> Cluster:
             for n, name in enumerate(fake.members, 1)
         ]
 
-    monkeypatch.setattr("talos_stacks.cli.kubeadm.cleanup.ready_api", api)
-    monkeypatch.setattr("talos_stacks.cli.kubeadm.cleanup.etcd.views", views)
-    monkeypatch.setattr("talos_stacks.cli.state.read", lambda _: fake.state)
+    monkeypatch.setattr("talos_stacks.cli.commands.kubeadm.cleanup.ready_api", api)
+    monkeypatch.setattr("talos_stacks.cli.commands.kubeadm.cleanup.etcd.views", views)
+    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: fake.state)
     return fake
 
 
@@ -117,8 +117,10 @@ def test_token_is_replaced_only_without_other_pending_changes(
         cluster.store.put(f"{TOKENS}/bootstrap-token-newnew", "", **new)
         cluster.update_state(bundle=replace(cluster.state.bundle, bootstrap_token="newnew.0123456789abcdef"))
 
-    monkeypatch.setattr("talos_stacks.cli.kubeadm.finish.run_preview", lambda _: PulumiPreview(tuple(steps), (), ()))
-    monkeypatch.setattr("talos_stacks.cli.kubeadm.finish.rotate", rotate)
+    monkeypatch.setattr(
+        "talos_stacks.cli.commands.kubeadm.finish.run_preview", lambda _: PulumiPreview(tuple(steps), (), ())
+    )
+    monkeypatch.setattr("talos_stacks.cli.commands.kubeadm.finish.rotate", rotate)
     code, _, err = run("kubeadm", "finish", "--stack", "lab", "--yes")
     assert code == 1 and "`make up STACK=lab`, then this command again" in err
     assert not cluster.store.calls and not rotated

@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
 from cryptography.x509.oid import NameOID
 
-from talos_stacks.cli.kubeadm import preflight, reading
+from talos_stacks.cli.commands.kubeadm import preflight, reading
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.talos import https
 from talos_stacks.machinery import Bundle, client_certificate

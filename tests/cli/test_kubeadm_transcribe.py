@@ -7,7 +7,7 @@ from typing import Any
 import httpx
 import pytest
 
-from talos_stacks.cli.kubeadm import reading
+from talos_stacks.cli.commands.kubeadm import reading
 from talos_stacks.clients.kubernetes import Client
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys

@@ -5,8 +5,9 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from talos_stacks.cli import destroy, stackfile
+from talos_stacks.cli.commands import destroy
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project import stackfile
 from talos_stacks.clients.talos import kubernetes
 from tests.checkout import ROOT
 
@@ -24,7 +25,7 @@ def confirmation(monkeypatch, capsys):
     def run(stack, *responses):
         monkeypatch.setattr(destroy, "selected_stack", lambda _: stackfile.read(stack, ROOT))
         for name in ("machines_by_node", "_require_deletable", "backend.resources", "state.read"):
-            monkeypatch.setattr(f"talos_stacks.cli.destroy.{name}", Mock())
+            monkeypatch.setattr(f"talos_stacks.cli.commands.destroy.{name}", Mock())
         monkeypatch.setattr(kubernetes, "Identity", Mock())
         monkeypatch.setattr(kubernetes, "get", AsyncMock(side_effect=responses))
         with pytest.raises(CliError, match="nothing was done"):

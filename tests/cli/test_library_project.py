@@ -2,7 +2,8 @@
 
 from types import SimpleNamespace
 
-from talos_stacks.cli import backend, projectfile, state
+from talos_stacks.cli.deployed import backend, state
+from talos_stacks.cli.project import projectfile
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.project import is_project
 from talos_stacks.pulumi_cli.stack import project_name

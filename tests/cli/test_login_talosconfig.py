@@ -8,8 +8,8 @@ from unittest.mock import Mock
 import pytest
 import yaml
 
+from talos_stacks.cli.commands.login.talosconfig import default_path, merge_context
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.login.talosconfig import default_path, merge_context
 
 VALUES = {"endpoints": ["192.0.2.1"], "key": "bmV3"}
 EXISTING = """context: omni

@@ -74,10 +74,13 @@ def test_unexpected_error_shows_type_and_location_but_not_its_text(
     def fail(*_: object, **__: object) -> None:
         raise ValueError("hunter2")
 
-    monkeypatch.setattr("talos_stacks.cli.render.prepare", fail)
+    monkeypatch.setattr("talos_stacks.cli.commands.render.prepare", fail)
     code, out, err = run("render")
     assert (code, out) == (1, "")
-    assert err.startswith("error: internal error: ValueError in talos_stacks.cli.render line ") and "hunter2" not in err
+    assert (
+        err.startswith("error: internal error: ValueError in talos_stacks.cli.commands.render line ")
+        and "hunter2" not in err
+    )
 
 
 def test_piped_output_has_no_color(checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
+from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.machineconfig.placeholder import placeholder
 from tests.cli.charts import Charts

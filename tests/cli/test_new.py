@@ -13,8 +13,8 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from talos_stacks.cli.new.files import project_files
-from talos_stacks.cli.new.questions import prompt
+from talos_stacks.cli.commands.new.files import project_files
+from talos_stacks.cli.commands.new.questions import prompt
 from tests.cli.support import ROOT, Run
 from tests.pipelines.gitlab import commit, git
 

@@ -1,7 +1,7 @@
 """The findings of `talos-stacks status` for nodes that are open to the Internet."""
 
-from talos_stacks.cli.status.gateway import OpenPorts, findings
-from talos_stacks.clients.talos.node_status import NodeReport
+from talos_stacks.cli.commands.status.gateway import OpenPorts, findings
+from talos_stacks.health.node_status import NodeReport
 from talos_stacks.topology import load
 from tests.topology.stacks import valid
 

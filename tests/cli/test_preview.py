@@ -8,12 +8,12 @@ from unittest.mock import Mock
 
 import pytest
 
+from talos_stacks.cli.commands.preview import json_format, markdown
+from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange, build_preview
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, run_preview
+from talos_stacks.cli.commands.preview.text import lines
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.preview import json_format, markdown
-from talos_stacks.cli.preview.changes import Preview, ValueChange, VersionChange, build_preview
-from talos_stacks.cli.preview.pulumi_preview import PulumiPreview, Step, run_preview
-from talos_stacks.cli.preview.text import lines
-from talos_stacks.cli.stackfile import read
+from talos_stacks.cli.project.stackfile import read
 from talos_stacks.machineconfig.impact import Impact
 from tests.cli.fake_nodes import FakeNodes
 from tests.compatibility.pins import assert_pinned_keys
@@ -39,7 +39,7 @@ def use_fake_pulumi(output: Path, folder: Path, monkeypatch: pytest.MonkeyPatch)
     script = folder / "pulumi"
     script.write_text(f"#!/bin/sh\ncat {output}\n")
     script.chmod(0o755)
-    monkeypatch.setattr("talos_stacks.cli.preview.pulumi_preview.pulumi_executable", lambda: script)
+    monkeypatch.setattr("talos_stacks.cli.commands.preview.pulumi_preview.pulumi_executable", lambda: script)
 
 
 @pytest.fixture
@@ -93,7 +93,7 @@ def test_severity_prefix_is_printed_once(checkout, tmp_path, monkeypatch):
 def test_every_message_of_pulumi_preview_is_shown(kind, output, checkout, tmp_path, monkeypatch, run):
     (tmp_path / "preview.json").write_text(json.dumps({"diagnostics": DIAGNOSTICS[kind]["diagnostics"]}))
     use_fake_pulumi(tmp_path / "preview.json", tmp_path, monkeypatch)
-    monkeypatch.setattr("talos_stacks.cli.state.read", Mock(side_effect=CliError("not deployed")))
+    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", Mock(side_effect=CliError("not deployed")))
     _, shown, _ = run("preview", "--stack", "lab", "--output", output)
     if output == "json":
         shown = "\n".join([*json.loads(shown)["warnings"], *json.loads(shown)["notes"]])

@@ -7,9 +7,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
-from talos_stacks.cli.preview import markdown
-from talos_stacks.cli.preview.changes import Preview, ValueChange, VersionChange
-from talos_stacks.cli.preview.pulumi_preview import Step
+from talos_stacks.cli.commands.preview import markdown
+from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
+from talos_stacks.cli.commands.preview.pulumi_preview import Step
 from talos_stacks.machineconfig.impact import Impact
 
 PARSER = MarkdownIt("commonmark").enable(["table", "strikethrough"])

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.stackfile import StackFile
-from talos_stacks.cli.state import State
+from talos_stacks.cli.deployed.state import State
+from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.machinery import Bundle, client_certificate
@@ -29,7 +29,7 @@ def state(bundle: Bundle, monkeypatch: pytest.MonkeyPatch) -> State:
     def read(stack: StackFile) -> State:
         return stack_state
 
-    monkeypatch.setattr("talos_stacks.cli.state.read", read)
+    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", read)
     return stack_state
 
 

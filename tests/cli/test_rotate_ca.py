@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 from cryptography import x509
 
-from talos_stacks.cli import state
-from talos_stacks.cli.cluster_context import accepted_credentials, load_topology
+from talos_stacks.cli.deployed import state
+from talos_stacks.cli.deployed.cluster_context import accepted_credentials, load_topology
+from talos_stacks.cli.deployed.running_configs import RunningConfig
 from talos_stacks.cli.main import main
-from talos_stacks.cli.running_configs import RunningConfig
-from talos_stacks.cli.stackfile import read
+from talos_stacks.cli.project.stackfile import read
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
@@ -88,7 +88,7 @@ def test_credentials_that_nodes_accept_are_used_during_rotation(
         is_accepted = any(is_issued_by(credentials.crt, pairs[int(number)]) for number in accepted)
         return tuple(RunningConfig(node, error="" if is_accepted else "closed the connection") for node in nodes)
 
-    monkeypatch.setattr("talos_stacks.cli.running_configs.fetch_configs", ask)
+    monkeypatch.setattr("talos_stacks.cli.deployed.running_configs.fetch_configs", ask)
     stack = read("lab", checkout)
     stack_state = state.read(stack)
     assert stack_state.rotating == ("talos",)

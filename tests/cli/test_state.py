@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 
-from talos_stacks.cli import state
+from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.stackfile import read
+from talos_stacks.cli.project.stackfile import read
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.pulumi_cli.tools import PULUMI, cache_folder
 from tests.cli.states import exported

@@ -11,9 +11,9 @@ from unittest.mock import Mock
 import pytest
 import pytest_asyncio
 
-from talos_stacks.cli import state
+from talos_stacks.cli.configs.rendered_configs import PreparedStack
+from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.rendered_configs import PreparedStack
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from tests.cli.machines import Commands
@@ -46,10 +46,12 @@ def commands(up: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Comman
     runner.patch_state(monkeypatch)
     applied = {name: configuration(up, name) for name in ("cp1", "cp2", "cp3", "w1")}
     stack_state = replace(state.read(None), configurations=applied)  # type: ignore[arg-type]  # nothing is read
-    monkeypatch.setattr("talos_stacks.cli.backend.decrypted_resources", lambda _: ())
-    monkeypatch.setattr("talos_stacks.cli.state.from_resources", lambda *_: stack_state)
-    monkeypatch.setattr("talos_stacks.cli.state.read", lambda _: stack_state)
-    monkeypatch.setattr("talos_stacks.cli.rendered_configs.PreparedStack.final", lambda _, node: applied[node.name])
+    monkeypatch.setattr("talos_stacks.cli.deployed.backend.decrypted_resources", lambda _: ())
+    monkeypatch.setattr("talos_stacks.cli.deployed.state.from_resources", lambda *_: stack_state)
+    monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: stack_state)
+    monkeypatch.setattr(
+        "talos_stacks.cli.configs.rendered_configs.PreparedStack.final", lambda _, node: applied[node.name]
+    )
     shutil.rmtree(runner.folder / "patches")
     shutil.copytree(ROOT / "patches", runner.folder / "patches", ignore=shutil.ignore_patterns("node", "zone"))
     return runner
@@ -61,7 +63,7 @@ def configuration(lab: Lab, name: str) -> str:
 
 async def test_watch_refreshes_until_interrupted(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
     shown = Mock(side_effect=[None, None, CliError("enough")])
-    monkeypatch.setattr("talos_stacks.cli.status.display.print_json", shown)
+    monkeypatch.setattr("talos_stacks.cli.commands.status.display.print_json", shown)
     since = len(commands.lab.journal.entries)
     await commands.run("status", "--watch", "--interval", "0", "--output", "json")
     calls = [(item["machine"], item.get("method")) for item in commands.lab.journal.entries[since:]]

@@ -3,13 +3,13 @@
 from types import SimpleNamespace
 from typing import Any
 
-from talos_stacks.cli.status.collect import ClusterObservation
-from talos_stacks.cli.status.desired import DesiredState
-from talos_stacks.cli.status.evaluate import _cluster_findings, _file_findings, _pending_changes
-from talos_stacks.clients.talos.etcd_maintenance import EtcdReport
-from talos_stacks.clients.talos.members import EtcdCluster, NodeView
+from talos_stacks.cli.commands.status.collect import ClusterObservation
+from talos_stacks.cli.commands.status.desired import DesiredState
+from talos_stacks.cli.commands.status.evaluate import _cluster_findings, _file_findings, _pending_changes
 from talos_stacks.clients.talos.models import EtcdMember
-from talos_stacks.clients.talos.node_status import NodeReport
+from talos_stacks.health.etcd_maintenance import EtcdReport
+from talos_stacks.health.members import EtcdCluster, NodeView
+from talos_stacks.health.node_status import NodeReport
 from talos_stacks.topology import load
 from tests.topology.stacks import valid
 

@@ -2,7 +2,7 @@ import io
 
 import pytest
 
-from talos_stacks.cli.terminal import colorize
+from talos_stacks.cli.output.terminal import colorize
 
 
 class Terminal(io.StringIO):

@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.new import files as release_files
-from talos_stacks.cli.new.requirements import LOCAL_NOTE, release_lines, release_pins
-from talos_stacks.cli.update.changes import commit, staged
-from talos_stacks.cli.update.plan import plan_update
-from talos_stacks.cli.update.requirements import merge_requirements
+from talos_stacks.cli.commands.new import files as release_files
+from talos_stacks.cli.commands.new.requirements import LOCAL_NOTE, release_lines, release_pins
+from talos_stacks.cli.commands.update.changes import commit, staged
+from talos_stacks.cli.commands.update.plan import plan_update
+from talos_stacks.cli.commands.update.requirements import merge_requirements
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.checks.configuration import build_final_config
+from talos_stacks.machineconfig.final_config import build_final_config
 from talos_stacks.project_lock import ProjectLock, digest
 from talos_stacks.topology import stackfile
 from tests.cli.support import Run
@@ -211,7 +211,7 @@ def test_write_failure_changes_nothing(project: Path, update: Update, monkeypatc
 def test_edit_during_confirmation_is_not_overwritten(
     project: Path, update: Update, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("talos_stacks.cli.update.confirm", lambda *_: append(project / TIME, "# ours\n"))
+    monkeypatch.setattr("talos_stacks.cli.commands.update.confirm", lambda *_: append(project / TIME, "# ours\n"))
     code, _, err = update()
     assert code == 1 and f"{TIME} changed during the update" in err and (project / TIME).exists()
 
@@ -232,7 +232,7 @@ def test_own_venv_is_replaced_only_by_a_working_one(
             Path(command[0]).parents[1].joinpath("installed").write_bytes(Path(command[-1]).read_bytes())
         return subprocess.CompletedProcess(command, int(pip_fails and "pip" in command))
 
-    monkeypatch.setattr("talos_stacks.cli.update.environment.subprocess.run", run)
+    monkeypatch.setattr("talos_stacks.cli.commands.update.environment.subprocess.run", run)
     monkeypatch.setattr("shutil.which", lambda *_, **__: None)  # so that the checks run no talosctl
     before = read_files(write_files(project, {".venv/pyvenv.cfg": b"old"}))
     code, _, err = update("--yes")

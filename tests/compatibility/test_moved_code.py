@@ -5,8 +5,8 @@ from importlib import import_module
 from unittest.mock import AsyncMock
 
 import pytest
-
 from talos_stacks.clients.talos.controllers import failure
+
 from talos_stacks.deprecated.names import NAMES
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests
 from talos_stacks.pulumi_cli import recover

@@ -7,14 +7,14 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+from talos_stacks.cli.html_report.timeline import Axis, Lane, Span
+from talos_stacks.cli.import_ import rendered
+from talos_stacks.machineconfig.checks.configuration import build_final_config
 
 from components.nodes import bare_metal
 from talos_stacks.cli import backend, state
-from talos_stacks.cli.html_report.timeline import Axis, Lane, Span
-from talos_stacks.cli.import_ import rendered
 from talos_stacks.findings import FindingsError
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.checks.configuration import build_final_config
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery import GenerateArgs, generate, generate_configuration, parse_configuration, read_patches
 from talos_stacks.machinery.merge import merge

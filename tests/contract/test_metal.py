@@ -3,7 +3,7 @@
 import re
 
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
-from talos_stacks.simulator.registry import Registry
+from talos_stacks.simulator.image_factory.registry import Registry
 from tests.contract.calls import ADMIN, Inputs
 from tests.contract.differences import METAL_DIFFERENCES, SHARED_DIFFERENCES
 from tests.contract.mismatches import mismatches

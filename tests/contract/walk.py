@@ -8,8 +8,8 @@ from functools import partial
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.machinery import client_certificate
+from talos_stacks.simulator.image_factory.registry import Registry
 from talos_stacks.simulator.machine import Machine
-from talos_stacks.simulator.registry import Registry
 from tests.contract.calls import ADMIN, ETCD_BACKUP, OPERATOR, READER, Inputs
 from tests.contract.phases import DOWN, MAINTENANCE, Phase, observe_phase, recorded_phases
 from tests.contract.recorder import record

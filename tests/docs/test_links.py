@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.draw import DOCUMENT
+from talos_stacks.cli.commands.draw import DOCUMENT
 from talos_stacks.cli.main import main
 from tests.checkout import ROOT
 from tests.docs.pages import PAGES, anchors, links, repository_files
 
 CITATION = re.compile(r"(?<![\w/])docs/[\w./-]+\.(?:md|json|png)(?:#[\w-]+)?")
-TEMPLATES = "talos_stacks/cli/new/project/"
+TEMPLATES = "talos_stacks/cli/commands/new/project/"
 """The links in these files are relative to a new project."""
 SHIPPED = ("components/", "patches/", "provider/", "talos_stacks/")
 OTHER_PATHS = ("talos_stacks/file_history.json", "tests/cli/test_update.py", "tests/docs/test_links.py")

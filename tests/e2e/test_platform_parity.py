@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks.machineconfig import Plan, make_plan
 from talos_stacks.machineconfig.charts import with_header
-from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
+from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from talos_stacks.machineconfig.paths import format_config_path, leaves
 from talos_stacks.topology import load
 from talos_stacks.topology.platforms import PLATFORMS

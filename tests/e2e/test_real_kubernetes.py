@@ -250,7 +250,9 @@ def test_restore_rehearsal_reads_canary_from_snapshot(cluster: Rehearsal, kubeco
     snapshot.write_bytes(Path(location).read_bytes())
     identity_file.write_text(identity)
     (tmp_path / "kubeconfig").write_text(kubeconfig)
-    canary = cluster.command(sys.executable, "-m", "talos_stacks.simulator.canary", str(tmp_path / "kubeconfig"))
+    canary = cluster.command(
+        sys.executable, "-m", "talos_stacks.simulator.rehearsal.canary", str(tmp_path / "kubeconfig")
+    )
     cluster.down()
     lab = [sys.executable, "-m", "talos_stacks.simulator", "--project", str(cluster.project)]
     command = [*lab, "restore", "lab", str(snapshot), "--identity", str(identity_file)]

@@ -10,7 +10,7 @@ import sys
 import pytest
 import yaml
 
-from talos_stacks.simulator.exec import wrap_command
+from talos_stacks.simulator.lab.exec import wrap_command
 from talos_stacks.simulator.machine.invariants import QUORUM, TWO_DOWN
 from talos_stacks.simulator.run import CA_BUNDLE_VARIABLES, EXCLUDED_PREFIXES
 from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal

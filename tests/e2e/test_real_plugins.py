@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from talos_stacks.pulumi_cli.shims import write_script
-from talos_stacks.simulator import plugins
+from talos_stacks.simulator.lab import plugins
 from tests.components import every_key
 from tests.e2e.support.rehearsal import Rehearsal, first_json
 from tests.topology.stacks import valid

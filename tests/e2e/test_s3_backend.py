@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.pulumi_cli.tools import ensure_tool
-from talos_stacks.simulator.exec import wrap_command
+from talos_stacks.simulator.lab.exec import wrap_command
 from talos_stacks.simulator.tools import VERSITYGW
 from tests.e2e.support.killing import background_up, kill_when, lock_holder, locks, state_file
 from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal

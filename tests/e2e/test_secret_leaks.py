@@ -11,7 +11,7 @@ from secrets import token_hex
 import pytest
 
 from talos_stacks.machinery.secrets import encode_pem
-from talos_stacks.simulator.plugins import uses_real_plugins
+from talos_stacks.simulator.lab.plugins import uses_real_plugins
 from tests.e2e.support.leaks import UNKNOWN_KEY, ProcessWatcher, leaks, leftover_files, secrets_of
 from tests.e2e.support.rehearsal import CHECKOUT, UP, Rehearsal
 from tests.migration.kubeadm.fake_pki import packed, pki

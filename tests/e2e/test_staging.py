@@ -13,8 +13,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from talos_stacks.simulator import bringup, scaleway
+from talos_stacks.simulator.cloud.scaleway import api as scaleway
 from talos_stacks.simulator.fake_providers.scaleway.cloud import LIMITS
+from talos_stacks.simulator.rehearsal import bringup
 from talos_stacks.simulator.stackfile import read
 from tests.e2e.support.killing import Progress, background_up, kill_engine_when, lock_holder, recover
 from tests.e2e.support.kubernetes_api import secrets_in

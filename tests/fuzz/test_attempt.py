@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.machineconfig.checks import configuration
+from talos_stacks.machineconfig import final_config as configuration
 from tests.fuzz.attempt import LateRejectionError, attempt
 from tests.machineconfig.stacks import PATCHES, raw, write
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
+from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from tests.machineconfig.stacks import IN_DOCUMENTS, OLD, PATCHES, errors_and_warnings, raw
 
 VOLUME = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: a\n$patch: delete\n"

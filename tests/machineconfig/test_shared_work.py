@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli.render import origins_table
+from talos_stacks.cli.commands.render import origins_table
 from talos_stacks.machineconfig import PlanError, make_plan
-from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_shared_config
+from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machinery import parse_configuration
 from tests.machineconfig.stacks import IN_DOCUMENTS, OLD, raw, stack, write

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
-from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_final_config
+from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from talos_stacks.topology import Topology
 from tests.machineconfig import golden
 from tests.machineconfig.queries import values_at

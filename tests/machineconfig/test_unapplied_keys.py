@@ -11,8 +11,9 @@ import pytest
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import NodeFacts, PlanError, make_plan
+from talos_stacks.machineconfig import final_config as configuration
 from talos_stacks.machineconfig.built_in import built_in_patches
-from talos_stacks.machineconfig.checks import configuration, unapplied_keys
+from talos_stacks.machineconfig.checks import unapplied_keys
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS
 from talos_stacks.topology import load
 from talos_stacks.topology.platforms import PLATFORMS

@@ -11,7 +11,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from talos_stacks.cli import backend, pulumi
+from talos_stacks.cli.deployed import backend, pulumi
 from talos_stacks.cli.errors import CliError
 from talos_stacks.lifecycle.provider.resources import RESOURCES
 from talos_stacks.pulumi_cli import lock_holders, state_store, statefiles

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from talos_stacks.components.nodes.proxmox.deployed import deployed_vms
 
-from talos_stacks.cli.doctor.platforms.base import Access
+from talos_stacks.cli.commands.doctor.platforms.base import Access
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, deprecated, tokens
 
 ROOT = Path(__file__).parent.parent
@@ -18,7 +18,7 @@ ENTRY_KEYS = {
     *("replaceWith", "replacementTrigger", "retainOnDelete", "propertyDependencies", "ignoreChanges"),
 }
 OTHER_FORMATS = (
-    "talos_stacks/cli/preview/",  # the steps of a preview
+    "talos_stacks/cli/commands/preview/",  # the steps of a preview
     "talos_stacks/pulumi_cli/plans.py",
     "talos_stacks/lifecycle/provider/",  # the properties in a provider's request
 )

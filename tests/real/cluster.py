@@ -6,7 +6,7 @@ from typing import TypeVar
 
 import httpx
 
-from talos_stacks.cli.running_configs import read_talosconfig
+from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.clients import kubernetes as kubeapi
 from talos_stacks.clients.kubernetes.client import unless_not_found
 from talos_stacks.clients.kubernetes.nodes import Node, nodes

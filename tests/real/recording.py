@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from talos_stacks.cli.running_configs import read_talosconfig
+from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.errors import ignore_lost_connection
 from talos_stacks.machineconfig import installer, make_plan

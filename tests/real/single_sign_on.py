@@ -3,7 +3,7 @@
 import json
 from collections.abc import Awaitable, Callable
 
-from talos_stacks.cli.running_configs import read_talosconfig
+from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.clients import kubeconfig_of

@@ -8,7 +8,7 @@ from ipaddress import ip_network
 
 import yaml
 
-from talos_stacks.cli.running_configs import read_talosconfig
+from talos_stacks.cli.deployed.running_configs import read_talosconfig
 from talos_stacks.clients import kubernetes as kubeapi
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection

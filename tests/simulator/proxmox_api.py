@@ -5,9 +5,9 @@ from unittest.mock import patch
 import httpx
 
 from talos_stacks.clients.proxmox import Client
+from talos_stacks.simulator.cloud.proxmox import Api
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.machine.http import Request
-from talos_stacks.simulator.proxmox import Api
 
 
 def proxmox_api(state_file, cluster):

@@ -8,13 +8,13 @@ import httpx
 import pytest
 
 from talos_stacks.clients.scaleway import Client
-from talos_stacks.simulator.external_network import ExternalNetwork
-from talos_stacks.simulator.gateways import Gateways
+from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
+from talos_stacks.simulator.cloud.scaleway.api import Api
+from talos_stacks.simulator.cloud.scaleway.gateways import Gateways
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.machine.http import Request, Response
-from talos_stacks.simulator.objectstorage import scaleway_keys
+from talos_stacks.simulator.networking.external_network import ExternalNetwork
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.scaleway import Api
 
 
 def answer_with(monkeypatch: pytest.MonkeyPatch, handler: Callable[[httpx.Request], Any]) -> None:

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli import revisions
-from talos_stacks.simulator import base
-from talos_stacks.simulator.base import Base, NoBase, digest_working_tree
+from talos_stacks.cli.project import revisions
 from talos_stacks.simulator.errors import LabError
+from talos_stacks.simulator.rehearsal import base
+from talos_stacks.simulator.rehearsal.base import Base, NoBase, digest_working_tree
 from talos_stacks.simulator.stackfile import read
 from tests.pipelines.gitlab import commit, git
 

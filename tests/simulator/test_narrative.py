@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.simulator.narrative import figures, headline
-from talos_stacks.simulator.outcome import Failure, Kind, Outcome, Stage
-from talos_stacks.simulator.replay import History
+from talos_stacks.simulator.rehearsal.narrative import figures, headline
+from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Stage
+from talos_stacks.simulator.rehearsal.replay import History
 from tests.simulator.recorded import FAILURE, JOURNAL, KUBERNETES, TALOS, change, continued, engine_lines, parse
 
 KEPT = "etcd kept its quorum, and the Kubernetes API stayed available."

@@ -5,8 +5,9 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.simulator import control, report
-from talos_stacks.simulator.outcome import Kind, Outcome
+from talos_stacks.simulator import control
+from talos_stacks.simulator.rehearsal import report
+from talos_stacks.simulator.rehearsal.outcome import Kind, Outcome
 from talos_stacks.simulator.run import Run
 from tests.simulator.recorded import FAILURE, JOURNAL, KUBERNETES, NEXT_STEP, TALOS, change, lab_with
 

@@ -5,7 +5,7 @@ import signal
 import sys
 from pathlib import Path
 
-from talos_stacks.simulator.lifecycle import speed
+from talos_stacks.simulator.lab.lifecycle import speed
 from tools.bench import report
 from tools.bench.measurements import LARGEST_CREATION, measure
 from tools.bench.processes import CommandError

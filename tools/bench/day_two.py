@@ -6,8 +6,8 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from talos_stacks.simulator.exec import wrap_command
 from talos_stacks.simulator.journal import read
+from talos_stacks.simulator.lab.exec import wrap_command
 from tools import ROOT
 from tools.bench import processes
 from tools.bench.chain import upgrade_path_seconds

@@ -22,7 +22,7 @@ _KINDS: tuple[tuple[str, str], ...] = (
     ("talos_stacks.lifecycle.provider", "lifecycle provider"),
     ("talos_stacks.simulator.fake_providers", "plugin"),
     ("pulumi-resource-", "plugin"),
-    ("talos_stacks.simulator.simulation", "simulator"),
+    ("talos_stacks.simulator.lab.simulation", "simulator"),
     ("/etcd", "etcd"),
     ("/pulumi", "engine"),
 )

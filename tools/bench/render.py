@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.revisions import tree
+from talos_stacks.cli.project.revisions import tree
 from tools import ROOT
 from tools.bench import render_report
 from tools.bench.render_projects import write_project, write_talhelper_project

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from importlib import metadata
 from pathlib import Path
 
-from talos_stacks.simulator.plugins import uses_real_plugins
+from talos_stacks.simulator.lab.plugins import uses_real_plugins
 from talos_stacks.simulator.tools import TOOLS
 from tools.bench.measurements import Creation, Measurement, Previews, use, wall
 from tools.bench.processes import Cost

@@ -17,9 +17,9 @@ from pathlib import Path
 
 import yaml
 
-from talos_stacks.cli import running_configs as running
+from talos_stacks.cli.deployed import running_configs as running
 from talos_stacks.cli.errors import CliError
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.create import take_snapshot
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError

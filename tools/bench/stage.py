@@ -12,7 +12,7 @@ from typing import Any
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.stack import WITHOUT_CHECKPOINTS
 from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
-from talos_stacks.simulator.exec import wrap_command
+from talos_stacks.simulator.lab.exec import wrap_command
 from talos_stacks.simulator.run import Run
 from tools import ROOT
 from tools.bench import processes, topologies

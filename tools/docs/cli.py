@@ -12,7 +12,7 @@ from tools import ROOT
 from tools.docs.formatting import link_to, sentence, table
 from tools.docs.help_text import help_blocks, subcommands
 
-PROJECT_MAKEFILES = (ROOT / "talos_stacks/cli/new/project/Makefile", ROOT / "stacks.mk")
+PROJECT_MAKEFILES = (ROOT / "talos_stacks/cli/commands/new/project/Makefile", ROOT / "stacks.mk")
 CHECKOUT_MAKEFILE = ROOT / "Makefile"
 _INTRODUCTION = """# Commands
 

@@ -11,7 +11,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from talos_stacks.cli.plugins import PACKAGES, find, package_version
+from talos_stacks.cli.deployed.plugins import PACKAGES, find, package_version
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, VERSITYGW
 

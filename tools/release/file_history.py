@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
-from talos_stacks.cli.new.requirements import pins_in
+from talos_stacks.cli.commands.new.requirements import pins_in
 from talos_stacks.machineconfig.built_in import is_built_in_path
 from talos_stacks.project_lock import HISTORY_FILE, digest
 

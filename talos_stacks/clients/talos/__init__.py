@@ -1,9 +1,4 @@
-"""A typed client for the Talos machine API, and the health checks and etcd quorum logic built on it.
-
-- ``client`` calls one node. ``pool`` keeps one client for each node.
-- ``conditions`` defines health checks, ``polling`` waits for them, and ``cluster`` combines them into health gates.
-- ``etcd`` queries the members. ``members`` and ``quorum`` decide whether a control plane may reboot or leave.
-"""
+"""A typed client for the Talos machine API. ``client`` calls one node, and ``pool`` keeps a client for each node."""
 
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.credentials import Credentials

@@ -11,7 +11,7 @@ from obstore.exceptions import BaseError
 from obstore.store import S3Store
 
 from talos_stacks.clients.object_store import UPLOAD_CONCURRENCY, describe_error, upload_options
-from talos_stacks.clients.talos.polling import report_heartbeats
+from talos_stacks.health.polling import report_heartbeats
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.images.qcow2 import HEADER_BYTES, import_problem
 from talos_stacks.lifecycle.images.spec import ImageFile

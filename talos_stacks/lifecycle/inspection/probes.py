@@ -4,9 +4,10 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from dataclasses import dataclass
 
 from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
-from talos_stacks.clients.talos import Client, controllers, hardware
+from talos_stacks.clients.talos import Client, hardware
 from talos_stacks.clients.talos.errors import redact
-from talos_stacks.clients.talos.manifest_status import manifest_faults
+from talos_stacks.health import controllers
+from talos_stacks.health.manifest_status import manifest_faults
 from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, MOVE_HINT, select_disks
 from talos_stacks.lifecycle.inspection.fault import Fault
 from talos_stacks.lifecycle.inspection.links import link_faults

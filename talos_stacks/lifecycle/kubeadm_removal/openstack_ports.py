@@ -6,8 +6,8 @@ from http import HTTPStatus
 from typing import Any
 
 from talos_stacks.clients.openstack import CloudError, Session, require_success
-from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import WaitOptions, poll_until
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import NodeRef
 

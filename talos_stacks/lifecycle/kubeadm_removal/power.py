@@ -3,8 +3,8 @@
 import asyncio
 
 from talos_stacks.clients.openstack import CloudError, Session
-from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server, UnknownServerError
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode

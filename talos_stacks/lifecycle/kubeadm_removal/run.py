@@ -6,9 +6,9 @@ from dataclasses import replace
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.openstack import Cloud, Session
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
-from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import Report, WaitOptions, label, poll_until
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import Report, WaitOptions, label, poll_until
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.power import Power
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval

@@ -4,12 +4,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from talos_stacks.clients.kubernetes import nodes
-from talos_stacks.clients.talos import Credentials, vip
-from talos_stacks.clients.talos.conditions import KUBELET as KUBELET_HEALTHY
-from talos_stacks.clients.talos.conditions import RUNS_KUBERNETES, Unmet, first_unmet
+from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes_images import API_SERVER, KUBELET, PROXY, SCHEDULER, Component, tag
-from talos_stacks.clients.talos.polling import WaitOptions, wait
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health import vip
+from talos_stacks.health.conditions import KUBELET as KUBELET_HEALTHY
+from talos_stacks.health.conditions import RUNS_KUBERNETES, Unmet, first_unmet
+from talos_stacks.health.polling import WaitOptions, wait
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef

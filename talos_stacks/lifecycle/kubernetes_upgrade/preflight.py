@@ -6,11 +6,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.kubernetes.deprecated import requested_removed_apis, stored_removed_resources
 from talos_stacks.clients.talos import Credentials, TalosError
-from talos_stacks.clients.talos.conditions import WORKER, control_plane_checks
 from talos_stacks.clients.talos.kubernetes_images import arguments, images, tag
-from talos_stacks.clients.talos.polling import WaitOptions, label, not_ready
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.compatibility import SUPPORT, kubernetes_upgrade_path_error
+from talos_stacks.health.conditions import WORKER, control_plane_checks
+from talos_stacks.health.polling import WaitOptions, label, not_ready
 from talos_stacks.kubernetes_removals import removed_in, resources_removed_by
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
-from talos_stacks.clients.talos.conditions import Unmet, in_maintenance
 from talos_stacks.clients.talos.kubernetes_images import (
     COMPONENTS,
     CONTROL_PLANE,
@@ -16,9 +15,10 @@ from talos_stacks.clients.talos.kubernetes_images import (
     tag,
     with_image,
 )
-from talos_stacks.clients.talos.polling import Report, WaitOptions, all_of, label, poll_until, report_heartbeats
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.clients.talos.pulling import explain_failed_pull
+from talos_stacks.health.conditions import Unmet, in_maintenance
+from talos_stacks.health.polling import Report, WaitOptions, all_of, label, poll_until, report_heartbeats
+from talos_stacks.health.pulling import explain_failed_pull
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
 from talos_stacks.lifecycle.kubernetes_upgrade.preflight import Preflight

@@ -6,9 +6,9 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, rollouts
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import Report, WaitOptions, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import Report, WaitOptions, poll_until
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests, secret_references

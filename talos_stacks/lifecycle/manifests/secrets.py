@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from talos_stacks.clients.kubernetes import Client, inventory, managers
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.polling import Report, WaitOptions
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
+from talos_stacks.health.polling import Report, WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests

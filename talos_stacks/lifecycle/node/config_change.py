@@ -4,9 +4,9 @@ Left to the apply, Talos would reboot at once with all pods on the node, or from
 """
 
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
-from talos_stacks.clients.talos.conditions import Unmet
 from talos_stacks.clients.talos.errors import NO_RESPONSE
-from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts

@@ -3,12 +3,13 @@
 import contextlib
 from dataclasses import replace
 
-from talos_stacks.clients.talos import Code, NotReady, TalosError, etcd, quorum
-from talos_stacks.clients.talos.conditions import Unmet
+from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
-from talos_stacks.clients.talos.members import EtcdCluster, MemberState, NodeView
-from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health import etcd, quorum
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.members import EtcdCluster, MemberState, NodeView
+from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.node.spec import Task
 
 _TRANSIENT = ("unhealthy cluster", "not enough started members", "no leader", "server stopped")

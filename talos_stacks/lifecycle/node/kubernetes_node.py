@@ -10,9 +10,9 @@ from typing import TypeVar
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, drain, nodes
 from talos_stacks.clients.kubernetes.nodes import Node
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
-from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import FAST_BACKOFF, HEARTBEAT_INTERVAL, Report, WaitOptions, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import FAST_BACKOFF, HEARTBEAT_INTERVAL, Report, WaitOptions, poll_until
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, marker_in
 from talos_stacks.lifecycle.node.spec import NodeRef, Task

@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.clients.talos.polling import Report, WaitOptions
+from talos_stacks.health.polling import Report, WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import lift_own_cordon, marker_and_cordon, ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 

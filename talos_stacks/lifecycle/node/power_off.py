@@ -2,9 +2,9 @@
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.clients.talos.conditions import API_RESPONDS
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.clients.talos.polling import FAST_BACKOFF, Report, WaitOptions, label, not_ready
+from talos_stacks.health.conditions import API_RESPONDS
+from talos_stacks.health.polling import FAST_BACKOFF, Report, WaitOptions, label, not_ready
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.reboot import NodeReboot, PowerProbe
 from talos_stacks.lifecycle.node.spec import Outage

@@ -9,9 +9,9 @@ from pathlib import Path
 from filelock import FileLock, Timeout
 
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import WaitOptions, poll_until
 from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import WaitOptions, poll_until
 
 
 @asynccontextmanager

@@ -4,12 +4,13 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import TypeVar
 
-from talos_stacks.clients.talos import ApplyMode, Client, Credentials, RebootMode, TalosError, etcd
-from talos_stacks.clients.talos.conditions import Unmet, rebooted
+from talos_stacks.clients.talos import ApplyMode, Client, Credentials, RebootMode, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
-from talos_stacks.clients.talos.polling import WaitOptions, poll_until, wait
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.clients.talos.quorum import MemberOperation
+from talos_stacks.health import etcd
+from talos_stacks.health.conditions import Unmet, rebooted
+from talos_stacks.health.polling import WaitOptions, poll_until, wait
+from talos_stacks.health.quorum import MemberOperation
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import Outage
 

@@ -3,9 +3,9 @@
 import asyncio
 from collections.abc import Sequence
 
-from talos_stacks.clients.talos.conditions import WORKER, control_plane_checks
-from talos_stacks.clients.talos.polling import WaitOptions, wait
-from talos_stacks.clients.talos.propagation import SETTLE
+from talos_stacks.health.conditions import WORKER, control_plane_checks
+from talos_stacks.health.polling import WaitOptions, wait
+from talos_stacks.health.propagation import SETTLE
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater
 

@@ -3,7 +3,7 @@
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.clients.talos.polling import FAST_BACKOFF, Report, WaitOptions
+from talos_stacks.health.polling import FAST_BACKOFF, Report, WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import Outage, Task

@@ -3,10 +3,10 @@
 from dataclasses import dataclass
 
 from talos_stacks.clients.talos import Client, Credentials
-from talos_stacks.clients.talos.conditions import WORKER, control_plane, rebooted
 from talos_stacks.clients.talos.errors import ignore_lost_connection
 from talos_stacks.clients.talos.models import WipeMode
-from talos_stacks.clients.talos.polling import Report, label, wait
+from talos_stacks.health.conditions import WORKER, control_plane, rebooted
+from talos_stacks.health.polling import Report, label, wait
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
 from talos_stacks.lifecycle.node.reboot import NodeReboot

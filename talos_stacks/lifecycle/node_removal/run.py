@@ -8,12 +8,13 @@ from contextlib import AbstractAsyncContextManager
 from functools import partial
 
 from talos_stacks.clients.kubernetes import KubernetesError, Node
-from talos_stacks.clients.talos import Client, Credentials, RebootMode, TalosError, etcd
-from talos_stacks.clients.talos.conditions import Unmet, in_maintenance
+from talos_stacks.clients.talos import Client, Credentials, RebootMode, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
-from talos_stacks.clients.talos.polling import Report, WaitOptions, label, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.clients.talos.volumes import awaits_installation, labels_to_wipe
+from talos_stacks.health import etcd
+from talos_stacks.health.conditions import Unmet, in_maintenance
+from talos_stacks.health.polling import Report, WaitOptions, label, poll_until
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context

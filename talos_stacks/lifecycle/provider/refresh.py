@@ -6,12 +6,12 @@ from typing import Any
 
 from talos_stacks.clients.kubernetes import KubernetesError, inventory
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
-from talos_stacks.clients.talos.conditions import in_maintenance
 from talos_stacks.clients.talos.kubernetes_images import images
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.clients.talos.polling import Report, WaitOptions, label
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.clients.talos.reconfigure import UNVERIFIED, is_confirmed, reconfigure_hint
+from talos_stacks.health.conditions import in_maintenance
+from talos_stacks.health.polling import Report, WaitOptions, label
+from talos_stacks.health.reconfigure import UNVERIFIED, is_confirmed, reconfigure_hint
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.manifests.desired import read_desired_manifests, secret_references

@@ -8,10 +8,10 @@ from functools import cached_property
 from typing import TypeAlias
 
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, TalosError
-from talos_stacks.clients.talos.conditions import Unmet, in_maintenance
 from talos_stacks.clients.talos.errors import INTERRUPTED
-from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health.conditions import Unmet, in_maintenance
+from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.generate import Pairs

@@ -10,9 +10,9 @@ from talos_stacks.clients.kubernetes import Client as KubernetesClient
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.kubernetes.nodes import last_heartbeat, node_at
 from talos_stacks.clients.talos import CredentialsError, NotReady, TalosError
-from talos_stacks.clients.talos.conditions import API_RESPONDS, Unmet
 from talos_stacks.clients.talos.kubernetes import Identity
-from talos_stacks.clients.talos.polling import Report, WaitOptions, poll_until, wait
+from talos_stacks.health.conditions import API_RESPONDS, Unmet
+from talos_stacks.health.polling import Report, WaitOptions, poll_until, wait
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import NodeRef

@@ -6,10 +6,11 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from talos_stacks.clients.talos import Credentials, TalosError, etcd
+from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.models import EtcdStatus
-from talos_stacks.clients.talos.polling import WaitOptions
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
+from talos_stacks.health import etcd
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots.encryption import encrypt
 from talos_stacks.lifecycle.snapshots.errors import BrokenStreamError, SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage

@@ -5,14 +5,15 @@ from collections.abc import AsyncIterator, Callable, Collection, Iterable, Seque
 
 import yaml
 
-from talos_stacks.clients.talos import Client, Code, Credentials, TalosError, quorum_loss
-from talos_stacks.clients.talos.cluster import wait_for_healthy_cluster
-from talos_stacks.clients.talos.conditions import ETCD, Condition, Unmet, etcd_voter
+from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection, redact
-from talos_stacks.clients.talos.etcd import failed_before_start, retrying_failed_joins
-from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until, report_heartbeats, wait
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.clients.talos.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.health import quorum_loss
+from talos_stacks.health.cluster import wait_for_healthy_cluster
+from talos_stacks.health.conditions import ETCD, Condition, Unmet, etcd_voter
+from talos_stacks.health.etcd import failed_before_start, retrying_failed_joins
+from talos_stacks.health.polling import WaitOptions, label, poll_until, report_heartbeats, wait
+from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 
 SnapshotSource = Callable[[], AsyncIterator[bytes]]

@@ -8,8 +8,8 @@ from talos_stacks.clients.kubernetes.client import unless_not_found
 from talos_stacks.clients.kubernetes.content import find_contained_object
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import Report, poll_until
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import Report, poll_until
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.errors import is_transient
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, ready_api

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 
 from talos_stacks.clients.kubernetes import KubernetesError, budgets
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.conditions import Unmet
-from talos_stacks.clients.talos.polling import WaitOptions, poll_until
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 

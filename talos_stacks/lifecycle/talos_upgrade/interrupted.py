@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from talos_stacks.clients.kubernetes import KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import marker_and_cordon, ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 

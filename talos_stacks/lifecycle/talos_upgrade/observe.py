@@ -5,10 +5,10 @@ from dataclasses import replace
 import yaml
 
 from talos_stacks.clients.talos import Client, Code, NotReady, TalosError
-from talos_stacks.clients.talos.conditions import READY, Unmet, in_maintenance
-from talos_stacks.clients.talos.polling import WaitOptions, label, poll_until
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.clients.talos.reconfigure import reconfigure_hint
+from talos_stacks.health.conditions import READY, Unmet, in_maintenance
+from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import Marker
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, marker_and_cordon

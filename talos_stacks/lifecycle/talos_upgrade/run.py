@@ -6,10 +6,10 @@ from contextlib import AbstractAsyncContextManager
 from talos_stacks.clients.talos import Client, Code, Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED, redact
 from talos_stacks.clients.talos.models import InstallResult
-from talos_stacks.clients.talos.polling import Report, WaitOptions, label, report_heartbeats
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.clients.talos.pulling import explain_failed_pull, registry_hint
 from talos_stacks.compatibility import upgrade_path_error
+from talos_stacks.health.polling import Report, WaitOptions, label, report_heartbeats
+from talos_stacks.health.pulling import explain_failed_pull, registry_hint
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import Marker, Phase
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context

@@ -48,7 +48,6 @@ from talos_stacks.machineconfig.checks import (
     values,
     yaml_text,
 )
-from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.checks.deduplicate import (
     DECODING_CHECKS,
     MANAGED_FIELD,
@@ -66,6 +65,7 @@ from talos_stacks.machineconfig.checks.waivers import (
     check_waivers,
     is_waived,
 )
+from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import finding_with_markers
 from talos_stacks.machineconfig.sources import Sources

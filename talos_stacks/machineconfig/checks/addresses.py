@@ -7,8 +7,8 @@ from ipaddress import IPv4Interface, IPv4Network, IPv6Interface, IPv6Network
 from typing import Any
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.interfaces import parse_interface
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at
 
 _DEVICES = ("machine", "network", "interfaces", "*")

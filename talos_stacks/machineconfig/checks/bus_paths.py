@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import leaves
 
 _IN_FIELD = re.compile(r"^(.+/)$")

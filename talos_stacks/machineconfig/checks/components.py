@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, Path, did_you_mean, show
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machinery.arguments import managed_arguments
 from talos_stacks.machinery.checks.names import TAINT_EFFECTS, key_problem
 from talos_stacks.machinery.contract import release_of

@@ -4,10 +4,10 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.components import COMPONENTS
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import Entry
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, FieldMapping, v1alpha1_field_of
 from talos_stacks.machinery.values import get

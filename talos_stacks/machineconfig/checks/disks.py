@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.selectors import (
     SYSTEM_DISK,
     Disk,
@@ -15,6 +14,7 @@ from talos_stacks.machineconfig.checks.selectors import (
     required_attributes,
     surely_matches,
 )
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machinery.checks.volumes import absolute_size
 from talos_stacks.topology import Disk as DeclaredDisk
 

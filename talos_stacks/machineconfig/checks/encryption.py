@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig, sizing_bundle
+from talos_stacks.machineconfig.final_config import FinalConfig, sizing_bundle
 from talos_stacks.machinery.encryption import IDENTITY, provider_names
 from talos_stacks.topology import tpm_error
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.topology.extensions import EXTENSIONS
 
 _MODULES = {

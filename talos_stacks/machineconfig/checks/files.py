@@ -9,7 +9,7 @@ from typing import Any
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.components import COMPONENTS
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
 from talos_stacks.talos_features import uses_documents

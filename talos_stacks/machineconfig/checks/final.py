@@ -6,7 +6,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_add
 from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import all_at, format_config_path, leaves
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.talos_features import adds_endpoint_san

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from talos_stacks.findings import Finding, join_names
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import (
     DEFAULT_ACTION_KIND,
     RULE_KIND,

@@ -7,9 +7,9 @@ from functools import lru_cache
 from typing import Any
 
 from talos_stacks.findings import Finding, Location
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.typed import struct_of, without_deletions
 from talos_stacks.machineconfig.documents import Entry, parse
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves, value_at
 from talos_stacks.machinery import ConfigError

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import Path, all_at
 from talos_stacks.topology.link import DEFAULT_MTU, MAX_LINK_NAME_LENGTH
 

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.node_patches import HIDDEN
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery.structure import ListOf, MapOf, Scalar, Struct, Type

@@ -5,9 +5,9 @@ from ipaddress import ip_network
 from typing import Any
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
 from talos_stacks.machineconfig.checks.expected_settings import IMAGES, SETTINGS, Exact, Form
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery.values import get

@@ -5,9 +5,9 @@ from dataclasses import replace
 from functools import lru_cache
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.documents import Entry, parse
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.kubernetes_secrets import has_secret, listed_objects
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.errors import ConfigError

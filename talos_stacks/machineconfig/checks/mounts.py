@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import Path
 
 _MOUNTED = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")

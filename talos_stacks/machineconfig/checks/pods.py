@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig
 
 _ARGUMENTS = ("cluster", "controllerManager", "extraArgs")
 _ALLOCATE, _FALSE_WORDS = "allocate-node-cidrs", ("false", "f", "0")

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from urllib.parse import urlsplit
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import Path, all_at
 
 _MIRRORS = ("machine", "registries", "mirrors", "*")

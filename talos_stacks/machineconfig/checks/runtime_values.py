@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from talos_stacks.findings import Finding, Path, join_names, show
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machinery.values import get
 from talos_stacks.talos_features import ignores_pod_security_policy

@@ -5,9 +5,9 @@ from dataclasses import replace
 from functools import lru_cache
 
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.documents import Entry, parse
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets

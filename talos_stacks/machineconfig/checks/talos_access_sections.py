@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machinery.values import get
 from talos_stacks.talos_features import uses_documents

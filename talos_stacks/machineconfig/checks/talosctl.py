@@ -14,7 +14,7 @@ from functools import lru_cache
 from pathlib import Path
 
 from talos_stacks.findings import Finding, parse_path
-from talos_stacks.machineconfig.checks.configuration import FinalConfig
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.placeholder import substitute_secrets
 from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.topology.platforms import PLATFORMS

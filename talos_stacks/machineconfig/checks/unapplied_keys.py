@@ -7,10 +7,10 @@ from dataclasses import dataclass, replace
 
 from talos_stacks.findings import Finding, Location, Path, join_names
 from talos_stacks.machineconfig.built_in import built_in_patches, patch_id
-from talos_stacks.machineconfig.checks.configuration import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, UNAPPLIED_CHECKS, Form, Setting
 from talos_stacks.machineconfig.checks.waivers import is_waived
+from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.sources import Sources

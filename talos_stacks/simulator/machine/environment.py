@@ -7,11 +7,11 @@ from pathlib import Path
 
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.faults import Faults
+from talos_stacks.simulator.image_factory.registry import Registry
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.machine.discovery import Discovery
 from talos_stacks.simulator.machine.invariants import Invariants
 from talos_stacks.simulator.machine.views import MachineView, NodeView
-from talos_stacks.simulator.registry import Registry
 
 
 @dataclass

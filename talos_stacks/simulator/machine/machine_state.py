@@ -3,6 +3,7 @@
 import shutil
 from pathlib import Path
 
+from talos_stacks.simulator.image_factory.schematic import kernel_arguments_in
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import kernel
 from talos_stacks.simulator.machine.block.partitions import Partitions
@@ -13,7 +14,6 @@ from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.powered import PoweredMachine
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.system_disk import BootEntry, SystemDisk, image_schematic, image_version
-from talos_stacks.simulator.schematic import kernel_arguments_in
 
 
 class MachineState(PoweredMachine):

@@ -9,9 +9,9 @@ from typing import Any
 import httpx
 import pytest
 
-from talos_stacks.cli.doctor.platforms import check_platform
-from talos_stacks.cli.doctor.results import CheckTarget, Diagnosis
-from talos_stacks.cli.stackfile import StackFile
+from talos_stacks.cli.commands.doctor.platforms import check_platform
+from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.topology import load
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import SECRETS, Site
@@ -34,9 +34,9 @@ def diagnose(
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(httpx, "AsyncClient", partial(_CLIENT, transport=httpx.MockTransport(respond)))
         patch.setattr("ssl.create_default_context", partial(ssl.SSLContext, ssl.PROTOCOL_TLS_CLIENT))  # loads no CAs
-        patch.setattr("talos_stacks.cli.doctor.platforms.find_tool", lambda _: Path("pulumi"))
-        patch.setattr("talos_stacks.cli.backend.secret_config", lambda _: config)
-        patch.setattr("talos_stacks.cli.backend.resources", lambda _: state)
+        patch.setattr("talos_stacks.cli.commands.doctor.platforms.find_tool", lambda _: Path("pulumi"))
+        patch.setattr("talos_stacks.cli.deployed.backend.secret_config", lambda _: config)
+        patch.setattr("talos_stacks.cli.deployed.backend.resources", lambda _: state)
         return list(check_platform(CheckTarget(Path(), stack, load(cluster) if part == "cluster" else None)))
 
 

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.html_report import grouped
-from talos_stacks.cli.html_report.axis import Axis
+from talos_stacks.cli.output.html_report import grouped
+from talos_stacks.cli.output.html_report.axis import Axis
 from talos_stacks.simulator.journal import Entry
-from talos_stacks.simulator.outcome import Kind, Outcome
-from talos_stacks.simulator.timeline import build_lanes
+from talos_stacks.simulator.rehearsal.outcome import Kind, Outcome
+from talos_stacks.simulator.rehearsal.timeline import build_lanes
 from tests.checkout import ROOT
 from tests.simulator.recorded import (
     FAILURE,

@@ -13,7 +13,7 @@ from talos_stacks.components.state.deployed import DeployedState
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig import Plan, make_plan
-from talos_stacks.machineconfig.checks.configuration import build_final_config
+from talos_stacks.machineconfig.final_config import build_final_config
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.pulumi_state import SIGNATURE_KEY, StateIndex
 

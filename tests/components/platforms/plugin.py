@@ -11,7 +11,7 @@ from pulumi.runtime.proto.status_pb2 import Status
 
 from talos_stacks.simulator.fake_providers.resource import Provider
 from talos_stacks.simulator.fake_providers.servicer import Servicer
-from talos_stacks.simulator.images import FORMATS
+from talos_stacks.simulator.image_factory.images import FORMATS
 from tests.simulator.fake_providers.proxmox import CONTENT
 
 

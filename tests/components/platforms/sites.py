@@ -7,7 +7,7 @@ from typing import Any
 
 from talos_stacks.simulator.fake_providers.resource import Provider, ProviderError
 from talos_stacks.simulator.fake_providers.store import Store
-from talos_stacks.simulator.images import build_image
+from talos_stacks.simulator.image_factory.images import build_image
 from tests.e2e.support.small import small_cluster
 from tests.simulator.fake_providers.proxmox import SCHEMATIC, TOKEN, FakeMachines
 

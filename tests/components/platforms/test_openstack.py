@@ -12,9 +12,9 @@ import pulumi
 import pytest
 
 from talos_stacks.clients.openstack import CloudError, Session
+from talos_stacks.simulator.cloud.openstack.compute import Compute
 from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS, Cloud
 from talos_stacks.simulator.fake_providers.store import Store
-from talos_stacks.simulator.openstack.compute import Compute
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step
 from tests.components.platforms.plugin import StepError

@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.components.relay.trust import NodeTrust
 from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
-from talos_stacks.clients.talos.reconfigure import RECONFIGURE
+from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.pulumi_state import StateResource
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster

@@ -9,7 +9,7 @@ from talos_stacks.components.rollout.firewall_access import FirewallAccess
 from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
 from talos_stacks.clients.talos import TalosError
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.simulator.machine.firewall import can_connect
 from talos_stacks.simulator.machine.settings import Settings
 from tests.components.rollout.support import CONTROL_PLANES, lab_topology

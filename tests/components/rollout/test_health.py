@@ -4,7 +4,7 @@ from unittest.mock import AsyncMock
 
 from talos_stacks.components.rollout import health
 
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health.polling import WaitOptions
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, lab_topology
 
 

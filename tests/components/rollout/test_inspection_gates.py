@@ -12,8 +12,9 @@ from talos_stacks.components.rollout.health import HealthProbe
 from talos_stacks.components.rollout.registry import NodeRegistry
 from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
-from talos_stacks.clients.talos import NotReady, installation
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.health import installation
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.machinery import GenerateArgs, generate_configuration
 from tests.components.rollout.support import lab_topology
 from tests.simulator.machine.devices import configure, document, install, volume, volume_status

@@ -9,7 +9,7 @@ from talos_stacks.components.rollout import migration_gates, migration_preflight
 from talos_stacks.components.rollout.migration_gates import MigrationGates
 
 from talos_stacks.clients.talos import NotReady, https
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.topology import load
 from tests.components.rollout.support import CREDENTIALS
 from tests.topology.stacks import valid

@@ -11,7 +11,7 @@ from talos_stacks.components.rollout import migration_preflight
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import KubeadmMachine
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.migration.kubeadm.preflight import MigrationTarget

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from talos_stacks.components.rollout.upgrade_config import prepare_upgrade, with_extensions, with_installer_settings
 
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets, parse_configuration
 from tests.simulator.machine.lab import Mode, running

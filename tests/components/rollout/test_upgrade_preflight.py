@@ -6,9 +6,10 @@ import pytest
 from talos_stacks.components.rollout import upgrade_preflight
 from talos_stacks.components.rollout.upgrade_preflight import UpgradePreflight
 
-from talos_stacks.clients.talos import NotReady, etcd
-from talos_stacks.clients.talos.polling import WaitOptions
-from talos_stacks.clients.talos.quorum import Decision
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.health import etcd
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.quorum import Decision
 from talos_stacks.lifecycle.talos_upgrade import disruption_budgets, interrupted
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, lab_topology
 

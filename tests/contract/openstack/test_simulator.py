@@ -8,9 +8,9 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from talos_stacks.simulator.cloud.openstack.api import Api, build_services
 from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.machine.http import Request, Response
-from talos_stacks.simulator.openstack.api import Api, build_services
 from tests.contract.openstack.recordings import NAMES, Call, is_login, load
 from tests.lifecycle.kubeadm_removal.support import OldMachine
 

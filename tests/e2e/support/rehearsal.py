@@ -12,9 +12,10 @@ from typing import Any
 import pytest
 import yaml
 
-from talos_stacks.clients.talos.reconfigure import RECONFIGURE
-from talos_stacks.simulator import control, lifecycle
-from talos_stacks.simulator.exec import wrap_command
+from talos_stacks.health.reconfigure import RECONFIGURE
+from talos_stacks.simulator import control
+from talos_stacks.simulator.lab import lifecycle
+from talos_stacks.simulator.lab.exec import wrap_command
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
 from tests.checkout import ROOT

@@ -5,7 +5,7 @@ import struct
 import pytest
 
 from talos_stacks.lifecycle.images.qcow2 import HEADER_BYTES, import_problem
-from talos_stacks.simulator.images import FORMATS
+from talos_stacks.simulator.image_factory.images import FORMATS
 
 GB = 10**9
 GOOD = FORMATS["qcow2"]()

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.clients.talos import polling
+from talos_stacks.health import polling
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.images.spec import ImageFile
 from talos_stacks.lifecycle.images.upload import remove, upload
-from talos_stacks.simulator.images import FORMATS, build_image
+from talos_stacks.simulator.image_factory.images import FORMATS, build_image
 from tests.lifecycle.snapshots.files import Bucket, bucket
 from tests.serving import serve_in_thread
 

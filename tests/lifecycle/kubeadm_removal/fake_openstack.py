@@ -7,11 +7,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mappin
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.simulator.certificates import issue_server_certificate
+from talos_stacks.simulator.cloud.openstack.api import Api, build_services
+from talos_stacks.simulator.cloud.openstack.compute import ServerMachine
 from talos_stacks.simulator.fake_providers.cloud import Inventory
+from talos_stacks.simulator.lab.certificates import issue_server_certificate
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
-from talos_stacks.simulator.openstack.api import Api, build_services
-from talos_stacks.simulator.openstack.compute import ServerMachine
 
 CREDENTIAL = {"id": "0d5c1f6be2a44d7c8f0f3c9a7b6e5d41", "secret": "hunter2"}
 AUTH = {"identity": {"methods": ["application_credential"], "application_credential": CREDENTIAL}}

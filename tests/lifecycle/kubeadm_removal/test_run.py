@@ -11,12 +11,13 @@ from typing import Any
 import pytest
 
 from talos_stacks.clients.kubernetes import DrainError, Node
-from talos_stacks.clients.talos import Client, Credentials, etcd
-from talos_stacks.clients.talos.cluster import wait_for_member, wait_for_other_control_planes, wait_to_join
+from talos_stacks.clients.talos import Client, Credentials
 from talos_stacks.clients.talos.errors import NotReady
 from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
-from talos_stacks.clients.talos.members import EtcdCluster
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health import etcd
+from talos_stacks.health.cluster import wait_for_member, wait_for_other_control_planes, wait_to_join
+from talos_stacks.health.members import EtcdCluster
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.run import is_back, remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval

@@ -10,8 +10,8 @@ import yaml
 
 from talos_stacks.clients.kubernetes import Client, inventory
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.polling import Backoff
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health.polling import Backoff
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.run import sync_manifests
 from talos_stacks.lifecycle.manifests.secrets import write_secrets

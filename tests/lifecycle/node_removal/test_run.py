@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.clients.talos import Client, Code, TalosError
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node_removal.run import remove_old_name

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 from grpclib import GRPCError, Status
 
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, take_snapshot
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile

@@ -5,11 +5,12 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from talos_stacks.cli.etcd.restore import _confirm
-from talos_stacks.clients.talos import Client, Code, TalosError, etcd, quorum_loss
-from talos_stacks.clients.talos.members import EtcdCluster
+from talos_stacks.cli.commands.etcd.restore import _confirm
+from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.models import ClusterMember
-from talos_stacks.clients.talos.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.health import etcd, quorum_loss
+from talos_stacks.health.members import EtcdCluster
+from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError

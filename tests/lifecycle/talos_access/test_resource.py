@@ -8,7 +8,7 @@ import pytest
 
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.clients.talos.polling import Backoff
+from talos_stacks.health.polling import Backoff
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.provider.resources.base import Call, Values
 from talos_stacks.lifecycle.provider.resources.talos_access import TalosAccessResource

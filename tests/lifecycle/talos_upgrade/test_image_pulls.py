@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.clients.talos import Client
-from talos_stacks.clients.talos.polling import WaitOptions, poll_until, wait
+from talos_stacks.health.polling import WaitOptions, poll_until, wait
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import reboot
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode

@@ -7,9 +7,9 @@ from typing import Any
 
 import httpx
 
-from talos_stacks.cli.kubeadm import preflight as command
-from talos_stacks.cli.kubeadm.reading import from_files
-from talos_stacks.cli.kubeadm.transcribe import format_report
+from talos_stacks.cli.commands.kubeadm import preflight as command
+from talos_stacks.cli.commands.kubeadm.reading import from_files
+from talos_stacks.cli.commands.kubeadm.transcribe import format_report
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.convert import convert

@@ -13,7 +13,7 @@ from talos_stacks.machineconfig import NodeFacts, PlanError
 from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.migration.talos import images_in
-from talos_stacks.simulator.schematic import canonicalize, schematic_id
+from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
 from talos_stacks.versions import Version
 from tests.migration.talos.clusters import NAME, PLAIN, STATIC, VIP_ON_DHCP, ExampleCluster, configurations
 from tests.migration.talos.imported import import_example

@@ -3,7 +3,7 @@
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.resource import ProviderError
-from talos_stacks.simulator.images import FORMATS, build_image
+from talos_stacks.simulator.image_factory.images import FORMATS, build_image
 from tests.simulator.fake_providers.plugin import Plugin
 from tests.simulator.fake_providers.proxmox import SCHEMATIC
 

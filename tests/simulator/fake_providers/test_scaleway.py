@@ -6,12 +6,12 @@ from typing import Any
 
 import pytest
 
+from talos_stacks.simulator.cloud.scaleway.api import ScalewayLoadBalancer
 from talos_stacks.simulator.fake_providers.scaleway import existing
 from talos_stacks.simulator.fake_providers.scaleway.cloud import LIMITS, Cloud
 from talos_stacks.simulator.fake_providers.scaleway.provider import Scaleway
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.fake_providers.values import decode
-from talos_stacks.simulator.scaleway import ScalewayLoadBalancer
 from tests.simulator.fake_providers.plugin import Plugin, serve
 from tests.simulator.fake_providers.proxmox import SCHEMATIC, FakeMachines, error_of
 from tests.simulator.fake_providers.scaleway import ADDRESS, BUCKET, CONFIGURATION, PRIVATE, VPC, MemoryStorage, create

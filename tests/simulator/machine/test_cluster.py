@@ -11,9 +11,9 @@ from grpclib import GRPCError, Status
 from talos_stacks.clients.talos.gen.cluster_pb2 import HealthCheckRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import EtcdRemoveMemberByIDRequest, ResetRequest
 from talos_stacks.machinery.pki import CLIENT_AUTH
-from talos_stacks.simulator.loadbalancer import LoadBalancer
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
+from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import CONTROL_PLANES, FILE, healthy_again, members
 

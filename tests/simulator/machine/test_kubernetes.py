@@ -14,13 +14,13 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from talos_stacks.cli.kubeadm.secrets_encryption import NAMESPACE, recorded_fingerprint, rewrite_secrets
+from talos_stacks.cli.commands.kubeadm.secrets_encryption import NAMESPACE, recorded_fingerprint, rewrite_secrets
 from talos_stacks.clients.kubernetes import Client, KubernetesError, drain, inventory, managers
 from talos_stacks.clients.kubernetes.drain import DrainError
 from talos_stacks.clients.kubernetes.nodes import cordon, nodes, uncordon
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos.polling import WaitOptions
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_for_disruption_budgets

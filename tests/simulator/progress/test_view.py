@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.simulator.progress import View, follow
-from talos_stacks.simulator.progress.plain import PlainDisplay
-from talos_stacks.simulator.replay import History
+from talos_stacks.simulator.rehearsal.progress import View, follow
+from talos_stacks.simulator.rehearsal.progress.plain import PlainDisplay
+from talos_stacks.simulator.rehearsal.replay import History
 from tests.simulator.recorded import FAILURE, JOURNAL, KUBERNETES, TALOS, continued, engine_lines, lab_with
 
 UPGRADED = "drained, installed v1.13.10, rebooted, joined Kubernetes"

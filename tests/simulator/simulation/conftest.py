@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.simulator import lifecycle
+from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.run import Run
 from tests.checkout import ROOT
 from tests.simulator.simulation.support import PROJECT, STACK, Lab

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.simulator.bare_metal import hardware_for_node
-from talos_stacks.simulator.lab_hardware import read_hardware
+from talos_stacks.simulator.lab.hardware import read_hardware
 from talos_stacks.simulator.machine.hardware import INSTALL_DISK, Hardware
 
 NODE = {"name": "w-1", "role": "worker", "address": "10.1.0.21"}

@@ -6,12 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.simulator import bringup, control, html_summary, lifecycle, report
+from talos_stacks.simulator import control
 from talos_stacks.simulator.errors import LabError
+from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.machine.invariants import TWO_DOWN
+from talos_stacks.simulator.rehearsal import bringup, html_summary, report
+from talos_stacks.simulator.rehearsal.update import UpdateResult
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
-from talos_stacks.simulator.update import UpdateResult
 from tests.pipelines.gitlab import commit, git
 from tests.simulator.simulation.support import PROJECT, STACK
 

@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.simulator import control, namespace
+from talos_stacks.simulator import control
+from talos_stacks.simulator.networking import namespace
 from tests.simulator.simulation.support import STACK, Lab
 from tests.waiting import eventually
 

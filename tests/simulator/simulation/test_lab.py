@@ -12,8 +12,10 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.pulumi_cli.statefiles import StateFiles
-from talos_stacks.simulator import control, lifecycle, namespace
+from talos_stacks.simulator import control
 from talos_stacks.simulator.faults import EVERY
+from talos_stacks.simulator.lab import lifecycle
+from talos_stacks.simulator.networking import namespace
 from tests.checkout import ROOT
 from tests.simulator.simulation.support import STACK, Lab
 from tests.waiting import eventually
@@ -67,7 +69,7 @@ def test_concurrent_commands_start_only_one_lab(lab: Lab, command: str) -> None:
         assert result.returncode == 0, result.stdout + result.stderr
     assert "is already running" not in first.stdout
     assert "is already running" in second.stdout
-    assert len([line for line in processes_of(lab.home) if "talos_stacks.simulator.simulation" in line]) == 1
+    assert len([line for line in processes_of(lab.home) if "talos_stacks.simulator.lab.simulation" in line]) == 1
     assert lab("down").returncode == 0
     assert list(lab.home.iterdir()) == []
 

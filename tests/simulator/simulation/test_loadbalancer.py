@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from talos_stacks.simulator.loadbalancer import LoadBalancer
+from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
 from talos_stacks.simulator.stackfile import StackFile
 
 NETWORK = f"127.90.{os.getpid() % 250}"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.simulator import namespace
+from talos_stacks.simulator.networking import namespace
 from tests.checkout import ROOT
 
 SEALED = """
@@ -56,7 +56,7 @@ def sealed(tmp_path: Path) -> Iterator[int]:
 
 
 def inside(pid: int, *command: str) -> "subprocess.CompletedProcess[str]":
-    enter = [sys.executable, "-m", "talos_stacks.simulator.namespace", str(pid), *command]
+    enter = [sys.executable, "-m", "talos_stacks.simulator.networking.namespace", str(pid), *command]
     return subprocess.run(enter, capture_output=True, text=True, cwd=ROOT / "tests", timeout=60)
 
 
@@ -89,7 +89,15 @@ def test_missing_command_is_reported_in_one_line(sealed: int) -> None:
 @pytest.mark.parametrize("kind", ["mnt", "net"])
 def test_only_processes_inside_the_namespace_are_listed(sealed: int, kind: str) -> None:
     outer = namespace.namespace_id("self", kind)
-    command = [sys.executable, "-m", "talos_stacks.simulator.namespace", str(sealed), "sh", "-c", "echo in; read line"]
+    command = [
+        sys.executable,
+        "-m",
+        "talos_stacks.simulator.networking.namespace",
+        str(sealed),
+        "sh",
+        "-c",
+        "echo in; read line",
+    ]
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert process.stdout
     process.stdout.readline()

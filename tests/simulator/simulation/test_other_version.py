@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.simulator import cli, namespace
+from talos_stacks.simulator import cli
+from talos_stacks.simulator.networking import namespace
 from talos_stacks.simulator.run import FORMAT, Run
 
 ERROR = (
@@ -98,7 +99,9 @@ def test_down_stops_the_old_simulator_and_deletes_its_folder(run: Run, spawn: Sp
 def test_down_stops_commands_inside_an_old_isolated_lab(run: Run, spawn: Spawn, kind: str) -> None:
     simulator = spawn("-m", "lab.world", "trial", "isolated")
     assert namespace.namespace_id(simulator.pid) != namespace.namespace_id("self")
-    shell = spawn("-m", "talos_stacks.simulator.namespace", str(simulator.pid), "sh", "-c", "echo ready; read line")
+    shell = spawn(
+        "-m", "talos_stacks.simulator.networking.namespace", str(simulator.pid), "sh", "-c", "echo ready; read line"
+    )
     run.save(pid=simulator.pid, sealed=True, outer=namespace.namespace_id("self", kind))
     assert cli.main(["down"]) == 0
     assert (simulator.wait(timeout=60), shell.wait(timeout=60)) == (-signal.SIGTERM, -signal.SIGTERM)

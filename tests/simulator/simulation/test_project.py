@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 from ruamel.yaml import YAML
 
-from talos_stacks.simulator import project
+from talos_stacks.simulator.lab import project
+from talos_stacks.simulator.lab.server import Simulator
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.server import Simulator
 from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, StackError, read
 
 STACK = """\

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import yaml
 
-from talos_stacks.simulator.project import replace_secrets_import, required_secrets
+from talos_stacks.simulator.lab.project import replace_secrets_import, required_secrets
 from talos_stacks.simulator.stackfile import read
 
 KEY = "talos-stacks:cluster"

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.plugins import PACKAGES
+from talos_stacks.cli.deployed.plugins import PACKAGES
 from talos_stacks.pulumi_cli.tools import PULUMI
 from tests.checkout import ROOT
 from tools.release.bundle import populate

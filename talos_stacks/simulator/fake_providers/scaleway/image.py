@@ -10,7 +10,7 @@ from talos_stacks.simulator.fake_providers.scaleway.cloud import Cloud
 from talos_stacks.simulator.fake_providers.scaleway.resource import ScalewayResource, derived_uuid
 from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.values import Properties
-from talos_stacks.simulator.images import read_label
+from talos_stacks.simulator.image_factory.images import read_label
 
 _AVAILABLE, _ERROR = "available", "error"
 

@@ -7,13 +7,13 @@ from collections.abc import Iterator, Mapping
 from grpclib.const import Handler
 
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.loopback import can_listen
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.apid.identity import Identity, configured_identity, maintenance_identity
 from talos_stacks.simulator.machine.apid.listener import Listener
 from talos_stacks.simulator.machine.apid.relay import Proxy
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.kernel_network import KernelNetwork
+from talos_stacks.simulator.networking.loopback import can_listen
 
 _LINGER = 0.05  # real seconds for flushing responses that were already written
 _RESPONSE_TIMEOUT = 5.0  # real seconds

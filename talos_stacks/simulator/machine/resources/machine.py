@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.simulator.image_factory.schematic import extensions_in
 from talos_stacks.simulator.machine.resources import wire
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
 from talos_stacks.simulator.machine.resources.block import BLOCK
@@ -12,7 +13,6 @@ from talos_stacks.simulator.machine.resources.kubernetes import KUBERNETES
 from talos_stacks.simulator.machine.resources.network import NETWORK
 from talos_stacks.simulator.machine.resources.services import SERVICES
 from talos_stacks.simulator.machine.services import status
-from talos_stacks.simulator.schematic import extensions_in
 
 _MACHINE_TYPES = {"controlplane": specs.CONTROL_PLANE, "worker": specs.WORKER}
 

@@ -7,9 +7,9 @@ from typing import Protocol
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from talos_stacks.clients.talos.gen.machine_pb2 import ServiceEvent, ServiceEvents, ServiceHealth, ServiceInfo
+from talos_stacks.simulator.image_factory.schematic import extensions_in
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.views import EtcdView
-from talos_stacks.simulator.schematic import extensions_in
 
 _NEEDS_CONFIG = {"bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier"}
 """Extensions whose service, of the same name, does not start without an ExtensionServiceConfig."""

@@ -1,0 +1,186 @@
+"""`talos-stacks access`: issue a short-lived talosconfig with a single role."""
+
+import argparse
+import getpass
+import os
+import re
+import sys
+from collections.abc import Sequence
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+from talos_stacks.cli.deployed import audit, state
+from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    add_command,
+    add_node_option,
+    add_output_option,
+    add_stack_option,
+    selected_stack,
+)
+from talos_stacks.cli.output.terminal import print_json, print_result
+from talos_stacks.clients.talos import address_map
+from talos_stacks.machinery import talosconfig
+from talos_stacks.machinery.identity import ROLES, ClientIdentity, issue_identity
+from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.topology import Topology
+from talos_stacks.topology.talos_access import ROLES_HELP
+
+MIN_LIFETIME, MAX_LIFETIME = timedelta(minutes=1), timedelta(days=7)
+STDOUT = "-"
+_UNITS = {"m": "minutes", "h": "hours", "d": "days"}
+_ABOUT = """Issue a talosconfig for an operator. Its certificate has one Talos role and expires on its own. The only
+way to revoke it earlier is to rotate the Talos CA. It is signed with the CA in the Pulumi state,
+which is decrypted in memory. The talosconfig goes to stdout unless you pass --out.
+
+Each certificate is logged in talos-stacks/audit.jsonl under $XDG_STATE_HOME (default:
+~/.local/state) with its user, role, nodes, lifetime, serial number and fingerprint, but no secret.
+If the log cannot be written, nothing is issued.
+
+JSON output is the log entry, plus the talosconfig or the name of its file."""
+_EPILOG = f"""{ROLES_HELP}
+
+examples:
+  talos-stacks access --stack homelab --out reader.yaml
+  talosctl --talosconfig reader.yaml version
+  talos-stacks access --stack homelab --role os:operator --lifetime 30m --out operator.yaml
+  talos-stacks access --stack homelab --node talos-worker-01 --user jane | age -r age1... > jane.age"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers,
+        "access",
+        run,
+        summary="issue a short-lived talosconfig with one role",
+        about=_ABOUT,
+        epilog=_EPILOG,
+    )
+    add_stack_option(parser, SINGLE_STACK)
+    add_node_option(parser)
+    parser.add_argument("--role", choices=ROLES, default="os:reader", help="the Talos role (default: os:reader)")
+    parser.add_argument(
+        "--lifetime",
+        type=parse_lifetime,
+        default="8h",
+        metavar="TIME",
+        help="how long the certificate is valid, such as 30m, 8h or 2d; at most 7d (default: 8h)",
+    )
+    parser.add_argument("--user", metavar="NAME", help="the recipient, for the audit log (default: your user name)")
+    parser.add_argument(
+        "--out", metavar="FILE", default=STDOUT, help="write to a new file that only you can read (default: stdout)"
+    )
+    parser.add_argument("--force", action="store_true", help="overwrite FILE if it exists")
+    add_output_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Sign the certificate, log it, and only then hand it out."""
+    stack = selected_stack(options)
+    topology = load_topology(stack)
+    nodes = _addresses(topology, options.node)
+    account = _user_name()
+    if not (options.user or account):
+        raise CliError("cannot determine your user name; name the recipient with --user")
+    if options.out != STDOUT:
+        _check_target(Path(options.out), force=options.force)
+    stack_state = state.read(stack)
+    if "talos" in stack_state.rotating:
+        raise CliError(
+            f"{stack.name}: the Talos CA is being rotated; finish that first with `make up STACK={stack.name}`"
+        )
+    ca = stack_state.bundle.os
+    try:
+        issued = issue_identity(ca, options.role, options.lifetime)
+    except ValueError as error:
+        raise CliError(f"{stack.name}: {error}") from None
+    context = f"{options.role.removeprefix('os:').replace(':', '-')}@{topology.name}"
+    endpoints = [
+        address_map.lookup(str(address), TALOS_API_PORT) or str(address) for address in topology.talosconfig_endpoints
+    ]
+    entry = _audit_entry(options, stack.name, topology, issued, account)
+    audit_log = audit.append_entry(entry)
+    text = talosconfig(context, ca.crt, issued.pair, endpoints, nodes)
+    if options.out != STDOUT:
+        _write(text, Path(options.out), force=options.force)
+    if options.output == "json":
+        print_json({**entry, "audit": str(audit_log), "talosconfig": text if options.out == STDOUT else options.out})
+    elif options.out == STDOUT:
+        print_result(text.removesuffix("\n"))
+    sys.stderr.write(
+        f"{options.role} of {topology.name} until {issued.expires_at:%Y-%m-%d %H:%M} UTC, logged in {audit_log}\n"
+    )
+    return 0
+
+
+def parse_lifetime(text: str) -> timedelta:
+    """Parse `30m`, `8h` or `2d`. Raises ArgumentTypeError unless it is between one minute and seven days."""
+    match = re.fullmatch(r"([1-9][0-9]{0,5})([mhd])", text)
+    if not match:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid lifetime; use a value such as 30m, 8h or 2d")
+    lifetime = timedelta(**{_UNITS[match[2]]: int(match[1])})
+    if not MIN_LIFETIME <= lifetime <= MAX_LIFETIME:
+        raise argparse.ArgumentTypeError(f"{text} is longer than 7d; issue a new talosconfig when this one expires")
+    return lifetime
+
+
+def _addresses(topology: Topology, names: Sequence[str]) -> list[str]:
+    """Return the addresses of the named nodes, or of all nodes if none is named."""
+    addresses = {node.name: str(node.address) for node in topology.nodes}
+    unknown = [name for name in names if name not in addresses]
+    if unknown:
+        raise CliError(f"there is no node {unknown[0]} in {topology.name}; available nodes: {', '.join(addresses)}")
+    return [addresses[name] for name in dict.fromkeys(names)] or [
+        str(address) for address in topology.talosconfig_nodes
+    ]
+
+
+def _audit_entry(
+    options: argparse.Namespace, stack: str, topology: Topology, issued: ClientIdentity, account: str
+) -> dict[str, object]:
+    return {
+        "time": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}",
+        "user": options.user or account,
+        "issuedBy": account or "an account without a name",
+        "stack": stack,
+        "cluster": topology.name,
+        "role": options.role,
+        "nodes": options.node or "all",
+        "lifetime": int(options.lifetime.total_seconds()),
+        "until": f"{issued.expires_at:%Y-%m-%dT%H:%M:%SZ}",
+        "serial": issued.serial,
+        "sha256": issued.fingerprint,
+    }
+
+
+def _user_name() -> str:
+    try:
+        return getpass.getuser()
+    except (KeyError, ImportError, OSError):  # for example, a container user without a passwd entry
+        return ""
+
+
+def _check_target(path: Path, *, force: bool) -> None:
+    if path.is_dir() or not path.absolute().parent.is_dir():
+        raise CliError(f"cannot write {path}: {'it is a directory' if path.is_dir() else 'its directory is missing'}")
+    if path.exists() and not force:
+        raise CliError(_exists_message(path))
+
+
+def _write(text: str, out: Path, *, force: bool) -> None:
+    if force:
+        out.unlink(missing_ok=True)  # do not inherit the old file's permissions or follow a symlink
+    try:
+        descriptor = os.open(out, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    except FileExistsError:
+        raise CliError(_exists_message(out)) from None
+    with os.fdopen(descriptor, "w") as file:
+        file.write(text)
+
+
+def _exists_message(path: Path) -> str:
+    return f"{path} already exists; choose another file, or overwrite it with --force"

@@ -1,0 +1,212 @@
+"""`talos-stacks check`: validate stacks without Pulumi, credentials or network access."""
+
+import argparse
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.options import (
+    Parsers,
+    add_command,
+    add_output_option,
+    add_stack_option,
+    resolve_project,
+    selected_stack_names,
+)
+from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
+from talos_stacks.cli.project.all_stacks import cross_stack_warnings, orphaned_patches, shared_findings
+from talos_stacks.cli.project.foundations import check_cluster_foundation, foundation_findings
+from talos_stacks.cli.project.keys import key_errors, key_warnings, missing_secrets
+from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.findings import Finding, format_path, plural
+from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig.checks import CHECKS
+from talos_stacks.topology.stackfile import StackFileError
+from talos_stacks.validation import validate_stack
+
+_ABOUT = """Validate stacks as a preview would, but from their files alone. All findings are reported at once, each
+with its file, line, node, value and fix. This covers:
+
+  - the stack file: invalid values, misspelled keys, and values that Pulumi reads differently from
+    how they are written (010, 1.10, dates)
+  - secrets that patches use but the stack lacks, and an unreadable secrets.yaml to import
+  - files in patches/ that no node reads
+  - each node's rendered patches and final machine config, also with Talos's own validator if
+    talosctl is on PATH
+
+Without --stack, it also reports patches for nodes and zones that no stack has. It then warns about
+patches that are empty for every node, and about addresses, VMs and names that two stacks share.
+Warnings go to stderr and do not affect the exit code.
+
+A finding ends with its check id in brackets. To accept it, add a waiver to the stack file:
+  waivers:
+    - { check: worker-taint, node: worker-01, reason: the cloud controller removes the taint }
+
+JSON output has `stacks`, `findings` and `warnings`. Each finding has the keys stack, check (null if it
+cannot be waived), nodes, file, line, path (in the stack file), value, message and cure (the fix)."""
+_EPILOG = """examples:
+  talos-stacks check
+  talos-stacks check --stack prod
+  talos-stacks check --output json | jq -r '.findings[].check'
+  talos-stacks check --list
+
+exit codes:
+  0  no findings
+  1  error; nothing was checked, see stderr
+  2  there are findings"""
+_EXIT_FINDINGS = 2
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "check", run, summary="validate stack files, patches and machine configs", about=_ABOUT, epilog=_EPILOG
+    )
+    add_stack_option(parser)
+    add_output_option(parser)
+    parser.add_argument(
+        "--without-secrets",
+        action="store_true",
+        help="report missing secrets as warnings, for a rehearsal or for CI without secrets",
+    )
+    parser.add_argument("--list", action="store_true", help="list the checks and their ids, for use in waivers")
+    parser.add_argument("--rules", action="store_true", help="deprecated alias of --list")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Check the selected stacks. Without --stack, also run the checks across stacks."""
+    if options.rules:
+        warn("--rules is deprecated; use --list")
+    if options.list or options.rules:
+        return _list_checks(options)
+    folder = resolve_project(options)
+    results = [_read_and_check(name, folder, options.without_secrets) for name in selected_stack_names(options)]
+    project_findings, project_warnings = ((), ()) if options.stack else _check_project(results, folder / "patches")
+    results = [
+        replace(result, findings=tuple(finding for finding in result.findings if finding not in project_findings))
+        for result in results
+    ]
+    if options.output == "json":
+        findings = [_to_json(result.name, finding) for result in results for finding in result.findings]
+        findings += [_to_json(None, finding) for finding in project_findings]
+        warnings = [_to_json(result.name, warning) for result in results for warning in result.warnings]
+        warnings += [_to_json(None, warning) for warning in project_warnings]
+        print_json({"stacks": [result.name for result in results], "findings": findings, "warnings": warnings})
+    else:
+        for line in _format_results(results, project_findings):
+            print_result(line)
+    return _EXIT_FINDINGS if project_findings or any(result.findings for result in results) else 0
+
+
+@dataclass(frozen=True)
+class _StackResult:
+    """The result of checking one stack. ``plan`` is None if the stack file is invalid or has no cluster."""
+
+    name: str
+    findings: tuple[Finding, ...]
+    plan: Plan | None = None
+    warnings: tuple[Finding, ...] = ()
+    has_cluster: bool = True
+
+
+def _list_checks(options: argparse.Namespace) -> int:
+    if options.output == "json":
+        print_json([{"check": check, "rule": check, "says": description} for check, description in CHECKS.items()])
+        return 0
+    width = max(map(len, CHECKS))
+    for check, description in CHECKS.items():
+        print_result(f"{colorize(check.ljust(width), 'bold')}  {description}")
+    return 0
+
+
+def _read_and_check(name: str, folder: Path, without_secrets: bool) -> _StackResult:
+    try:
+        return _check(read(name, folder), without_secrets)
+    except StackFileError as error:
+        return _StackResult(name, error.findings)
+
+
+def _check(file: StackFile, without_secrets: bool) -> _StackResult:
+    findings, foundation_warnings = foundation_findings(file)
+    if not file.has_cluster:
+        return _finish_result(
+            file, None, (*key_warnings(file, None), *foundation_warnings), (*key_errors(file, None), *findings)
+        )
+    validation = validate_stack(file.config["cluster"], file.folder, dict.fromkeys((*file.config, *file.lab_keys)))
+    plan, findings = validation.plan, (*findings, *validation.errors)
+    if plan is None:
+        return _finish_result(file, None, (), findings)
+    missing = tuple(missing_secrets(file, plan))
+    warnings = (
+        *validation.warnings,
+        *foundation_warnings,
+        *key_warnings(file, plan),
+        *(missing if without_secrets else ()),
+        *(validation.secrets_source.missing if validation.secrets_source else ()),
+    )
+    errors = (*key_errors(file, plan), *check_cluster_foundation(file, plan.topology), *findings)
+    return _finish_result(file, plan, warnings, errors if without_secrets else (*missing, *errors))
+
+
+def _finish_result(
+    file: StackFile, plan: Plan | None, warnings: Iterable[Finding], findings: Iterable[Finding]
+) -> _StackResult:
+    """Print the warnings, and add line numbers to all findings."""
+    all_warnings = tuple(warnings)
+    for warning in all_warnings:
+        warn(f"{file.path.name}: {warning}")
+    errors, located = (*file.misread_values, *_without_misread(file, findings)), file.locate
+    return _StackResult(
+        file.name, tuple(map(located, errors)), plan, tuple(map(located, all_warnings)), file.has_cluster
+    )
+
+
+def _without_misread(file: StackFile, findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Drop findings about values that Pulumi misreads, because the misreading is already reported."""
+    misread = {finding.location.path for finding in file.misread_values}
+    return (
+        finding for finding in findings if not finding.location.is_in_stack_file or finding.location.path not in misread
+    )
+
+
+def _check_project(results: list[_StackResult], patches: Path) -> tuple[tuple[Finding, ...], tuple[Finding, ...]]:
+    """Return the findings and warnings that belong to the project as a whole, and print the warnings."""
+    plans = {result.name: result.plan for result in results if result.has_cluster}
+    warnings = tuple(cross_stack_warnings(plans, patches))
+    for warning in warnings:
+        warn(f"no stack: {warning}")
+    return (*shared_findings(result.findings for result in results), *orphaned_patches(plans, patches)), warnings
+
+
+def _format_results(results: list[_StackResult], project_findings: tuple[Finding, ...]) -> Iterator[str]:
+    for result in results:
+        yield f"{result.name}: {_format_count(len(result.findings))}"
+        for finding in result.findings:
+            yield f"  {finding}"
+    if project_findings:
+        yield f"no stack: {_format_count(len(project_findings))}"
+        yield from (f"  {finding}" for finding in project_findings)
+
+
+def _format_count(count: int) -> str:
+    return colorize(plural(count, "finding"), "red") if count else colorize("no findings", "green")
+
+
+def _to_json(stack: str | None, finding: Finding) -> dict[str, Any]:
+    """Return a finding as JSON. `nodes` is empty if the finding is not specific to a node."""
+    location = finding.location
+    return {
+        "stack": stack,
+        "check": finding.check or None,
+        "nodes": list(location.nodes),
+        "file": location.file or None,
+        "line": location.line,
+        "path": format_path(location.path) if location.is_in_stack_file else None,
+        "value": finding.value or None,
+        "message": finding.message,
+        "cure": finding.hint,
+        # Deprecated names of `check` and `cure`.
+        "rule": finding.check or None,
+        "remedy": finding.hint,
+    }

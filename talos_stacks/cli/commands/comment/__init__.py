@@ -1,0 +1,53 @@
+"""`talos-stacks comment`: post or update a merge request comment or an issue from a CI pipeline."""
+
+import argparse
+import os
+import sys
+from pathlib import Path
+
+from talos_stacks.cli.commands.comment.host import GitHostClient, GitHostError, client_for_ci
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.project.texts import read_text_file
+
+_ABOUT = """Post a text as a comment on the pull or merge request that the current CI pipeline runs for. An
+existing comment with the same first line is updated instead, so each stack has one comment.
+
+With --issue, the text becomes the body of the open issue with that title, which is created if needed.
+An empty text closes the issue.
+
+On GitHub Actions, GITHUB_TOKEN needs write access to pull requests or issues. On GitLab CI,
+GITLAB_TOKEN needs the api scope."""
+_EPILOG = """examples:
+  talos-stacks preview --stack prod --output markdown | talos-stacks comment -
+  talos-stacks comment drift.md --issue "Drift of prod"
+"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "comment", run, summary="post a comment on a merge request from CI", about=_ABOUT, epilog=_EPILOG
+    )
+    parser.add_argument("file", metavar="FILE", help="the file with the text, or - for standard input")
+    parser.add_argument("--issue", metavar="TITLE", help="write to the issue with this title instead")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Post the text, or update what an earlier pipeline posted."""
+    text = sys.stdin.read() if options.file == "-" else read_text_file(Path(options.file))
+    try:
+        with client_for_ci(os.environ) as host:
+            print_progress(_post(host, text, options.issue))
+    except GitHostError as error:
+        raise CliError(str(error)) from None
+    return 0
+
+
+def _post(host: GitHostClient, text: str, issue: str | None) -> str:
+    if issue:
+        return host.issue(issue, text)
+    if not text.strip():
+        raise CliError("nothing to post: the text is empty")
+    return host.comment(text)

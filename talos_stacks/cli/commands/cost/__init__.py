@@ -1,0 +1,96 @@
+"""`talos-stacks cost`: estimate a stack's monthly cost from its platform's list prices."""
+
+import argparse
+from collections.abc import Iterator
+from dataclasses import asdict
+from decimal import Decimal
+from typing import Any
+
+from talos_stacks.cli.commands.cost.bill import Bill, Part, PriceList
+from talos_stacks.cli.commands.cost.platforms import PLATFORMS, scaleway
+from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, selected_stacks
+from talos_stacks.cli.output.table import format_table
+from talos_stacks.cli.output.terminal import print_json, print_result
+from talos_stacks.cli.project.foundations import read_foundation
+from talos_stacks.cli.project.stackfile import StackFile
+
+_ABOUT = """List the billable resources that `up` creates, with their monthly list prices. The prices come from
+dated tables that ship with talos-stacks; so far these cover Scaleway Instances in fr-par-1. A price
+that is not in a table is shown as unknown (null in JSON), and the total names it.
+
+The total excludes tax, usage-based charges such as traffic and object storage, and existing resources
+that the stack file references by id."""
+_EPILOG = """examples:
+  talos-stacks cost --stack staging
+  talos-stacks cost --stack staging --output json"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(parsers, "cost", run, summary="estimate a stack's monthly cost", about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser)
+    add_output_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Print a bill for each stack."""
+    bills = {stack.name: _build_bill(stack) for stack in selected_stacks(options, clusters=False)}
+    if options.output == "json":
+        print_json([_to_json(name, bill) for name, bill in bills.items()])
+    else:
+        print_result("\n\n".join("\n".join(_format_bill(name, bill)) for name, bill in bills.items()))
+    return 0
+
+
+def _build_bill(stack: StackFile) -> Bill:
+    foundation = read_foundation(stack)
+    foundation_parts = tuple(scaleway.foundation_parts(foundation)) if foundation else ()
+    if foundation and not stack.has_cluster:
+        return Bill("scaleway", foundation.zone, foundation_parts, PriceList.of("scaleway", foundation.zone))
+    topology = load_topology(stack)
+    kind = topology.platform.kind
+    if kind not in PLATFORMS:
+        return Bill(kind, "", (), None)
+    location = PLATFORMS[kind].location(topology)
+    return Bill(kind, location, (*foundation_parts, *PLATFORMS[kind].parts(topology)), PriceList.of(kind, location))
+
+
+def _format_bill(name: str, bill: Bill) -> Iterator[str]:
+    prices, where = bill.prices, f"{bill.platform} {bill.location}".strip()
+    if prices:
+        yield f"{name}: list prices of {where} on {prices.date}, in {prices.currency} per month"
+    else:
+        yield f"{name}: no list prices of {where} are known"
+    yield from format_table([_row(part, bill.price(part)) for part in bill.parts])
+    if bill.parts:
+        unknown = f", and items with unknown prices: {', '.join(bill.unknown)}" if bill.unknown else ""
+        yield f"total: {_format_price(bill.total)}, excluding tax and usage-based charges{unknown}"
+
+
+def _row(part: Part, price: Decimal | None) -> dict[str, str]:
+    product = f"{part.gigabytes} GB {part.product}" if part.gigabytes else part.product
+    return {"part": part.name, "product": product, "monthly": _format_price(price)}
+
+
+def _format_price(price: Decimal | None) -> str:
+    return "unknown" if price is None else str(price)
+
+
+def _to_json(name: str, bill: Bill) -> dict[str, Any]:
+    """Return a bill as JSON data. Unknown values are null."""
+    prices = bill.prices
+    return {
+        "stack": name,
+        "platform": bill.platform,
+        "place": bill.location or None,
+        "date": str(prices.date) if prices else None,
+        "currency": prices.currency if prices else None,
+        "parts": [asdict(part) | {"monthly": _number(bill.price(part))} for part in bill.parts],
+        "unknown": list(bill.unknown),
+        "total": _number(bill.total),
+    }
+
+
+def _number(price: Decimal | None) -> float | None:
+    return None if price is None else float(price)

@@ -1,0 +1,91 @@
+"""`talos-stacks destroy`: destroy a cluster or a foundation."""
+
+import argparse
+import json
+import os
+import re
+from collections.abc import Iterator
+
+from talos_stacks.cli.deployed import backend, pulumi, state
+from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.deployed.leftovers import describe_leftovers
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.lifecycle.node_removal.run import DESTROY
+from talos_stacks.pulumi_cli.shims import with_language_host
+from talos_stacks.pulumi_cli.stack import PulumiStack, combined_output
+from talos_stacks.pulumi_state import StateIndex
+from talos_stacks.topology import Topology
+from talos_stacks.topology.state_check import CHECK_DELETION, DELETION_PREFIX
+
+_ABOUT = """Destroy a cluster. This resets every reachable node, without draining it or checking etcd quorum. It
+then deletes the platform's resources, such as VMs, and removes the secrets from the state. Bare-metal
+nodes return to maintenance mode. Unreachable nodes are listed and left as they are.
+
+The data cannot be recovered, so save an etcd snapshot and a talosconfig first. Without --yes, you must
+type the stack's name. Plain `pulumi destroy` is rejected. After a failure or an interruption, run the
+same command again to resume.
+
+For a foundation, the database and the buckets are kept, along with what they depend on. Nothing is
+deleted while a cluster still uses the foundation."""
+_EPILOG = """examples:
+  talos-stacks destroy --stack homelab
+  talos-stacks destroy --stack homelab --yes"""
+
+_SHARED_ETCD = (
+    "the stack file has `kubeadm`, so its nodes share one etcd cluster with kubeadm nodes, which would lose quorum;"
+    " remove the nodes one at a time with `talos-stacks reset`, or finish the migration and remove `kubeadm` first"
+)
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    summary = "destroy a cluster or a foundation"
+    parser = add_command(parsers, "destroy", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser, SINGLE_STACK)
+    add_yes_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Unprotect everything but a foundation's data, then run `pulumi destroy` and tell the provider it is intended."""
+    stack = selected_stack(options)
+    topology = load_topology(stack) if stack.has_cluster else None
+    if topology and topology.kubeadm:
+        raise CliError(_SHARED_ETCD)
+    effects = list(_describe_effects(stack, topology))
+    if topology and StateIndex(backend.resources(stack)).machines:
+        _require_deletable(stack)
+        effects += describe_leftovers(stack, topology)
+    confirm(options, "\n".join(effects), stack.name)
+    if protected := state.protected_urns(stack):
+        pulumi.run(stack, "state", "unprotect", "--yes", *protected)
+    arguments = ("destroy", "--exclude-protected", "--yes", "--skip-preview", "--non-interactive")
+    pulumi.run(stack, *arguments, environment={DESTROY: stack.name})
+    return 0
+
+
+def _require_deletable(stack: StackFile) -> None:
+    """Raise CliError if the platform would keep a machine after its node was reset.
+
+    Only the program knows the platforms. If it fails for another reason, the cluster can still be destroyed.
+    """
+    target = PulumiStack(pulumi.pulumi_executable(), stack.name, stack.folder)
+    output = combined_output(
+        target.run("preview", environment=with_language_host(os.environ | {CHECK_DELETION: "yes"}, target.executable))
+    )
+    result = re.search(rf"{DELETION_PREFIX}(\[.*\])", output)
+    if result is None:
+        print_progress("==> the preview fails, so the machines were not checked for locks and protection")
+    elif obstacles := json.loads(result[1]):
+        raise CliError("\n  ".join(["nothing was destroyed, because these machines cannot be deleted:", *obstacles]))
+
+
+def _describe_effects(stack: StackFile, topology: Topology | None) -> Iterator[str]:
+    if topology:
+        names = ", ".join(node.name for node in topology.nodes)
+        yield f"{topology.name} will be destroyed, with all data on its nodes: {names}"
+    if "foundation" in stack.config:
+        yield "the foundation will be destroyed, with its registry and secrets; its database and buckets are kept"

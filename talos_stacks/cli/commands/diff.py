@@ -1,0 +1,252 @@
+"""`talos-stacks diff`: compare machine configs between running nodes, renderings or Git revisions."""
+
+import argparse
+import sys
+from collections.abc import Callable, Iterable
+from dataclasses import asdict, replace
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.commands.render import origins_table
+from talos_stacks.cli.configs.compare import diff_node, is_real_change, rendered_side, running_and_rendered
+from talos_stacks.cli.configs.difference import Cause, NodeDifference, OriginsTable, cause_finder, one_sided_nodes
+from talos_stacks.cli.configs.render_input import RenderedConfig, RenderedStack
+from talos_stacks.cli.configs.render_input import read as read_folders
+from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
+from talos_stacks.cli.configs.secrets_file import SecretDifference, diff_secrets
+from talos_stacks.cli.deployed import running_configs, state
+from talos_stacks.cli.deployed.cluster_context import accepted_credentials
+from talos_stacks.cli.deployed.running_configs import RunningConfig
+from talos_stacks.cli.deployed.state import State
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    add_command,
+    add_node_option,
+    add_output_option,
+    add_stack_option,
+    add_talosconfig_option,
+    resolve_project,
+    selected_stack,
+)
+from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
+from talos_stacks.cli.project import revisions
+from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.clients.talos import address_map
+from talos_stacks.findings import FindingsError, plural
+from talos_stacks.health.reconfigure import reconfigure_hint
+from talos_stacks.topology import Node, port_forwards, stackfile
+
+_ABOUT = """Compare each node's running machine config with the one that the files produce now. Differences are
+listed by document, removals first, each with the file that causes it. A line that starts with !
+(`readOnce` in JSON) warns that a running node or cluster does not read that field again.
+
+Every value is compared, but it is only shown if it cannot come from a secret:
+  (secret)     depends on a secret of the stack, or looks like a secret
+  (not shown)  free text on a node that is in no file, and so may come from a deleted secret
+Numbers, addresses, images and devices are always shown. In JSON, `secret` is true for omitted values.
+
+Credentials and secrets come from the Pulumi state, which is decrypted in memory. With --talosconfig
+(role os:admin), the state is not needed and secrets are not compared.
+
+Without nodes, state or credentials, you can compare two Git revisions, or two directories written by
+`render`. The causing file is not named if either directory was rendered with --no-origins.
+These two modes also list changed Secrets of the manifests, which are in no machine config. To compare
+those with a running cluster, use `pulumi preview --refresh`."""
+_EPILOG = """examples:
+  talos-stacks diff --stack lab                              # all running nodes
+  talos-stacks diff --stack lab --node lab-worker-01 --output json
+  talos-stacks diff --from out/before --to out/lab           # two renderings
+  talos-stacks diff --from-rev main                          # main against the working tree, all stacks
+  talos-stacks diff --stack lab --from-rev v1 --to-rev v2
+
+exit codes:
+  0  no differences
+  1  error, including an unreachable node
+  2  there are differences"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "diff", run, summary="compare running and rendered machine configs", about=_ABOUT, epilog=_EPILOG
+    )
+    add_stack_option(parser, f"all stacks; for running nodes, {SINGLE_STACK}")
+    add_node_option(parser)
+    add_talosconfig_option(parser)
+    parser.add_argument("--from", type=Path, metavar="DIR", dest="old", help="the old directory, written by `render`")
+    parser.add_argument("--to", type=Path, metavar="DIR", dest="new", help="the new directory, written by `render`")
+    parser.add_argument("--from-rev", metavar="REV", help="the old Git revision")
+    parser.add_argument("--to-rev", metavar="REV", help="the new Git revision (default: the working tree)")
+    add_output_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Compare, and return 2 if anything differs."""
+    if options.old or options.new:
+        _reject_combination(options, "--from and --to", options.from_rev, options.to_rev, options.talosconfig)
+        if not (options.old and options.new):
+            raise CliError("--from DIR and --to DIR must be used together")
+        return _report(options, *_compare_folders(options))
+    if options.from_rev or options.to_rev:
+        _reject_combination(options, "--from-rev and --to-rev", options.talosconfig)
+        if not options.from_rev:
+            raise CliError("--to-rev needs --from-rev")
+        return _report(options, *_compare_revisions(options))
+    return _report(options, *_compare_nodes(options))
+
+
+Comparison = tuple[list[NodeDifference], list[SecretDifference], list[str]]
+"""The differences per node and per Secret, and the errors of the nodes that could not be compared."""
+
+
+def _compare_folders(options: argparse.Namespace) -> Comparison:
+    old, new = read_folders(options.old), read_folders(options.new)
+    if options.stack:
+        old, new = ({name: side[name] for name in side if name == options.stack} for side in (old, new))
+        if not old and not new:
+            raise CliError(f"neither directory contains a rendering of stack {options.stack}")
+    diffs: list[NodeDifference] = []
+    secrets: list[SecretDifference] = []
+    for stack in sorted(old.keys() | new.keys()):
+        left, right = old.get(stack, RenderedStack.empty()), new.get(stack, RenderedStack.empty())
+        if left.nodes and right.nodes and left.secrets != right.secrets:
+            raise CliError(f"{stack}: only one rendering shows secrets; use --show-secrets for both or for neither")
+        secrets += diff_secrets(stack, left.kubernetes_secrets, right.kubernetes_secrets)
+        diffs += one_sided_nodes(stack, left.nodes, right.nodes)
+        for name in sorted(left.nodes.keys() & right.nodes.keys()):
+            before, after = left.nodes[name], right.nodes[name]
+            diffs.append(diff_node(stack, name, before.config, after.config, _cause_of_rendered(before, after)))
+    return _filter_nodes(options, diffs), secrets, []
+
+
+def _cause_of_rendered(before: RenderedConfig, after: RenderedConfig) -> Cause:
+    """Name no causes if either side was rendered without origins."""
+    old, new = before.origins, after.origins
+    return (lambda change: "") if old is None or new is None else cause_finder(lambda: new, lambda: old)
+
+
+def _compare_revisions(options: argparse.Namespace) -> Comparison:
+    folder = resolve_project(options)
+    with revisions.tree(folder, options.from_rev) as old, revisions.tree(folder, options.to_rev) as new:
+        names = [options.stack] if options.stack else sorted({*stackfile.names(old), *stackfile.names(new)})
+        pairs = [
+            (
+                _prepare_revision(name, old, options.from_rev),
+                _prepare_revision(name, new, options.to_rev or "working tree"),
+            )
+            for name in names
+        ]
+        if options.stack and pairs == [(None, None)]:
+            raise CliError(f"neither revision has a stack {options.stack}")
+        secrets = [
+            diff
+            for name, pair in zip(names, pairs, strict=True)
+            for diff in diff_secrets(name, *(side.kubernetes_secrets() if side else {} for side in pair))
+        ]
+        return _filter_nodes(options, [diff for pair in pairs for diff in _compare_stacks(*pair)]), secrets, []
+
+
+def _prepare_revision(name: str, folder: Path, revision: str) -> PreparedStack | None:
+    if name not in stackfile.names(folder):
+        return None
+    try:
+        file = read(name, folder)
+        return prepare(file) if file.has_cluster else None
+    except (CliError, FindingsError) as error:
+        raise CliError(f"{revision}: {error}") from None
+
+
+def _compare_stacks(old: PreparedStack | None, new: PreparedStack | None) -> Iterable[NodeDifference]:
+    left, right = ({node.name: node for node in side.nodes([])} if side else {} for side in (old, new))
+    either = old or new
+    if either:
+        yield from one_sided_nodes(either.stack, left, right)
+    if old and new:
+        for name in (name for name in right if name in left):
+            before = rendered_side(old, left[name], old.final(left[name]))
+            after = rendered_side(new, right[name], new.final(right[name]))
+            cause = cause_finder(_lazy_origins(new, right[name]), _lazy_origins(old, left[name]))
+            yield diff_node(new.stack, name, before, after, cause)
+
+
+def _compare_nodes(options: argparse.Namespace) -> Comparison:
+    stack = selected_stack(options)
+    stack_state = None if options.talosconfig else state.read(stack)
+    prepared = prepare(stack, state=stack_state)
+    address_map.use(port_forwards.forwarded_addresses(prepared.plan.topology))
+    nodes = prepared.nodes(options.node)
+    credentials = (
+        running_configs.read_talosconfig(options.talosconfig)
+        if stack_state is None
+        else accepted_credentials(nodes, stack_state)
+    )
+    if stack_state is None:
+        warn("secrets are not compared: with --talosconfig, the Pulumi state is not read")
+    answers = running_configs.fetch_configs(nodes, credentials)
+    diffs: list[NodeDifference] = []
+    for answer in answers:
+        if not answer.error:
+            diffs.append(_compare_node(prepared, answer.node, answer.text, secrets=stack_state is not None))
+    return diffs, [], [_describe_error(answer, stack, stack_state) for answer in answers if answer.error]
+
+
+def _describe_error(answer: RunningConfig, stack: StackFile, stack_state: State | None) -> str:
+    name, error = answer.node.name, answer.error
+    if answer.in_maintenance and stack_state:
+        was_configured = name in stack_state.applied
+        fix = reconfigure_hint(name, stack=stack.name) if was_configured else f"run `make up STACK={stack.name}`"
+        error += f"; {fix} to configure it (docs/how-to/nodes.md#reconfigure-a-node-that-was-reset)"
+    return f"{name}: {error}"
+
+
+def _compare_node(prepared: PreparedStack, node: Node, text: str, *, secrets: bool) -> NodeDifference:
+    before, after = running_and_rendered(prepared, node, text)
+    diff = diff_node(prepared.stack, node.name, before, after, cause_finder(_lazy_origins(prepared, node), None))
+    if secrets:
+        return diff
+    return replace(diff, changes=tuple(change for change in diff.changes if is_real_change(change, after)))
+
+
+def _lazy_origins(prepared: PreparedStack, node: Node) -> Callable[[], OriginsTable]:
+    return lambda: origins_table(prepared.origins(node))
+
+
+def _reject_combination(options: argparse.Namespace, flags: str, *others: Any) -> None:
+    if any(others):
+        raise CliError(f"{flags} cannot be combined with other modes; compare directories, revisions or running nodes")
+
+
+def _filter_nodes(options: argparse.Namespace, diffs: list[NodeDifference]) -> list[NodeDifference]:
+    missing = set(options.node) - {diff.node for diff in diffs}
+    if missing:
+        raise CliError(f"there is no node {', '.join(sorted(missing))} on either side")
+    return [diff for diff in diffs if not options.node or diff.node in options.node]
+
+
+def _report(
+    options: argparse.Namespace, diffs: list[NodeDifference], secrets: list[SecretDifference], errors: list[str]
+) -> int:
+    secrets = [] if options.node else secrets
+    differing = [diff for diff in diffs if diff.differs]
+    if options.output == "json":
+        listed = {"secrets": list(map(asdict, secrets))} if secrets else {}
+        print_json({"nodes": [diff.to_json() for diff in diffs], **listed, "errors": errors})
+    else:
+        has_several_stacks = len({diff.stack for diff in diffs}) > 1
+        for diff in differing:
+            for line in diff.lines(name_stack=has_several_stacks):
+                print_result(line)
+        for secret in secrets:
+            print_result(str(secret))
+        if diffs or not errors:
+            total = plural(len(diffs), "node")
+            print_result(
+                f"{len(differing)} of {len(diffs)} nodes differ" if differing or secrets else f"no difference ({total})"
+            )
+    for error in errors:
+        sys.stderr.write(f"{colorize('error:', 'red', sys.stderr)} {error}\n")
+    if errors:
+        return 1
+    return 2 if differing or secrets else 0

@@ -1,0 +1,97 @@
+"""`talos-stacks doctor`: check tools, backend and connectivity before the first `up`."""
+
+import argparse
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from itertools import chain
+
+from talos_stacks.cli.commands.doctor.backend import check_backend
+from talos_stacks.cli.commands.doctor.hardware import check_hardware
+from talos_stacks.cli.commands.doctor.machine import (
+    check_language_host,
+    check_plugins,
+    check_pulumi,
+    check_tools,
+    check_virtualenv,
+)
+from talos_stacks.cli.commands.doctor.network import check_factory_and_clock, check_nodes
+from talos_stacks.cli.commands.doctor.platforms import check_platform
+from talos_stacks.cli.commands.doctor.proxy import check_proxy
+from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.configs.rendered_configs import prepare
+from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, resolve_project
+from talos_stacks.cli.output.terminal import colorize, print_json, print_result
+from talos_stacks.cli.project.stackfile import read
+
+_CHECKS = (
+    check_pulumi,
+    check_language_host,
+    check_virtualenv,
+    check_plugins,
+    check_tools,
+    check_backend,
+    check_proxy,
+    check_factory_and_clock,
+    check_nodes,
+    check_hardware,
+    check_platform,
+)
+"""Functions that yield diagnoses. They run concurrently, and are reported in this order."""
+_ABOUT = """Check what an update needs besides the stack file: Pulumi, its language host and provider plugins, the
+virtual environment, the state backend, secrets, proxy variables, the Image Factory, the clock, and
+connectivity to bare-metal nodes. Nothing is changed. Use `check` to validate the stack file itself.
+
+On bare metal, it compares the config of each machine in maintenance mode with its disks and links, as `up` does
+before it erases a disk. The dry run of that config has none of the stack's secrets.
+
+On Proxmox VE, OpenStack and Scaleway, it logs in with the stack's secrets and checks privileges, storage,
+networks, machine sizes and quota for the resources that the stack does not have yet.
+
+Lines with ✗ block an update. Lines with ! are notices, which include what could not be checked."""
+_EPILOG = """examples:
+  talos-stacks doctor
+  talos-stacks doctor --stack prod
+
+exit codes:
+  0  ready for an update
+  1  the stack file is invalid; see stderr
+  2  a check failed; the lines with ✗ include the fix"""
+_MARKS = {"good": ("✓", "green"), "notice": ("!", "yellow"), "bad": ("✗", "red")}
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "doctor", run, summary="check tools, backend and connectivity", about=_ABOUT, epilog=_EPILOG
+    )
+    add_stack_option(parser, "run only the checks that need no stack")
+    add_output_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Run all checks concurrently and print their results."""
+    folder = resolve_project(options)
+    stack = read(options.stack, folder) if options.stack else None
+    prepared = prepare(stack) if stack and stack.has_cluster else None
+    subject = CheckTarget(folder, stack, prepared.plan.topology if prepared else None, prepared)
+    with ThreadPoolExecutor(len(_CHECKS)) as executor:
+        results = list(chain.from_iterable(executor.map(lambda check: tuple(check(subject)), _CHECKS)))
+    if options.output == "json":
+        print_json(
+            [
+                {"what": result.name, "state": result.state, "says": result.message, "cure": result.hint}
+                for result in results
+            ]
+        )
+    else:
+        for line in _format_results(results):
+            print_result(line)
+    return 2 if any(result.state == "bad" for result in results) else 0
+
+
+def _format_results(results: Sequence[Diagnosis]) -> Iterator[str]:
+    width = max(len(result.name) for result in results)
+    for result in results:
+        mark, color = _MARKS[result.state]
+        yield f"{colorize(mark, color)} {result.name.ljust(width)}  {result.message}"
+        yield from (f"  {' ' * width}  {line}" for line in result.hint.splitlines())

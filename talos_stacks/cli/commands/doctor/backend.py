@@ -1,0 +1,74 @@
+"""Check the state backend, the stack in it, and the stack's secrets."""
+
+import json
+from collections.abc import Iterator
+
+from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.deployed.backend import run_in_project, secret_config
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.findings import plural
+from talos_stacks.pulumi_cli.stack import project_name
+from talos_stacks.pulumi_cli.stack_errors import pulumi_command_name
+from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
+from talos_stacks.topology.platforms import PLATFORMS
+
+
+def check_backend(subject: CheckTarget) -> Iterator[Diagnosis]:
+    """Check that the user is logged in, the stack exists and its secrets can be decrypted."""
+    if find_tool(PULUMI) is None:
+        yield Diagnosis("backend", "notice", "not checked, because pulumi is not installed yet")
+        return
+    result = run_in_project(subject.folder, "whoami", "--json")
+    if result.returncode:
+        lines = result.stderr.strip().splitlines() or ["no error message"]
+        hint = f"run `{pulumi_command_name()} login s3://BUCKET`, with the bucket's credentials in the environment"
+        yield Diagnosis("backend", "bad", lines[-1].removeprefix("error: "), hint)
+        return
+    url = str(json.loads(result.stdout)["url"]).partition("?")[0]
+    if url.startswith("file:"):
+        message = f"{url} is local to this machine, so colleagues and pipelines cannot see the state"
+        yield Diagnosis(
+            "backend", "notice", message, f"for a production cluster, run `{pulumi_command_name()} login s3://BUCKET`"
+        )
+    else:
+        yield Diagnosis("backend", "good", url)
+    if subject.stack:
+        stack = _check_stack(subject, subject.stack.name)
+        yield stack
+        yield from _check_secrets(subject, subject.stack, can_be_read=stack.state == "good")
+
+
+def _check_stack(subject: CheckTarget, name: str) -> Diagnosis:
+    result = run_in_project(subject.folder, "stack", "ls", "--json", "--project", project_name(subject.folder))
+    if result.returncode:
+        message = "the state of at least one stack cannot be read"
+        return Diagnosis("stack", "bad", message, f"run `make recover STACK={name}` to list its backups")
+    stacks = {entry["name"].rpartition("/")[2]: entry for entry in json.loads(result.stdout)}
+    if name not in stacks:
+        return Diagnosis(
+            "stack", "bad", f"the backend has no stack {name}", f"{pulumi_command_name()} stack init {name}"
+        )
+    count = stacks[name].get("resourceCount")
+    return Diagnosis("stack", "good", f"{name}, {plural(count, 'resource') if count else 'not deployed yet'}")
+
+
+def _check_secrets(subject: CheckTarget, stack: StackFile, *, can_be_read: bool) -> Iterator[Diagnosis]:
+    """Check that the platform's secrets are set, and that all secrets can be decrypted."""
+    kind = subject.topology.platform.kind if subject.topology else ""
+    required = PLATFORMS[kind].secrets if kind else ()
+    missing = [name for name in required if stack.is_missing(name)]
+    for name in missing:
+        message = f"{name} is missing, and the platform {kind} needs it"
+        yield Diagnosis(
+            "secrets", "bad", message, f"{pulumi_command_name()} config set --secret {name} --stack {stack.name}"
+        )
+    if not can_be_read:
+        return
+    try:
+        count = len(secret_config(stack))
+    except CliError as error:
+        yield Diagnosis("secrets", "bad", str(error))
+    else:
+        if not missing:
+            yield Diagnosis("secrets", "good", f"{count} in the stack file can be decrypted")

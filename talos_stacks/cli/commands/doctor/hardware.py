@@ -1,0 +1,74 @@
+"""Check the disks and links of the bare-metal machines that wait in maintenance mode."""
+
+import asyncio
+from collections.abc import Iterator
+
+from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.configs.rendered_configs import PreparedStack
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.errors import CliError
+from talos_stacks.clients.talos import Client, TalosError
+from talos_stacks.findings import plural
+from talos_stacks.lifecycle.inspection.fit import REJECTED, Fit, check_fit
+from talos_stacks.machineconfig.placeholder import has_placeholder, with_all_markers
+from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
+from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.topology import Node
+
+_CONCURRENCY = 64
+_TIMEOUT_SECONDS = 5.0
+
+
+def check_hardware(subject: CheckTarget) -> Iterator[Diagnosis]:
+    """Run the hardware check of `up` on each machine in maintenance mode."""
+    prepared = subject.prepared
+    if prepared is None or prepared.plan.topology.platform.kind != "bare-metal":
+        return
+    results = asyncio.run(_check_all(prepared, _new_nodes(prepared)))
+    yield from (diagnosis for result in results for diagnosis in result)
+    if good := results.count([]):
+        yield Diagnosis("hardware", "good", f"the disks and links of {plural(good, 'new machine')} fit")
+
+
+async def _check_all(prepared: PreparedStack, new_nodes: set[str]) -> list[list[Diagnosis]]:
+    topology, slots = prepared.plan.topology, asyncio.Semaphore(_CONCURRENCY)
+
+    async def check(node: Node) -> list[Diagnosis] | None:
+        async with slots, Client(str(node.address), None, name=node.name, timeout=_TIMEOUT_SECONDS) as client:
+            try:
+                await client.version()
+            except TalosError:  # it is configured, or `check_nodes` reports it
+                return None
+            config = prepared.without_secrets(node)
+            if config is None:
+                return [Diagnosis("hardware", "notice", f"{node.name}: only `up` can check it, with its secrets")]
+            try:
+                fit = await check_fit(client, topology, node, config, dry_run=node.name in new_nodes)
+                return list(_diagnose(node, fit, config))
+            except TalosError as error:
+                return [Diagnosis("hardware", "notice", f"not checked: {error}")]
+
+    results = await asyncio.gather(*map(check, topology.nodes))
+    return [result for result in results if result is not None]
+
+
+def _new_nodes(prepared: PreparedStack) -> set[str]:
+    """Return the nodes that are known never to have been configured. At any other address, an impostor may answer."""
+    topology = prepared.plan.topology
+    if topology.secrets.import_from or find_tool(PULUMI) is None:
+        return set()
+    try:
+        applies = StateIndex(backend.resources(prepared.file)).existing(tokens.CONFIGURATION_APPLY)
+    except CliError:  # `check_backend` reports it
+        return set()
+    configured = {apply.inputs["node"] for apply in applies.values()}
+    return {node.name for node in topology.nodes if str(node.address) not in configured}
+
+
+def _diagnose(node: Node, fit: Fit, config: str) -> Iterator[Diagnosis]:
+    """A fault that a placeholder may have caused is only a notice. The last one lists the hardware."""
+    for fault in fit.faults:
+        message = f"{node.name}: {fault.subject}: {fault.problem}"
+        is_certain = fault.blocks and not has_placeholder(config if fault.subject == REJECTED else message)
+        hint = "\n".join([fault.hint, *(fit.describe_hardware() if fault is fit.faults[-1] else ())])
+        yield Diagnosis("hardware", "bad" if is_certain else "notice", with_all_markers(message), hint)

@@ -1,0 +1,101 @@
+"""Check the local machine: Pulumi, its language host and plugins, and the virtual environment."""
+
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from importlib.metadata import version
+from pathlib import Path
+
+from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.deployed.plugins import find, package_version
+from talos_stacks.pulumi_cli.tools import PULUMI, find_tool, format_version, version_of, version_problem
+from talos_stacks.topology.platforms import PROVIDERS
+
+
+def check_pulumi(_: CheckTarget) -> Iterator[Diagnosis]:
+    """Check that a supported Pulumi is on PATH, is cached, or can be built."""
+    executable, problem = find_tool(PULUMI), "pulumi is not on PATH"
+    if path := shutil.which(PULUMI.name):
+        problem = version_problem(PULUMI, Path(path))
+    if executable:
+        numbers = version_of(PULUMI, executable)
+        yield Diagnosis("engine", "good", f"pulumi {format_version(numbers or ())}, {executable}")
+        if path and problem:
+            yield Diagnosis(
+                "pulumi on PATH", "notice", problem, "update it, or use `make up` and `talos-stacks-pulumi` instead"
+            )
+    elif shutil.which("go"):
+        yield Diagnosis("engine", "notice", f"{problem}; the first run will build it, which takes {PULUMI.build_time}")
+    else:
+        yield Diagnosis("engine", "bad", f"{problem}, and Go is not available to build it", "install pulumi or Go")
+
+
+def check_language_host(_: CheckTarget) -> Iterator[Diagnosis]:
+    """Check for the Python language host, which is part of Pulumi's official releases."""
+    if executable := shutil.which("pulumi-language-python"):
+        yield Diagnosis("language host", "good", executable)
+    else:
+        hint = "`make up` uses a built-in fallback; to run plain `pulumi up`, install an official Pulumi release"
+        yield Diagnosis("language host", "notice", "pulumi-language-python is not on PATH", hint)
+
+
+def check_virtualenv(subject: CheckTarget) -> Iterator[Diagnosis]:
+    """Check the project's virtual environment, and that this talos-stacks is the version it pins."""
+    if not (subject.folder / ".venv/bin/python").exists():
+        yield Diagnosis(
+            "program", "bad", f"{subject.folder} has no .venv, which Pulumi runs the program in", "make setup"
+        )
+        return
+    python_path = subject.folder / ".venv/bin/python"
+    if not _has_pip(python_path):
+        problem = "`python -m pip` fails in .venv, and Pulumi runs it before every preview"
+        yield Diagnosis("pip", "bad", problem, f"{python_path} -m ensurepip, or remove .venv and run `make setup`")
+    current = version("talos-stacks")
+    requirements = subject.folder / "requirements.txt"
+    text = requirements.read_text(encoding="utf-8") if requirements.exists() else ""
+    pinned = re.search(r"^talos-stacks(?:==| @ \S+/talos_stacks-)([^\s-]+)", text, re.M)
+    python = ".".join(map(str, sys.version_info[:3]))
+    if pinned and pinned[1] != current:
+        hint = "reinstall the pinned version: `rm -r .venv`, then `make setup`"
+        yield Diagnosis(
+            "program", "bad", f"this is talos-stacks {current}, but requirements.txt pins {pinned[1]}", hint
+        )
+    else:
+        yield Diagnosis("program", "good", f"talos-stacks {current}, Python {python}")
+
+
+def _has_pip(python: Path) -> bool:
+    command = [str(python), "-m", "pip", "--version"]
+    try:
+        return subprocess.run(command, capture_output=True, check=False).returncode == 0  # noqa: S603
+    except OSError:
+        return False
+
+
+def check_plugins(subject: CheckTarget) -> Iterator[Diagnosis]:
+    """Check for the provider plugins that an update starts."""
+    providers = ["talos"]
+    if subject.topology and (provider := PROVIDERS.get(subject.topology.platform.kind)):
+        providers.append(provider.package)
+    for name in providers:
+        if executable := find(name):
+            yield Diagnosis(f"plugin {name}", "good", str(executable))
+        else:
+            message = (
+                f"{package_version(name)} is not installed; the first run downloads it"
+                " from github.com or get.pulumi.com"
+            )
+            yield Diagnosis(
+                f"plugin {name}", "notice", message, "without Internet access, run `make bundle` on another machine"
+            )
+
+
+def check_tools(_: CheckTarget) -> Iterator[Diagnosis]:
+    """Check for the optional tools talosctl and kubectl."""
+    missing = [name for name in ("talosctl", "kubectl") if not shutil.which(name)]
+    if missing:
+        yield Diagnosis("tools", "notice", f"not on PATH: {', '.join(missing)}; useful for operators, but not required")
+    else:
+        yield Diagnosis("tools", "good", "talosctl and kubectl are on PATH")

@@ -1,0 +1,71 @@
+"""Check connectivity to the Image Factory and to bare-metal nodes, and the local clock."""
+
+import socket
+import time
+import urllib.request
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from email.utils import parsedate_to_datetime
+from urllib.error import HTTPError
+
+from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.findings import join_names
+from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.topology import IMAGE_FACTORY, Node
+
+_TIMEOUT_SECONDS = 5.0
+_MAX_SKEW_SECONDS = 60.0
+"""With a clock that is minutes off, object stores reject requests and new certificates may not be valid yet."""
+
+
+def check_factory_and_clock(subject: CheckTarget) -> Iterator[Diagnosis]:
+    """Check that the Image Factory is reachable, as every update needs it, and compare the clock with its Date."""
+    url = str(subject.topology.image_factory) if subject.topology else IMAGE_FACTORY
+    request = urllib.request.Request(url, method="HEAD")  # noqa: S310 - an HTTPS URL from the stack file
+    try:
+        with urllib.request.urlopen(request, timeout=_TIMEOUT_SECONDS) as response:  # noqa: S310
+            date = response.headers["Date"]
+    except HTTPError as error:
+        date = error.headers["Date"]
+    except OSError as error:
+        message = f"cannot reach {url}: {getattr(error, 'reason', None) or error}"
+        yield Diagnosis(
+            "image factory", "bad", message, "allow this machine to reach it, or set another in imageFactory"
+        )
+        return
+    yield Diagnosis("image factory", "good", url)
+    if not date:
+        return
+    skew = time.time() - parsedate_to_datetime(date).timestamp()
+    if abs(skew) > _MAX_SKEW_SECONDS:
+        message = f"is {abs(skew):.0f} s {'ahead of' if skew > 0 else 'behind'} the clock of {url}"
+        yield Diagnosis("clock", "bad", message, "set the clock; certificates and signed requests depend on it")
+    else:
+        yield Diagnosis("clock", "good", "accurate to within a minute")
+
+
+def check_nodes(subject: CheckTarget) -> Iterator[Diagnosis]:
+    """Check that bare-metal nodes accept connections on the Talos API port."""
+    topology = subject.topology
+    if topology is None or topology.platform.kind != "bare-metal":
+        return
+    with ThreadPoolExecutor(64) as executor:
+        unreachable = [
+            node.name
+            for node, is_reachable in zip(topology.nodes, executor.map(_is_reachable, topology.nodes), strict=True)
+            if not is_reachable
+        ]
+    if unreachable:
+        names = join_names(unreachable, limit=5)
+        message = f"{len(unreachable)} of {len(topology.nodes)} are unreachable on port {TALOS_API_PORT}: {names}"
+        yield Diagnosis("machines", "bad", message, "boot them from a Talos image, and check the network path to them")
+    else:
+        yield Diagnosis("machines", "good", f"all {len(topology.nodes)} are reachable")
+
+
+def _is_reachable(node: Node) -> bool:
+    try:
+        with socket.create_connection((str(node.address), TALOS_API_PORT), timeout=_TIMEOUT_SECONDS):
+            return True
+    except OSError:
+        return False

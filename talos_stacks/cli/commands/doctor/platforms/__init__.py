@@ -1,0 +1,79 @@
+"""Query the stack's platform, read-only, for what the next update needs."""
+
+import asyncio
+import os
+from collections.abc import Callable, Coroutine, Iterable, Iterator
+from dataclasses import replace
+from functools import partial
+from importlib import import_module
+
+from talos_stacks.cli.commands.doctor.platforms.base import Access
+from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed.labs import is_inside_lab
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.foundations import read_foundation
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.findings import join_names
+from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
+from talos_stacks.topology import Topology
+from talos_stacks.topology.platform_trust import check_platform_trust
+from talos_stacks.topology.platforms import PLATFORMS
+
+_Check = Callable[[Access], Coroutine[None, None, list[Diagnosis]]]
+_MIN_SECRET_LENGTH = 6
+"""Hiding a shorter value would garble ordinary words, and so reveal it."""
+
+
+def check_platform(subject: CheckTarget) -> Iterator[Diagnosis]:
+    """Check the platform's API. It is contacted only if the stack has its credentials."""
+    stack, topology = subject.stack, subject.topology
+    kind = topology.platform.kind if topology else "scaleway"  # Only Scaleway has foundations.
+    if stack is None or not PLATFORMS[kind].secrets:
+        return
+    try:
+        access = _access(stack, PLATFORMS[kind].secrets)
+        check = _platform_check(stack, topology)
+    except CliError as error:
+        yield Diagnosis(kind, "notice", f"not checked: {error}")
+        return
+    if topology and (finding := next(check_platform_trust(topology, access.state, os.environ), None)):
+        yield Diagnosis(kind, "bad", f"{stack.locate(finding).location}: {finding.message}", finding.hint)
+        return
+    for result in asyncio.run(check(access)):
+        yield replace(result, message=_hide(result.message, access.secrets.values()))
+
+
+def _platform_check(stack: StackFile, topology: Topology | None) -> _Check:
+    """Import the ``check`` of the platform's module on demand, because httpx is slow to import."""
+    if topology is None:
+        from talos_stacks.cli.commands.doctor.platforms import scaleway
+
+        foundation = read_foundation(stack)
+        assert foundation is not None  # noqa: S101 - a stack file has a cluster or a foundation
+        return partial(scaleway.check_foundation, foundation)
+    return partial(import_module(f".{PLATFORMS[topology.platform.kind].module_name}", __package__).check, topology)
+
+
+def _access(stack: StackFile, names: Iterable[str]) -> Access:
+    """Read the platform's secrets and the state. Raises CliError with the reason if that is not possible."""
+    if is_inside_lab(stack):
+        raise CliError("the lab only simulates the platform")
+    missing = [name for name in names if stack.is_missing(name)]
+    if not missing:
+        if find_tool(PULUMI) is None:
+            raise CliError("pulumi is not installed yet, so the secrets cannot be decrypted")
+        config = {**stack.config, **backend.secret_config(stack)}
+        missing = [name for name in names if not config.get(name)]
+    if missing:
+        raise CliError(f"the stack has no {join_names(missing, conjunction='or')}")
+    return Access(stack.name, {name: str(config[name]) for name in names}, backend.resources(stack))
+
+
+def _hide(message: str, secrets: Iterable[str]) -> str:
+    """Remove secrets that a server or proxy has echoed, and the part of a Proxmox VE token after its ID."""
+    for secret in secrets:
+        for value in (secret, secret.rpartition("=")[2]):
+            if len(value) >= _MIN_SECRET_LENGTH:
+                message = message.replace(value, "[secret]")
+    return message

@@ -1,0 +1,251 @@
+"""Check Proxmox VE: its version, and the hosts, datastores, bridges, IDs and PCI mappings of the VMs."""
+
+import asyncio
+import re
+from collections import Counter
+from collections.abc import AsyncIterator, Iterator, Sequence
+from http import HTTPStatus
+from typing import Any
+
+from talos_stacks.cli.commands.doctor.platforms.base import (
+    Access,
+    PlatformProblem,
+    cannot_connect,
+    choose_from,
+    names_of,
+    run_checks,
+)
+from talos_stacks.cli.commands.doctor.platforms.proxmox_privileges import check_bridge_privilege, check_privileges
+from talos_stacks.cli.commands.doctor.results import Diagnosis
+from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
+from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
+from talos_stacks.topology.platforms.proxmox.settings import starts_with_letter
+
+_TOKEN = "proxmoxApiToken"  # noqa: S105 - the name of a config key
+_MIN_VERSION = (8, 4)
+"""The first release with the content type ``import`` for disk images."""
+_TYPES_WITHOUT = {
+    "import": {"iscsi", "iscsidirect", "lvm", "lvmthin", "pbs", "rbd", "zfs", "zfspool"},
+    "images": {"cephfs", "esxi", "pbs"},
+}
+"""The storage types that cannot hold a content type. ``pvesm set`` accepts it for them, and drops it."""
+_GIB, _MIB = 2**30, 2**20
+
+
+async def check(topology: Topology, access: Access) -> list[Diagnosis]:
+    """Log in, and run all checks."""
+    settings, token = topology.platform, access.secrets[_TOKEN]
+    assert isinstance(settings, ProxmoxSettings)  # noqa: S101 - the caller selects this module by kind
+    if not is_token(token):
+        return cannot_connect("proxmox", f"{_TOKEN} is not USER@REALM!NAME=SECRET", access.secret_hint(_TOKEN))
+    async with Client(settings.endpoint, token, insecure=settings.insecure) as client:
+        try:
+            version = await client.get("/version")
+            hosts = await client.get("/cluster/resources", type="node")
+        except ProxmoxError as error:
+            return _login_failure(error, settings, access)
+        if not isinstance(version, dict) or not isinstance(hosts, list):
+            return cannot_connect("proxmox", f"{settings.endpoint} is not Proxmox VE", "correct platform.endpoint")
+        site = _Site(client, topology, settings, access, hosts)
+        pool = settings.pool_of(topology.name)
+        checks = {
+            "proxmox": (_check_version(version), f"Proxmox VE {version.get('version')} at {settings.endpoint}"),
+            "privileges": (check_privileges(client, settings, pool, site.nodes), "the token has all that are needed"),
+            "hosts": (site.check_hosts(), "online, with enough cores and memory"),
+            "datastores": (site.check_datastores(), "they allow the content types, and have enough space"),
+            "bridges": (site.check_bridges(), "they exist, and the token may use them"),
+            "VM IDs": (site.check_ids(pool), "the VM IDs and the pool name are free or belong to this stack"),
+        }
+        if any(node.pci for node in site.nodes):
+            checks["PCI mappings"] = (site.check_mappings(), "they have a device on each host that needs one")
+        results = await run_checks(checks, ProxmoxError)
+    return [*results, Diagnosis("not checked", "notice", "CPU types, and whether the hosts reach the Image Factory")]
+
+
+def _login_failure(error: ProxmoxError, settings: ProxmoxSettings, access: Access) -> list[Diagnosis]:
+    if error.status == HTTPStatus.UNAUTHORIZED:
+        reason = f"{settings.endpoint} rejects {_TOKEN}: it is wrong or expired, or its user is disabled"
+        return cannot_connect("proxmox", reason, access.secret_hint(_TOKEN))
+    hint = "check platform.endpoint and the network path to it"
+    if "mismatch, certificate is not valid for" in str(error):
+        hint = "the certificate is trusted, but is not for this name; use one of its names in platform.endpoint"
+    elif "CERTIFICATE_VERIFY_FAILED" in str(error):
+        hint = "add the host's /etc/pve/pve-root-ca.pem to the trust store, or set platform.insecure"
+    return cannot_connect("proxmox", f"cannot query {settings.endpoint}: {error}", hint)
+
+
+async def _check_version(version: dict[str, Any]) -> AsyncIterator[PlatformProblem]:
+    major, minor = map(int, re.findall(r"\d+", version["version"])[:2])
+    if (major, minor) < _MIN_VERSION:
+        yield PlatformProblem(
+            f"Proxmox VE {version['version']} cannot download disk images", "upgrade it to 8.4 or newer"
+        )
+
+
+class _Site:
+    """The checks of one stack's VMs against a Proxmox VE cluster. Hosts that are not online are only reported."""
+
+    def __init__(
+        self, client: Client, topology: Topology, settings: ProxmoxSettings, access: Access, hosts: Sequence[Any]
+    ) -> None:
+        self._client, self._settings = client, settings
+        self._vms, self._pools = (access.deployed("proxmoxve", kind) for kind in ("VmLegacy", "PoolLegacy"))
+        self._hosts = {host["node"]: host for host in hosts}
+        self.nodes = [node for node in topology.nodes if isinstance(node, ProxmoxNode)]
+        self._by_host: dict[str, list[ProxmoxNode]] = {}
+        for node in self.nodes:  # A VM may have been migrated.
+            host = self._vms.get(node.name, {}).get("nodeName") or settings.host_of(node)
+            self._by_host.setdefault(host, []).append(node)
+        for node in self._new(self.nodes):
+            self._by_host.setdefault(settings.image_host_of(node), [])
+
+    async def check_hosts(self) -> AsyncIterator[PlatformProblem]:
+        """Check that the hosts are online, and have the cores and memory for the VMs."""
+        for name, nodes in self._by_host.items():
+            host = self._hosts.get(name)
+            if host is None:
+                yield PlatformProblem(f"there is no host {name}", f"correct `host`; {choose_from(name, self._hosts)}")
+            elif host["status"] == "offline":
+                yield PlatformProblem(
+                    f"host {name} is offline, so it was not checked", "start it, or choose another host"
+                )
+            elif "maxcpu" not in host or "mem" not in host:
+                yield PlatformProblem(
+                    f"not checked: the capacity of {name}", f"grant Sys.Audit on /nodes/{name}", "notice"
+                )
+            else:
+                if large := [node for node in nodes if node.cores > host["maxcpu"]]:
+                    message = f"host {name} starts no VM with more than {host['maxcpu']} cores"
+                    yield PlatformProblem(message, f"reduce `cores` of {names_of(large)}")
+                needed, free = sum(map(self._added_memory, nodes)) * _MIB, host["maxmem"] - host["mem"]
+                if needed > max(free, 0):
+                    message = f"host {name} has {free / _GIB:.1f} GiB of free memory, and needs {needed / _GIB:.1f} GiB"
+                    yield PlatformProblem(
+                        message, "reduce `memory`, or use more hosts; ZFS may free its cache", "notice"
+                    )
+
+    async def check_datastores(self) -> AsyncIterator[PlatformProblem]:
+        """Check the content types and free space of the datastores on each host."""
+        settings = self._settings
+        sizes, stores = Counter[tuple[str, str]](), dict[tuple[str, str], Any]()
+        for host, nodes in self._online():
+            available = {store["storage"]: store for store in await self._client.get(f"/nodes/{host}/storage")}
+            disks = [disk for node in nodes for disk in self._disks(node)]
+            uses = dict.fromkeys([(settings.image_datastore, "import"), *((name, "images") for name, _ in disks)])
+            for name, content in uses:
+                if problem := self._datastore_problem(host, name, content, available):
+                    yield problem
+            for name, size in disks:
+                if (store := available.get(name, {})).get("active"):
+                    key = (name, "" if store.get("shared") else f" on {host}")
+                    stores[key] = store
+                    sizes[key] += size
+        for key, size in sizes.items():
+            if size * _GIB > stores[key]["avail"]:
+                message = f"{''.join(key)} has {stores[key]['avail'] // _GIB} GiB free, and new disks need {size} GiB"
+                hint = "free space, reduce the disk sizes, or choose another datastore"
+                # The other types can allocate space only when it is written.
+                yield PlatformProblem(message, hint, "bad" if stores[key]["type"] == "lvm" else "notice")
+
+    async def check_bridges(self) -> AsyncIterator[PlatformProblem]:
+        """Check the bridges and SDN VNets. Proxmox VE lists only those that the token has a privilege for."""
+        settings = self._settings
+        for host, nodes in self._online():
+            kinds = await self._client.bridges(host)
+            devices = [(settings.bridge, settings.vlan)] if nodes else []
+            devices += [(each.bridge or settings.bridge, each.vlan) for node in nodes for each in node.network_devices]
+            for bridge, vlan in dict.fromkeys(devices):
+                if bridge not in kinds:
+                    hint = f"create it, correct `bridge`, or grant SDN.Use on it; {choose_from(bridge, kinds)}"
+                    yield PlatformProblem(f"host {host} has no bridge {bridge} that the token can see", hint)
+                elif kinds[bridge] != "vnet" and (problem := await check_bridge_privilege(self._client, bridge, vlan)):
+                    yield problem
+
+    async def check_ids(self, pool: str) -> AsyncIterator[PlatformProblem]:
+        """Check that new VMs and the pool do not exist yet, and that VMs to import do."""
+        nodes = [node for node in self.nodes if self._vms.get(node.name, {}).get("vmId") != node.vm_id]
+        taken = await asyncio.gather(*(self._is_taken(node.vm_id) for node in nodes))
+        for node, is_taken in zip(nodes, taken, strict=True):
+            if is_taken and not node.adopt:
+                yield PlatformProblem(f"VM {node.vm_id} already exists", f"set another `vmId` for {node.name}")
+            elif node.adopt and not is_taken:
+                yield PlatformProblem(f"there is no VM {node.vm_id} to import", f"correct `vmId` of {node.name}")
+        if all(outputs.get("poolId") != pool for outputs in self._pools.values()):
+            pools, parent = {entry["poolid"] for entry in await self._client.get("/pools")}, pool.rpartition("/")[0]
+            if pool in pools:
+                yield PlatformProblem(
+                    f"the pool {pool} already exists, and the stack creates it", "set another platform.pool"
+                )
+            if parent and parent not in pools:
+                yield PlatformProblem(
+                    f"the pool {pool} has no parent", f"run `pveum pool add {parent}`, or set platform.pool"
+                )
+            if not starts_with_letter(pool):
+                yield PlatformProblem(
+                    f"the name of the pool {pool} does not start with a letter", "set another platform.pool"
+                )
+
+    async def check_mappings(self) -> AsyncIterator[PlatformProblem]:
+        """Check that each PCI resource mapping has a device on the VM's host."""
+        mappings = await self._client.pci_mappings()
+        for host, nodes in self._by_host.items():
+            for name in dict.fromkeys(device.mapping for node in nodes for device in node.pci):
+                if name not in mappings:
+                    hint = f"create it in Datacenter > Resource Mappings; {choose_from(name, mappings)}"
+                    yield PlatformProblem(f"there is no PCI mapping {name} that the token can see", hint)
+                elif host not in mappings[name]:
+                    yield PlatformProblem(
+                        f"the PCI mapping {name} has no device on {host}", "add one, or change the VM's host"
+                    )
+
+    def _datastore_problem(
+        self, host: str, name: str, content: str, available: dict[str, Any]
+    ) -> PlatformProblem | None:
+        store = available.get(name)
+        if store is None:
+            hint = f"correct its name, or grant Datastore.Audit on /storage/{name}; {choose_from(name, available)}"
+            return PlatformProblem(f"host {host} has no datastore {name} that the token can see", hint)
+        if content not in store["content"].split(","):
+            hint = f"pvesm set {name} --content {store['content']},{content}; or choose another datastore"
+            if store["type"] in _TYPES_WITHOUT[content]:
+                usable = [other for other in available if available[other]["type"] not in _TYPES_WITHOUT[content]]
+                hint = f"a datastore of type {store['type']} never does; {choose_from(name, usable)}"
+            return PlatformProblem(f"datastore {name} does not allow the content type {content}", hint)
+        if not store.get("active"):
+            return PlatformProblem(f"datastore {name} is not active on {host}", f"see `pvesm status` on {host}")
+        if name in self._settings.shared_datastores and not store.get("shared"):
+            return PlatformProblem(
+                f"datastore {name} is not shared", "remove it from platform.sharedDatastores", "notice"
+            )
+        return None
+
+    def _online(self) -> Iterator[tuple[str, list[ProxmoxNode]]]:
+        for name, nodes in self._by_host.items():
+            if name in self._hosts and self._hosts[name]["status"] != "offline":
+                yield name, nodes
+
+    def _new(self, nodes: Sequence[ProxmoxNode]) -> list[ProxmoxNode]:
+        return [node for node in nodes if node.name not in self._vms and not node.adopt]
+
+    def _added_memory(self, node: ProxmoxNode) -> int:
+        current = (self._vms.get(node.name, {}).get("memory") or {}).get("dedicated", 0)
+        return 0 if node.adopt else max(node.memory - int(current), 0)
+
+    def _disks(self, node: ProxmoxNode) -> Iterator[tuple[str, int]]:
+        """Yield the datastore of each disk, and the GiB that the next update adds there."""
+        deployed = filter(None, self._vms.get(node.name, {}).get("disks") or ())  # A removed disk leaves a gap.
+        current = {disk.get("interface"): disk.get("size", 0) for disk in deployed}
+        data_disks = ((disk.slot, disk.datastore, disk.size) for disk in node.volumes.values())
+        for slot, datastore, size in ((0, None, node.disk_size), *data_disks):
+            added = 0 if node.adopt else max(size - int(current.get(f"scsi{slot}", 0)), 0)
+            yield datastore or self._settings.datastore, added
+
+    async def _is_taken(self, vm_id: int) -> bool:
+        """Return whether a guest has an ID. Unlike the list of VMs, this covers guests that the token cannot see."""
+        try:
+            await self._client.get("/cluster/nextid", vmid=vm_id)
+        except ProxmoxError as error:
+            if error.status == HTTPStatus.BAD_REQUEST:
+                return True
+            raise
+        return False

@@ -1,0 +1,57 @@
+"""Compare the API token's privileges with the permission checks of the Proxmox VE API."""
+
+import asyncio
+from collections.abc import AsyncIterator, Collection, Sequence
+from dataclasses import replace
+
+from talos_stacks.cli.commands.doctor.platforms.base import PlatformProblem
+from talos_stacks.clients.proxmox import Client
+from talos_stacks.findings import join_names
+from talos_stacks.topology import ProxmoxNode, ProxmoxSettings
+
+_VM = frozenset(
+    {"VM.Allocate", "VM.Audit", "VM.PowerMgmt"}
+    | {f"VM.Config.{part}" for part in ("CDROM", "Cloudinit", "CPU", "Disk", "HWType", "Memory", "Network", "Options")}
+)
+_HINT = "add them to the token's role; see docs/how-to/proxmox.md#1-prepare-the-host"
+
+
+async def check_privileges(
+    client: Client, settings: ProxmoxSettings, pool: str, nodes: Sequence[ProxmoxNode]
+) -> AsyncIterator[PlatformProblem]:
+    """Report the missing privileges by ACL path."""
+    images, pool_path = f"/storage/{settings.image_datastore}", f"/pool/{pool}"
+    needed = {pool_path: {"Pool.Allocate", "Pool.Audit"}, images: {"Datastore.AllocateTemplate"}}
+    for node in nodes:
+        for datastore in (None, *(disk.datastore for disk in node.volumes.values())):
+            needed.setdefault(f"/storage/{datastore or settings.datastore}", set()).add("Datastore.AllocateSpace")
+        needed |= {f"/mapping/pci/{device.mapping}": {"Mapping.Use"} for device in node.pci}
+    # A download also accepts these two privileges on the root, which predate Sys.AccessNetwork.
+    if not {"Sys.Audit", "Sys.Modify"} <= await client.privileges("/"):
+        needed |= {f"/nodes/{settings.image_host_of(node)}": {"Sys.AccessNetwork"} for node in nodes}
+    vm_paths = [f"/vms/{node.vm_id}" for node in nodes]
+    paths = [*needed, *vm_paths]
+    granted = dict(zip(paths, await asyncio.gather(*map(client.privileges, paths)), strict=True))
+    if not any(granted.values()):
+        hint = "grant the role to the token too, or create the token with `--privsep 0`"
+        yield PlatformProblem("the token has no privileges: by default, it does not inherit those of its user", hint)
+        return
+    for path, privileges in needed.items():
+        if missing := privileges - granted[path]:
+            yield _lacks(missing, path)
+    missing_on_vms = {path: _VM - granted[path] - granted[pool_path] for path in vm_paths}  # VMs inherit from the pool.
+    for lacking in dict.fromkeys(filter(None, missing_on_vms.values())):
+        yield _lacks(lacking, join_names((path for path in vm_paths if missing_on_vms[path] == lacking), limit=3))
+    if "Datastore.Allocate" not in granted[images]:
+        problem = _lacks({"Datastore.Allocate"}, f"{images}, which deleting an old boot image needs")
+        yield replace(problem, state="notice")
+
+
+async def check_bridge_privilege(client: Client, bridge: str, vlan: int | None) -> PlatformProblem | None:
+    """Check that the token may attach a VM to a local bridge, with a VLAN tag if there is one."""
+    path = f"/sdn/zones/localnetwork/{bridge}" + (f"/{vlan}" if vlan else "")
+    return None if "SDN.Use" in await client.privileges(path) else _lacks({"SDN.Use"}, path)
+
+
+def _lacks(privileges: Collection[str], where: str) -> PlatformProblem:
+    return PlatformProblem(f"the token lacks {join_names(sorted(privileges))} on {where}", _HINT)

@@ -1,0 +1,213 @@
+"""Check Scaleway: the API key and its permissions, the network resources, and the Instance types and their quota."""
+
+import asyncio
+import re
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from http import HTTPStatus
+from typing import Any
+
+from talos_stacks.cli.commands.doctor.platforms.base import (
+    Access,
+    Checks,
+    PlatformProblem,
+    cannot_connect,
+    check_machine_size,
+    choose_from,
+    names_of,
+    run_checks,
+)
+from talos_stacks.cli.commands.doctor.results import Diagnosis
+from talos_stacks.clients.scaleway.client import Client, ScalewayError
+from talos_stacks.clients.scaleway.instances import server_types, shortages
+from talos_stacks.findings import join_names, plural
+from talos_stacks.topology import ScalewayNode, ScalewaySettings, Topology
+from talos_stacks.topology.platforms.scaleway.foundation import Foundation
+
+_SECRET_KEY = "scalewaySecretKey"  # noqa: S105 - the name of a config key
+_FORMATS = {
+    "scalewayAccessKey": (r"SCW[A-Z0-9]{17}", "SCW and 17 more characters"),
+    _SECRET_KEY: (r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}", "a UUID"),
+}
+_LISTS = {
+    "InstancesFullAccess": "/instance/v1/zones/{zone}/servers?project={project}",
+    "BlockStorageFullAccess": "/block/v1/zones/{zone}/volumes?project_id={project}",
+    "VPCFullAccess": "/vpc/v2/regions/{region}/vpcs?project_id={project}",
+    "PrivateNetworksFullAccess": "/vpc/v2/regions/{region}/private-networks?project_id={project}",
+    "IPAMFullAccess": "/ipam/v1/regions/{region}/ips?project_id={project}",
+    "VPCGatewayFullAccess": "/vpc-gw/v2/zones/{zone}/gateways?project_id={project}",
+    "LoadBalancersFullAccess": "/lb/v1/zones/{zone}/lbs?project_id={project}",
+    "RelationalDatabasesFullAccess": "/rdb/v1/regions/{region}/instances?project_id={project}",
+}
+"""A list that each permission set allows reading."""
+_QUOTA_WORDS = {"cp", "count", "instances", "servers", "type"}
+"""The words around the Instance type in a quota's name, such as ``cp_servers_type_PRO2_XS``. They are undocumented."""
+_UNCHECKED = "write permissions, Object Storage, and the quota of everything but Instances"
+
+
+async def check(topology: Topology, access: Access) -> list[Diagnosis]:
+    """Run the checks for a cluster."""
+    settings = topology.platform
+    assert isinstance(settings, ScalewaySettings)  # noqa: S101 - the caller selects this module by kind
+    deployed = access.deployed("scaleway", "Server")
+    by_type: dict[str, list[ScalewayNode]] = {}
+    for node in topology.nodes:  # An Instance keeps running after its type is withdrawn.
+        current = deployed.get(node.name, {}).get("type", "")
+        if isinstance(node, ScalewayNode) and not node.adopt and current.upper() != node.type.upper():
+            by_type.setdefault(node.type, []).append(node)
+    needed = {"InstancesFullAccess", "BlockStorageFullAccess", "PrivateNetworksFullAccess", "IPAMFullAccess"}
+    needed.add("VPCGatewayFullAccess")
+    needed |= {"VPCFullAccess"} if settings.makes_a_network else set()
+    needed |= {"LoadBalancersFullAccess"} if settings.load_balancer else set()
+
+    def checks(client: Client) -> Checks:
+        return {
+            "networks": (_check_networks(client, settings, access), "everything that the stack file names exists"),
+            "instance types": (_check_types(client, topology, settings, by_type), "they exist, and are in stock"),
+            "quota": (_check_quota(client, settings, by_type), "enough for the Instances that the next update adds"),
+        }
+
+    return await _run(settings, access, needed, checks)
+
+
+async def check_foundation(foundation: Foundation, access: Access) -> list[Diagnosis]:
+    """Check the API key of a foundation."""
+    needed = {"VPCFullAccess", "PrivateNetworksFullAccess", "IPAMFullAccess"} if foundation.network else set()
+    needed |= {"VPCGatewayFullAccess"} if foundation.gateway else set()
+    needed |= {"RelationalDatabasesFullAccess"} if foundation.database else set()
+    return await _run(foundation, access, needed, lambda _: {})
+
+
+async def _run(
+    place: ScalewaySettings | Foundation, access: Access, needed: set[str], checks: Callable[[Client], Checks]
+) -> list[Diagnosis]:
+    malformed = [
+        Diagnosis("scaleway", "bad", f"{key} is not {form}; nothing else was checked", access.secret_hint(key))
+        for key, (pattern, form) in _FORMATS.items()
+        if not re.fullmatch(pattern, access.secrets[key])
+    ]
+    if malformed:
+        return malformed
+    async with Client(access.secrets[_SECRET_KEY]) as client:
+        urls = (url.format(zone=place.zone, region=place.region, project=place.project) for url in _LISTS.values())
+        errors = dict(zip(_LISTS, await asyncio.gather(*(_failure(client.get(url)) for url in urls)), strict=True))
+        if rejected := next((e for e in errors.values() if e and e.status == HTTPStatus.UNAUTHORIZED), None):
+            return cannot_connect("scaleway", rejected, access.secret_hint(_SECRET_KEY))
+        if all(error and error.status is None for error in errors.values()):
+            return cannot_connect("scaleway", next(iter(errors.values())), "check the network path to api.scaleway.com")
+        permissions = _check_permissions({name: error for name, error in errors.items() if error and name in needed})
+        results = await run_checks(
+            {"privileges": (permissions, "the key may read the products that it needs"), **checks(client)},
+            ScalewayError,
+        )
+    accepted = Diagnosis("scaleway", "good", f"the API in {place.zone} accepts the key")
+    return [accepted, *results, Diagnosis("not checked", "notice", _UNCHECKED)]
+
+
+async def _failure(request: Awaitable[object]) -> ScalewayError | None:
+    try:
+        await request
+    except ScalewayError as error:
+        return error
+    return None
+
+
+async def _check_permissions(errors: Mapping[str, ScalewayError]) -> AsyncIterator[PlatformProblem]:
+    if denied := [name for name, error in errors.items() if error.status == HTTPStatus.FORBIDDEN]:
+        hint = (
+            "add them to the key's IAM policy, or correct `project`; see docs/how-to/scaleway.md#1-prepare-the-project"
+        )
+        yield PlatformProblem(f"the key lacks {join_names(denied)} in the project", hint)
+    for name, error in errors.items():
+        if name not in denied:
+            yield PlatformProblem(f"not checked: {name}: {error}", "check `project` and `zone`", "notice")
+
+
+async def _check_networks(client: Client, settings: ScalewaySettings, access: Access) -> AsyncIterator[PlatformProblem]:
+    gateways, vpc = f"/vpc-gw/v2/zones/{settings.zone}", f"/vpc/v2/regions/{settings.region}"
+    references = (
+        ("platform.gateway.ip", f"{gateways}/ips", settings.gateway.ip),
+        ("platform.gateway.id", f"{gateways}/gateways", settings.gateway.id),
+        ("platform.vpc", f"{vpc}/vpcs", settings.vpc),
+        ("platform.privateNetwork", f"{vpc}/private-networks", settings.private_network),
+    )
+    for key, collection, resource_id in (reference for reference in references if reference[2]):
+        try:
+            resource = await client.get(f"{collection}/{resource_id}")
+        except ScalewayError as error:
+            if error.status != HTTPStatus.NOT_FOUND:
+                raise
+            yield PlatformProblem(
+                f"{key}: {resource_id} does not exist in {settings.zone}", f"correct {key} or platform.zone"
+            )
+            continue
+        if key != "platform.gateway.ip":
+            continue
+        if resource["address"] != str(settings.gateway.address):
+            message = f"{key} has the address {resource['address']}, not {settings.gateway.address}"
+            yield PlatformProblem(message, "correct platform.gateway.address")
+        if resource.get("gateway_id") and not access.deployed("scaleway", "PublicGateway"):
+            message = f"{key} is in use by the gateway {resource['gateway_id']}"
+            yield PlatformProblem(message, "reserve another address with `scw vpc-gw ip create`")
+
+
+async def _check_types(
+    client: Client, topology: Topology, settings: ScalewaySettings, by_type: Mapping[str, Sequence[ScalewayNode]]
+) -> AsyncIterator[PlatformProblem]:
+    types = await server_types(client, settings.zone)
+    for name, nodes in by_type.items():
+        hint = f"correct `type` of {names_of(nodes)}"
+        if (offer := types.get(name)) is None:
+            yield PlatformProblem(f"{settings.zone} has no Instance type {name}", f"{hint}; {choose_from(name, types)}")
+            continue
+        if any(topology.architecture_of(node) != offer.architecture for node in nodes):
+            yield PlatformProblem(
+                f"{name} is an {offer.architecture} type, but the image is not", f"{hint}, or `architecture`"
+            )
+        for problem in check_machine_size(name, nodes, offer.cpus, offer.memory):
+            yield problem
+    for name in sorted(by_type.keys() & await shortages(client, settings.zone)):
+        hint = f"wait, or choose another `type` for {names_of(by_type[name])}"
+        yield PlatformProblem(f"{name} is out of stock in {settings.zone}", hint)
+
+
+async def _check_quota(
+    client: Client, settings: ScalewaySettings, by_type: Mapping[str, Sequence[ScalewayNode]]
+) -> AsyncIterator[PlatformProblem]:
+    """Check the Organization's quota of each type. Only the Instances in this zone that the key sees count as used."""
+    if not by_type:
+        return
+    console = "compare the stack with Organization > Quotas in the console"
+    try:
+        organization = (await client.get(f"/account/v3/projects/{settings.project}"))["organization_id"]
+        quotas = [entry async for entry in client.listed("/iam/v1alpha1/quota", "quota", organization_id=organization)]
+        dashboard = await client.get(f"/instance/v1/zones/{settings.zone}/dashboard?organization={organization}")
+    except ScalewayError as error:
+        if error.status != HTTPStatus.FORBIDDEN:
+            raise
+        yield PlatformProblem("not checked: the key may not read the Organization's quotas", console, "notice")
+        return
+    for name, nodes in by_type.items():
+        quota = next((entry for entry in quotas if _words(entry["name"]) == _words(name)), None)
+        used = dashboard["dashboard"]["servers_by_types"].get(name, 0)
+        if quota is None:
+            yield PlatformProblem(f"not checked: no quota is named after {name}", console, "notice")
+        elif (limit := _limit(quota, settings)) is not None and used + len(nodes) > limit:
+            message = f"the update adds {plural(len(nodes), f'{name} Instance')}, but {used} of {limit} are in use"
+            yield PlatformProblem(
+                message, "verify the Organization's identity, ask for a larger quota, or choose another type"
+            )
+
+
+def _words(name: str) -> list[str]:
+    return [word for word in re.split(r"[-_]", name.lower()) if word not in _QUOTA_WORDS]
+
+
+def _limit(quota: Mapping[str, Any], settings: ScalewaySettings) -> int | None:
+    """Return the limit that applies in the zone, or None if there is none. The top-level ``limit`` is deprecated."""
+    local = (
+        entry
+        for entry in quota.get("limits") or ()
+        if entry.get("global") or entry.get("zone") == settings.zone or entry.get("region") == settings.region
+    )
+    limit: int | None = next(local, quota).get("limit")
+    return limit

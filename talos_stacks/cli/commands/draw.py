@@ -1,0 +1,70 @@
+"""`talos-stacks draw`: draw a stack's topology."""
+
+import argparse
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project, selected_stacks
+from talos_stacks.cli.output.diagram import Diagram, build_diagram
+from talos_stacks.cli.output.terminal import print_json, print_result
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.topology import TopologyError, load
+
+DOCUMENT = Path("docs", "topologies.md")
+"""The page with the diagrams of all stacks, relative to the project."""
+_ABOUT = """Draw a stack's zones, nodes and roles, how clients reach the Kubernetes API, and what is left of each
+quorum if a zone fails. The output is a Mermaid diagram, which Git hosts render in Markdown, a text
+table, or JSON."""
+_EPILOG = """examples:
+  talos-stacks draw --stack prod
+  talos-stacks draw --stack prod --output text
+  talos-stacks draw --write"""
+_PAGE_HEADER = """# Topologies
+
+The stacks of this project, drawn from their stack files by `talos-stacks draw --write`."""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(parsers, "draw", run, summary="draw a stack's topology", about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser)
+    parser.add_argument(
+        "--output", choices=("mermaid", "text", "json"), default="mermaid", help="output format (default: mermaid)"
+    )
+    parser.add_argument("--write", action="store_true", help=f"write the diagrams of all stacks to {DOCUMENT}")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Print the diagrams, or write the page."""
+    if options.write:
+        if options.stack:
+            raise CliError("--write draws all stacks; omit --stack")
+        path = resolve_project(options) / DOCUMENT
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(
+            "\n\n".join([_PAGE_HEADER, *render_sections(selected_stacks(options))]) + "\n", encoding="utf-8"
+        )
+        print_result(f"wrote {path}")
+        return 0
+    diagrams = [_load_diagram(stack) for stack in selected_stacks(options)]
+    if options.output == "json":
+        print_json([diagram.to_json() for diagram in diagrams])
+    else:
+        texts = [diagram.text() if options.output == "text" else diagram.mermaid() for diagram in diagrams]
+        print_result("\n".join(texts).removesuffix("\n"))
+    return 0
+
+
+def render_sections(stacks: Iterable[StackFile]) -> Iterator[str]:
+    """Yield a Markdown section with the diagram and the table of each stack."""
+    for stack in stacks:
+        diagram = _load_diagram(stack)
+        yield (f"## {stack.name}\n\n```mermaid\n{diagram.mermaid()}```\n\n```text\n{diagram.text()}```")
+
+
+def _load_diagram(stack: StackFile) -> Diagram:
+    try:
+        return build_diagram(load(stack.cluster))
+    except TopologyError as error:
+        raise CliError(stack.format_findings(error.findings)) from None

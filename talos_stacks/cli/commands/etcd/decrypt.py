@@ -1,0 +1,65 @@
+"""`talos-stacks etcd decrypt`: verify a snapshot and write it in plaintext, for etcdutl or a rehearsal."""
+
+import argparse
+import os
+from pathlib import Path
+
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+
+_ABOUT = """Fetch a snapshot, decrypt it with the stack's age identity, verify its hash, and write it to a new file
+that only you can read. The file contains every Secret of the cluster, so delete it when you are done.
+`make rehearse STACK=… SNAPSHOT=…` does all of this for you."""
+_EPILOG = """examples:
+  talos-stacks etcd decrypt s3://backups/prod/prod-20261201T120000Z.db.age prod.db --stack prod
+  etcdutl snapshot status prod.db"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(parsers, "decrypt", run, summary="verify and decrypt a snapshot", about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser, SINGLE_STACK)
+    parser.add_argument("snapshot", metavar="SNAPSHOT", help="a file or an s3:// URL")
+    parser.add_argument("file", type=Path, metavar="FILE", help="the output file, which must not exist")
+    add_identity_option(parser)
+
+
+def add_identity_option(parser: argparse.ArgumentParser) -> None:
+    """Add --identity."""
+    parser.add_argument(
+        "--identity", type=Path, metavar="FILE", help="decrypt with this age identity instead of the stack's"
+    )
+
+
+def read_identity(file: Path) -> str:
+    """Return the content of an age identity file. Raises CliError."""
+    try:
+        return file.read_text(encoding="utf-8")
+    except (OSError, UnicodeDecodeError):
+        raise CliError(f"cannot read {file}; pass a file written by age-keygen") from None
+
+
+def run(options: argparse.Namespace) -> int:
+    """Verify the snapshot, then write it."""
+    stack = selected_stack(options)
+    backup = load_topology(stack).backup
+    storage = storage_for(backup, Path()) if backup else SnapshotStorage("", Path())
+    identity = read_identity(options.identity) if options.identity else backend.secret_config(stack).get(IDENTITY, "")
+    return run_async(lambda: _decrypt(storage, options.snapshot, identity, options.file))
+
+
+async def _decrypt(storage: SnapshotStorage, source: str, identity: str, target: Path) -> int:
+    with storage.reading(source) as file:
+        snapshot = SnapshotFile(file, identity)
+        database = snapshot.check()
+        with os.fdopen(os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as output:
+            async for chunk in snapshot.chunks():
+                output.write(chunk)
+    print_result(f"{target}: {database.size} bytes, sha256 {database.sha256[:16]}")
+    return 0

@@ -1,0 +1,58 @@
+"""`talos-stacks etcd key`: create or rotate the age key that encrypts a stack's snapshots."""
+
+import argparse
+
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY
+from talos_stacks.project import is_simulated
+
+_ABOUT = f"""Create the age key that encrypts a stack's snapshots. Its private half, the identity, is stored
+encrypted in the stack file as the secret {IDENTITY}. Its public half, the recipient, is printed;
+add it to `backup.recipients` in the stack file. If the key exists, its recipient is printed again.
+
+--rotate replaces the recipient with a new one, and keeps the old identity for older snapshots.
+Consider a second recipient whose identity is stored elsewhere, in case the passphrase is lost."""
+_EPILOG = f"""examples:
+  talos-stacks etcd key --stack prod
+  talos-stacks etcd key --stack prod --rotate
+  pulumi config get {IDENTITY} --stack prod       # print the identity, to keep a copy"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "key", run, summary="create or rotate the snapshot encryption key", about=_ABOUT, epilog=_EPILOG
+    )
+    add_stack_option(parser, SINGLE_STACK)
+    parser.add_argument(
+        "--rotate", action="store_true", help="encrypt future snapshots with a new key; the old identities are kept"
+    )
+
+
+def run(options: argparse.Namespace) -> int:
+    """Print the recipient of the newest key. Create the key first if there is none, or with --rotate."""
+    stack = selected_stack(options)
+    backup = load_topology(stack).backup
+    recipients = list(backup.recipients if backup else ())
+    identities_text = backend.secret_config(stack).get(IDENTITY, "")
+    if options.rotate or not identities_text:
+        identities_text = f"{keys.new_identity()}\n{identities_text}".strip()
+        backend.set_secret(stack, IDENTITY, identities_text)  # first, so that no snapshot is encrypted to a lost key
+        in_lab = "only the lab's copy of the stack file has it, and `make lab-down` deletes that"
+        next_step = in_lab if is_simulated() else f"commit {stack.path.name}"
+        print_progress(f"stored {IDENTITY} as a secret of stack {stack.name}; {next_step}")
+    recipient, *older = (keys.recipient_of(str(identity)) for identity in keys.identities(identities_text))
+    for index, configured in enumerate(recipients):
+        if options.rotate and configured in older:
+            backend.set_value(stack, f"backup.recipients[{index}]", recipient)
+            recipients[index] = recipient
+            print_progress(f"backup.recipients[{index}] is now the new key; older snapshots can still be decrypted")
+    print_result(recipient)
+    if recipient not in recipients:
+        print_progress(f"add this to the cluster in {stack.path.name}; `to` is a directory or s3://bucket/prefix:")
+        print_progress(f"  backup: {{ recipients: [{recipient}], to: backups }}")
+    return 0

@@ -1,0 +1,210 @@
+"""`talos-stacks etcd restore`: restore etcd from a snapshot after permanent quorum loss."""
+
+import argparse
+import json
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from talos_stacks.cli.commands.etcd.decrypt import add_identity_option, read_identity
+from talos_stacks.cli.deployed import audit
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
+from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.health import quorum_loss
+from talos_stacks.health.polling import label
+from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.lifecycle.snapshots import restore
+from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
+from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.topology import Node, Topology
+
+_ABOUT = """Restore etcd from a snapshot, for a cluster that has permanently lost quorum. The snapshot is decrypted
+and verified, and every control plane is queried. Aborts without changes if any member still has a
+leader or any control plane is unreachable. Use --lost for a node that will never return with its data.
+
+All control planes that have etcd data are then reset at once: each erases its whole EPHEMERAL partition
+and reboots with its machine config. That partition is /var, so local volumes on the control planes
+(hostPath, local-path, Longhorn's default directory) are erased too, and no etcd snapshot contains
+them. Copy them elsewhere first.
+
+etcd then starts from the snapshot on one control plane, and the others join it. Everything written
+since the snapshot is lost. After an interruption, run the same command again to resume."""
+_EPILOG = """examples:
+  talos-stacks etcd restore backups/prod-20261201T120000Z.db.age --stack prod
+  talos-stacks etcd restore s3://backups/prod/prod-20261201T120000Z.db.age --stack prod --lost cp-02 --lost cp-03
+  talos-stacks etcd restore copied.db --skip-hash-check --stack prod      # a copy of /var/lib/etcd/member/snap/db"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "restore", run, summary="restore a snapshot after permanent quorum loss", about=_ABOUT, epilog=_EPILOG
+    )
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
+    parser.add_argument(
+        "snapshot", metavar="SNAPSHOT", help="a file or an s3:// URL, from `etcd snapshot` or from talosctl"
+    )
+    parser.add_argument(
+        "--lost",
+        metavar="NAME",
+        action="append",
+        default=[],
+        help="a control plane that is permanently lost; repeatable",
+    )
+    add_identity_option(parser)
+    parser.add_argument(
+        "--skip-hash-check", action="store_true", help="accept a database file copied from a node, which has no hash"
+    )
+    add_yes_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Verify the snapshot and the quorum loss, then restore."""
+    context = load_context(options)
+    control_planes = _remaining_control_planes(context, options.lost)
+    backup = context.topology.backup
+    storage = storage_for(backup, Path()) if backup else SnapshotStorage("", Path())
+    return run_async(lambda: _restore(options, context, control_planes, storage))
+
+
+async def _restore(
+    options: argparse.Namespace, context: ClusterContext, control_planes: list[Node], storage: SnapshotStorage
+) -> int:
+    credentials, wait_options = context.credentials, context.wait_options
+    with storage.reading(options.snapshot) as file:
+        snapshot = SnapshotFile(file, _age_identity(options, context))
+        database = snapshot.check(skip_hash=options.skip_hash_check)
+        checkpoint = _Checkpoint(context.topology, database, _bootstrap_node(context.topology, control_planes))
+        if not await checkpoint.is_done(context):
+            observations = await restore.prove_quorum_loss(
+                context.topology.controlplanes, options.lost, credentials, wait_options=wait_options
+            )
+            _confirm(options, context, observations, database)
+            await restore.wipe_etcd(observations, credentials, wait_options=wait_options)
+            checkpoint.write()
+            print_progress(f"{label(checkpoint.node)}: starting etcd from the snapshot")
+            await restore.bootstrap_from_snapshot(
+                checkpoint.node,
+                snapshot.chunks,
+                credentials,
+                skip_hash=options.skip_hash_check,
+                wait_options=wait_options,
+            )
+    print_progress(
+        f"{label(checkpoint.node)}: etcd is running from the snapshot; waiting for the other members to join"
+    )
+    await restore.wait_for_control_planes(control_planes, credentials, wait_options=wait_options)
+    checkpoint.remove()
+    _print_next_steps(context, options.lost)
+    return 0
+
+
+def _remaining_control_planes(context: ClusterContext, lost: Sequence[str]) -> list[Node]:
+    """Return the control planes that are not lost. Raises CliError if there are none."""
+    control_planes = context.topology.controlplanes
+    remaining = [node for node in control_planes if node.name not in lost]
+    if not remaining:
+        raise CliError("no control plane is left to restore to; add new nodes and set bootstrap.recoverFrom instead")
+    return remaining
+
+
+def _bootstrap_node(topology: Topology, control_planes: Sequence[Node]) -> Node:
+    """Return the node that etcd starts on: the stack file's bootstrap node, unless it is lost."""
+    return topology.bootstrap if topology.bootstrap in control_planes else control_planes[0]
+
+
+def _age_identity(options: argparse.Namespace, context: ClusterContext) -> str:
+    """Return the age identity, or "" if there is none. Only an unencrypted snapshot can be read without one."""
+    if options.identity:
+        return read_identity(options.identity)
+    return context.state.config.get(IDENTITY, "") if context.state else ""
+
+
+def _confirm(
+    options: argparse.Namespace,
+    context: ClusterContext,
+    observations: Sequence[EtcdDataObservation],
+    database: SnapshotVerifier,
+) -> None:
+    """Describe the restore and ask for confirmation. Raises CliError without it."""
+    names = [node.name for node in context.topology.controlplanes]
+    if unknown := [observation for observation in observations if observation.machine.name not in names]:
+        raise CliError(
+            f"{unknown[0].machine.name} is an etcd member but is not in {context.stack.path.name}; add it back, or"
+            " power it off permanently and name it with --lost"
+        )
+    lines = [f"{options.snapshot}: {database.size} bytes, sha256 {database.sha256[:16]}", *map(str, observations)]
+    lines.append("all of these nodes will lose their etcd data, which is replaced with the snapshot")
+    lines += _warnings(context, observations)
+    confirm(options, "\n".join(lines), context.topology.name)
+
+
+def _warnings(context: ClusterContext, observations: Sequence[EtcdDataObservation]) -> Iterator[str]:
+    """Yield what else the restore erases, and what it cannot check."""
+    if wiped := [
+        observation.machine.name for observation in observations if observation.state is EtcdDataState.HAS_DATA
+    ]:
+        yield (
+            f"all of /var (the EPHEMERAL partition) is erased on {', '.join(wiped)}, including local volumes such as"
+            " hostPath, local-path and Longhorn's default directory; the snapshot does not contain them"
+        )
+        if context.topology.allow_scheduling_on_control_planes:
+            yield (
+                "WARNING: these control planes run workloads, and all replicas of a volume on them are erased together;"
+                " save them first with `talosctl -n ADDRESS cp /var/PATH DIRECTORY`"
+            )
+    yield (
+        f"etcd cannot list its members without a leader, so a control plane that is neither in"
+        f" {context.stack.path.name}"
+        " nor in cluster discovery cannot be found; it would keep its old data, so power it off first"
+    )
+
+
+class _Checkpoint:
+    """Records that this snapshot is about to start on this node, so that a rerun recognizes the restored etcd."""
+
+    def __init__(self, topology: Topology, database: SnapshotVerifier, node: Node) -> None:
+        self.node = node
+        self._path = audit.log_path().with_name(f"restore-{topology.name}.json")
+        self._content = {"sha256": database.sha256, "node": node.name, "address": str(node.address)}
+
+    async def is_done(self, context: ClusterContext) -> bool:
+        """Return whether etcd has a leader on the node, and this same snapshot was about to start there."""
+        try:
+            if json.loads(self._path.read_text(encoding="utf-8")) != self._content:
+                return False
+        except (OSError, ValueError):
+            return False
+        async with context.wait_options.client_pool(context.credentials) as client_pool:
+            observation = await quorum_loss.observe_node(client_pool, self.node)
+        return observation.state is EtcdDataState.HAS_LEADER
+
+    def write(self) -> None:
+        """Save the checkpoint. Raises OSError."""
+        self._path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+        self._path.write_text(json.dumps(self._content), encoding="utf-8")
+
+    def remove(self) -> None:
+        """Delete the checkpoint."""
+        self._path.unlink(missing_ok=True)
+
+
+def _print_next_steps(context: ClusterContext, lost: Sequence[str]) -> None:
+    print_result("etcd is restored, and all remaining control planes are healthy voting members")
+    print_result("Kubernetes is back at the time of the snapshot; check `kubectl get nodes` and `kubectl get pods -A`")
+    print_result("if a node still has newer state, run `talosctl -n NODE service kubelet restart`")
+    stack = context.stack.name
+    for name in lost:
+        print_result(
+            f"{name} is no longer an etcd member, and must never come back with its old data; rebuild it with"
+            f" `talos-stacks replace {name} --stack {stack}`, which on bare metal needs a wiped machine at its address"
+        )
+    print_result(
+        f"then run `pulumi up --refresh --stack {stack}`, which updates the manifests and Secrets that the snapshot"
+        " brought back, and take a new snapshot with `talos-stacks etcd snapshot`"
+    )

@@ -1,0 +1,79 @@
+"""`talos-stacks etcd snapshot`: save an encrypted etcd snapshot to a directory or a bucket."""
+
+import argparse
+from pathlib import Path
+
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    add_command,
+    add_output_option,
+    add_stack_option,
+    add_talosconfig_option,
+)
+from talos_stacks.cli.output.terminal import print_json, print_result
+from talos_stacks.lifecycle.snapshots.create import take_snapshot
+from talos_stacks.lifecycle.snapshots.settings import check_recipients, storage_for
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.topology.settings import Backup
+
+_ABOUT = """Take a snapshot from a healthy voting member, trying the leader last. If the stream fails, the next
+member is tried. The snapshot is verified against its SHA-256 hash and encrypted to `backup.recipients`
+while it streams, so it is never on disk in plaintext. Any age tool can decrypt it.
+
+It is saved in `backup.to`, named after the cluster and the time, and only appears there once it is
+complete. The Talos role os:etcd:backup is sufficient. A bucket's credentials come from the same
+variables as for `pulumi login s3://...`, such as AWS_ACCESS_KEY_ID, or from the machine's role."""
+_EPILOG = """examples:
+  talos-stacks etcd snapshot --stack prod
+  talos-stacks etcd snapshot --stack prod --out before-the-move.db.age
+  talos-stacks etcd snapshot --stack prod --talosconfig backup.yaml --output json"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(parsers, "snapshot", run, summary="save an encrypted snapshot", about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
+    parser.add_argument("--out", type=Path, metavar="FILE", help="write to this file instead of `backup.to`")
+    add_output_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Take the snapshot and print where it was saved."""
+    context = load_context(options)
+    backup = _backup_settings(context)
+    storage, name = storage_for(backup, context.stack.folder), ""
+    if options.out:
+        storage, name = SnapshotStorage(str(options.out.parent), Path()), options.out.name
+    snapshot = run_async(
+        lambda: take_snapshot(
+            context.topology.name,
+            context.topology.controlplanes,
+            context.credentials,
+            storage,
+            backup.recipients,
+            wait_options=context.wait_options,
+            name=name,
+        )
+    )
+    if options.output == "json":
+        print_json({"stack": context.stack.name, **vars(snapshot)})
+    else:
+        print_result(str(snapshot))
+    return 0
+
+
+def _backup_settings(context: ClusterContext) -> Backup:
+    """Return the stack file's `backup` settings. Raises CliError if they are missing or invalid."""
+    backup = context.topology.backup
+    if backup is None:
+        raise CliError(
+            f"{context.stack.path.name} has no `backup` settings; `talos-stacks etcd key --stack {context.stack.name}`"
+            " creates a key and shows what to add"
+        )
+    if errors := list(check_recipients(backup)):
+        raise CliError(context.stack.format_findings(errors))
+    return backup

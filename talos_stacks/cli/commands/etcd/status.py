@@ -1,0 +1,132 @@
+"""`talos-stacks etcd status`: show the status that each etcd member reports."""
+
+import argparse
+from collections.abc import Iterator
+from typing import Any
+
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    add_command,
+    add_output_option,
+    add_stack_option,
+    add_talosconfig_option,
+)
+from talos_stacks.cli.output.table import format_table
+from talos_stacks.cli.output.terminal import colorize, print_json, print_result
+from talos_stacks.health import etcd_maintenance
+from talos_stacks.health.etcd_maintenance import EtcdReport
+from talos_stacks.health.polling import WaitOptions
+
+_ABOUT = """Show each etcd member's role, database size and usage, raft position, version and alarms, followed by
+any problems. If a database is much larger than its used size, run `talos-stacks etcd defragment`.
+
+Without a leader, etcd does not list its members or alarms. The table then has one row for each control
+plane in the stack file, and the raft term and index show which member has the newest log."""
+_EPILOG = """examples:
+  talos-stacks etcd status --stack prod
+  talos-stacks etcd status --stack prod --output json
+
+exit codes:
+  0  every control plane is a voting member, all members agree, and there is no alarm
+  1  error, or no etcd member is known to be running
+  2  there are problems, listed below the table"""
+_QUICK_PROBE = WaitOptions(timeout=20, attempts=2)
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(parsers, "status", run, summary="show the status of each member", about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
+    add_output_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Query each control plane once."""
+    context = load_context(options)
+    overview = run_async(lambda: _inspect(context))
+    problems = list(_find_problems(overview))
+    rows = _rows(overview)
+    if options.output == "json":
+        print_json({"stack": context.stack.name, "members": rows, "findings": problems})
+    else:
+        for line in format_table([{name: _format_cell(name, value) for name, value in row.items()} for row in rows]):
+            print_result(line)
+        for line in problems:
+            print_result(colorize(line, "yellow"))
+    if not rows:
+        return 1
+    return 2 if problems else 0
+
+
+async def _inspect(context: ClusterContext) -> EtcdReport:
+    async with _QUICK_PROBE.client_pool(context.credentials) as client_pool:
+        return await etcd_maintenance.collect_report(client_pool, context.topology.members)
+
+
+def _rows(overview: EtcdReport) -> list[dict[str, Any]]:
+    """Return a row for each member, or for each control plane if members run but none returns the member list."""
+    if overview.etcd.members or overview.etcd.has_quorum is None:
+        return [
+            _row(membership.name, membership.info.id, overview.role_of(membership), overview)
+            for membership in overview.etcd.members
+        ]
+    return [_row(view.name, view.member_id, overview.role_on(view.name), overview) for view in overview.etcd.views]
+
+
+def _row(member: str, member_id: int, role: str | None, overview: EtcdReport) -> dict[str, Any]:
+    status = overview.statuses.get(member)
+    row: dict[str, Any] = {"member": member, "id": f"{member_id:016x}" if member_id else None, "role": role}
+    reported = (
+        {
+            "dbSize": status.db_size,
+            "dbSizeInUse": status.db_size_in_use,
+            "raftTerm": status.raft_term,
+            "raftIndex": status.raft_index,
+            "raftAppliedIndex": status.raft_applied_index,
+            "version": status.version,
+            "storageVersion": status.storage_version,
+            "errors": list(status.errors),
+        }
+        if status
+        else {}
+    )
+    names = ("dbSize", "dbSizeInUse", "raftTerm", "raftIndex", "raftAppliedIndex", "version", "storageVersion")
+    alarms = None if overview.alarms is None else overview.alarms_of(member_id)
+    return row | dict.fromkeys((*names, "errors")) | reported | {"alarms": alarms}
+
+
+def _format_cell(name: str, value: Any) -> str:
+    if value is None:
+        return "unknown"
+    if name.startswith("dbSize"):
+        return f"{value / (1 << 20):.1f} MiB"
+    return ", ".join(value) if isinstance(value, list) else str(value)
+
+
+def _find_problems(overview: EtcdReport) -> Iterator[str]:
+    for reason in overview.etcd.doubts():
+        yield f"{reason.message}; {reason.hint}"
+    for view in overview.etcd.not_voting:
+        if view.up is not None:
+            yield f"{view.name} is not a voting member: {view.problem or 'it is not in the member list'}"
+    for membership in overview.etcd.voters:
+        if membership.view and membership.up is False:
+            yield f"{membership.name} is down: {membership.view.problem}"
+    if overview.alarms is None and overview.etcd.members:
+        yield "no member returned the list of alarms"
+    for alarm in overview.alarms or ():
+        yield _describe_alarm(
+            next(
+                (membership.name for membership in overview.etcd.members if membership.info.id == alarm.member_id), "?"
+            ),
+            alarm.kind,
+        )
+
+
+def _describe_alarm(name: str, kind: str) -> str:
+    if kind == "NOSPACE":
+        return f"{name} has a {kind} alarm, so etcd rejects writes; run `talos-stacks etcd defragment --disarm`"
+    return f"{name} has a {kind} alarm: its data is damaged; replace that member, and do not defragment it"

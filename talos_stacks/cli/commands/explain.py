@@ -1,0 +1,194 @@
+"""`talos-stacks explain`: show which file and line set a machine config value, and what it overrode."""
+
+import argparse
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from talos_stacks.cli.configs.rendered_configs import prepare
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, selected_stacks
+from talos_stacks.cli.output.terminal import colorize, print_json, print_result
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.machineconfig.paths import (
+    Path,
+    find_path,
+    format_config_path,
+    leaves,
+    normalize_path,
+    similar_paths,
+    value_at,
+)
+from talos_stacks.machineconfig.placeholder import with_all_markers
+from talos_stacks.machineconfig.provenance.origins import Origins
+from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
+from talos_stacks.machineconfig.redaction import looks_secret
+from talos_stacks.machinery.yaml import emit
+from talos_stacks.topology.node_ranges import expand_nodes
+
+_ABOUT = """Show which file and line set a value in a node's machine config, and which values it overrode, newest
+first. For a map or a list, every value in it is explained. So are values that a patch deleted.
+
+Write the path as in the machine config, with list items by index. For a document with a kind, put the
+kind first: UserVolumeConfig/local:provisioning.minSize. A key that contains dots can go in brackets.
+
+Values that Talos generates from the topology (name, endpoint, role, Kubernetes images) are traced to
+their line in the stack file. Secrets of the stack appear as placeholders such as <secret name>.
+(hidden) replaces a literal value in a patch that looks like a secret or is in a field for one."""
+_EPILOG = """examples:
+  talos-stacks explain lab-worker-01 machine.install.disk
+  talos-stacks explain lab-controlplane-01 'machine.network.interfaces[0].addresses'
+  talos-stacks explain lab-worker-01 HostnameConfig:hostname --output json"""
+_MAX_VALUE_LENGTH = 500
+HIDDEN = "(hidden)"
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "explain", run, summary="show where a machine config value comes from", about=_ABOUT, epilog=_EPILOG
+    )
+    parser.add_argument("node", metavar="NODE", help="the node's name")
+    parser.add_argument("path", metavar="PATH", help="the path of the value, such as machine.install.disk")
+    add_stack_option(parser, "the one that has this node")
+    add_output_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Explain one path in one node's machine config."""
+    prepared = prepare(_select_stack(options))
+    node = prepared.node(options.node)
+    origins = prepared.origins(node)
+    entries = _explain_path(origins, options.path.rstrip("."))
+    if not entries:
+        deleted_paths = (format_config_path(title, path) for title, path, _ in origins.removed)
+        similar = similar_paths(origins.documents, options.path, deleted_paths)
+        hint = f"; similar paths: {', '.join(similar)}" if similar else ""
+        raise CliError(f"{node.name} has no value at {options.path}, and no patch deletes one{hint}")
+    if options.output == "json":
+        print_json({"node": node.name, "stack": prepared.stack, "entries": [_to_json(entry) for entry in entries]})
+        return 0
+    for entry in entries:
+        for line in _format_entry(entry):
+            print_result(line)
+    return 0
+
+
+@dataclass(frozen=True)
+class Explanation:
+    """One value, and the steps that set or deleted it."""
+
+    title: str
+    path: Path
+    steps: ValueEvents
+
+    @property
+    def display_path(self) -> str:
+        """The document and path, in the form that the command takes."""
+        return format_config_path(self.title, self.path)
+
+
+def _explain_path(origins: Origins, text: str) -> list[Explanation]:
+    """Return each value under a path in document order, followed by the values deleted there."""
+    location = find_path(origins.documents, text)
+    entries: list[Explanation] = []
+    if location is not None:
+        title, path = location
+        for below, _ in leaves(value_at(origins.documents[title], path)):
+            entries.append(Explanation(title, (*path, *below), origins.steps(title, (*path, *below))))
+    present = {entry.display_path for entry in entries}
+    deleted = (Explanation(*entry) for entry in origins.removed)
+    return [
+        *entries,
+        *(entry for entry in deleted if entry.display_path not in present and _is_at(entry.display_path, text)),
+    ]
+
+
+def _is_at(display_path: str, text: str) -> bool:
+    """Return whether `display_path` is at or below the path `text`, ignoring brackets around keys."""
+    display_path, text = normalize_path(display_path), normalize_path(text)
+    rest = display_path.removeprefix(text)
+    return display_path.startswith(text) and (not rest or rest[0] in ".:")
+
+
+def _select_stack(options: argparse.Namespace) -> StackFile:
+    """Return the stack that --stack names, or the only one that has the node."""
+    stacks = selected_stacks(options)
+    if len(stacks) == 1:
+        return stacks[0]
+    matches = [stack for stack in stacks if options.node in set(_node_names(stack.cluster))]
+    if len(matches) == 1:
+        return matches[0]
+    names = ", ".join(stack.name for stack in matches or stacks)
+    if matches:
+        raise CliError(f"several stacks have a node {options.node}: {names}; choose one with --stack")
+    raise CliError(f"no stack has a node {options.node}; the stacks are {names}")
+
+
+def _node_names(cluster: Any) -> Iterator[str]:
+    expanded = expand_nodes(cluster).cluster
+    nodes = expanded.get("nodes") if isinstance(expanded, dict) else None
+    for node in nodes if isinstance(nodes, list) else ():
+        if isinstance(node, dict):
+            yield str(node.get("name"))
+
+
+def _format_entry(entry: Explanation) -> Iterator[str]:
+    steps, display_path = entry.steps, colorize(entry.display_path, "bold")
+    last = steps[-1]
+    if last.deleted:
+        yield f"{display_path}: {colorize('deleted', 'red')}"
+    else:
+        yield f"{display_path} = {_format_value(entry, last)}"
+    yield f"  {'deleted' if last.deleted else 'set'} by {colorize(str(last.origin), 'green')}"
+    for later, step in zip(reversed(steps), reversed(steps[:-1]), strict=False):
+        yield f"  {_describe_previous(entry, step, later)}"
+
+
+def _describe_previous(entry: Explanation, step: ValueEvent, later: ValueEvent) -> str:
+    """Describe the value that `later` replaced."""
+    if step.deleted:
+        return f"after it was deleted by {step.origin}"
+    return f"{'it was' if later.deleted else 'overrides'} {_format_value(entry, step)} from {step.origin}"
+
+
+def _format_value(entry: Explanation, step: ValueEvent) -> str:
+    value = _safe_value(entry, step)
+    text = HIDDEN if value == HIDDEN else emit.format_scalar(value, "")
+    return text if len(text) <= _MAX_VALUE_LENGTH else f"{text[:_MAX_VALUE_LENGTH]}..."
+
+
+def _safe_value(entry: Explanation, step: ValueEvent) -> Any:
+    """Return a step's value with placeholders for secrets, or HIDDEN if a patch has a secret in plaintext."""
+    value = _with_placeholders(step.value)
+    if isinstance(value, int) and entry.path[-1:] == ("permissions",):
+        return emit.Verbatim(f"0o{value:o}")  # octal, as in the patches
+    return HIDDEN if looks_secret(entry.path, value) and value == step.value else value
+
+
+def _with_placeholders(value: Any) -> Any:
+    """Replace internal secret markers with readable placeholders, at every depth."""
+    if isinstance(value, str):
+        return with_all_markers(value)
+    if isinstance(value, dict):
+        return {with_all_markers(key): _with_placeholders(item) for key, item in value.items()}
+    return [_with_placeholders(item) for item in value] if isinstance(value, list) else value
+
+
+def _to_json(entry: Explanation) -> dict[str, Any]:
+    last = entry.steps[-1]
+    return {
+        "path": entry.display_path,
+        "value": None if last.deleted else _safe_value(entry, last),
+        "deleted": last.deleted,
+        "steps": [
+            {
+                "file": step.origin.path,
+                "line": step.origin.line,
+                "origin": str(step.origin),
+                "deletes": step.deleted,
+                "value": _safe_value(entry, step),
+            }
+            for step in entry.steps
+        ],
+    }

@@ -1,0 +1,31 @@
+"""`talos-stacks import`: create a stack from an existing Talos cluster."""
+
+from talos_stacks.cli.commands.import_ import cluster, talhelper, talosctl, tofu, topf
+from talos_stacks.cli.commands.import_.common import EXIT_CODES
+from talos_stacks.cli.options import Parsers, add_command_group
+
+_COMMANDS = (cluster, talosctl, talhelper, topf, tofu)
+_ABOUT = """Create a stack from an existing Talos cluster: a stack file, patches for settings that have no key in
+it, and encrypted secrets. The new stack is then rendered and compared with the nodes' machine configs,
+and every difference is listed. Nothing is written without --out. No node is changed."""
+_EPILOG = f"""examples:
+  talos-stacks import cluster 10.0.0.11 --talosconfig talosconfig --name prod --out .
+  talos-stacks import talosctl configs/ --name prod --out .
+  talos-stacks import talhelper talconfig.yaml --name prod --out .
+  talos-stacks import topf . --name prod --out ../talos-stacks
+  tofu state pull | talos-stacks import tofu - --name prod --out .
+  talos-stacks import cluster --help
+
+{EXIT_CODES}"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command and its subcommands."""
+    add_command_group(
+        parsers,
+        "import",
+        _COMMANDS,
+        summary="create a stack from an existing Talos cluster",
+        about=_ABOUT,
+        epilog=_EPILOG,
+    )

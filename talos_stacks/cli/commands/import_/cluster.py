@@ -1,0 +1,87 @@
+"""`talos-stacks import cluster`: import from the running nodes."""
+
+import argparse
+import asyncio
+from ipaddress import IPv4Address
+
+from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, first_ipv4, import_machines
+from talos_stacks.cli.commands.import_.encrypted import documents_in
+from talos_stacks.cli.deployed import running_configs
+from talos_stacks.cli.deployed.cluster_context import run_async
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import Parsers, add_command, add_talosconfig_option
+from talos_stacks.clients.kubernetes import Client as KubernetesClient
+from talos_stacks.clients.kubernetes import KubernetesError, nodes
+from talos_stacks.clients.talos import Client, Credentials
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.machinery import parse_configuration
+from talos_stacks.migration.talos import Machine, images_in
+from talos_stacks.versions import read_version
+
+_ABOUT = """Get the list of nodes from a control plane, then read each node's machine config, system disk, Talos
+version and schematic. This needs a talosconfig with the role os:admin, because machine configs contain secrets."""
+_EPILOG = f"""examples:
+  talos-stacks import cluster 10.0.0.11 --talosconfig talosconfig --name prod
+  talos-stacks import cluster 10.0.0.11 --talosconfig talosconfig --name prod --out .
+
+{EXIT_CODES}"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(parsers, "cluster", run, summary="import from the running nodes", about=_ABOUT, epilog=_EPILOG)
+    parser.add_argument("endpoint", type=IPv4Address, metavar="ADDRESS", help="the address of a control plane")
+    add_talosconfig_option(parser)
+    add_import_options(parser, with_machines=False)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Query the nodes and create the stack."""
+    if options.talosconfig is None:
+        raise CliError("the cluster's talosconfig is required; pass --talosconfig FILE")
+    credentials = running_configs.read_talosconfig(options.talosconfig)
+    return import_machines(options, run_async(lambda: _read_machines(options.endpoint, credentials)))
+
+
+async def _read_machines(endpoint: IPv4Address, credentials: Credentials) -> list[Machine]:
+    """Query every machine that has a Kubernetes Node."""
+    async with WaitOptions(timeout=30).client_pool(credentials) as client_pool:
+        control_plane = NodeRef(str(endpoint), str(endpoint))
+        context, url = await client_pool.kubernetes_context(control_plane), client_pool.kubernetes_url(control_plane)
+    try:
+        async with KubernetesClient(url, context) as kubernetes:
+            addresses = {node.name: first_ipv4(*sorted(node.addresses)) for node in await nodes.nodes(kubernetes)}
+    except KubernetesError as error:
+        raise CliError(str(error)) from None
+    if without_address := [name for name, ip in addresses.items() if ip is None]:
+        raise CliError(f"Node {without_address[0]} has no IPv4 address")
+    return list(await asyncio.gather(*(_read_machine(name, ip, credentials) for name, ip in addresses.items() if ip)))
+
+
+async def _read_machine(name: str, ip: IPv4Address, credentials: Credentials) -> Machine:
+    async with Client(str(ip), credentials, name=name) as client:
+        text, disks, extensions, schematic_id, schematic = await asyncio.gather(
+            client.machine_configuration(),
+            client.disks(),
+            client.extensions(),
+            client.schematic(),
+            client.schematic_yaml(),
+        )
+        version = (await client.version()).tag
+    system_disk = next((disk for disk in disks if disk.system_disk), None)
+    selectors = (
+        {"serial": system_disk.serial, "wwid": system_disk.wwid, "busPath": system_disk.bus_path} if system_disk else {}
+    )
+    disk = next(({key: value} for key, value in selectors.items() if value), {})
+    guess = {"extensions": [f"siderolabs/{name}" for name in extensions]} if extensions else {}
+    return Machine(
+        str(ip),
+        parse_configuration(text, version),
+        name,
+        ip,
+        disk,
+        images=(*images_in(documents_in(schematic)), guess),  # older images do not record their schematic
+        running_talos=read_version(version),
+        running_schematic=schematic_id,
+    )

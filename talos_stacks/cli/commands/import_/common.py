@@ -1,0 +1,160 @@
+"""The options, file output and report that all `import` subcommands share."""
+
+import argparse
+from collections.abc import Iterator, Sequence
+from functools import partial
+from ipaddress import IPv4Address
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.commands.import_.source_secrets import SourceSecrets
+from talos_stacks.cli.commands.kubeadm.options import finding_json, parse_stack_name
+from talos_stacks.cli.configs.compare import running_and_rendered
+from talos_stacks.cli.configs.difference import NodeDifference
+from talos_stacks.cli.configs.rendered_configs import PreparedStack
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import add_output_option, resolve_project
+from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
+from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.cli.project.write_files import write_stack_files
+from talos_stacks.findings import format_path, plural
+from talos_stacks.machineconfig.diff import compare
+from talos_stacks.machineconfig.placeholder import machine_secrets
+from talos_stacks.machinery.secrets import write_secrets_yaml
+from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
+from talos_stacks.migration.talos import DISKS, ImportedCluster, Machine, NodeSpec, import_cluster
+from talos_stacks.pulumi_cli.stack_errors import pulumi_command_name
+
+_EXIT_FINDINGS = 2
+EXIT_CODES = """exit codes:
+  0  the stack renders the machine configs that the nodes have
+  1  error; see stderr
+  2  there are differences, or blanks to fill in"""
+
+
+def add_import_options(parser: argparse.ArgumentParser, *, with_machines: bool = True) -> None:
+    """Add the shared options. ``with_machines`` adds those for nodes that the input does not fully describe."""
+    parser.add_argument(
+        "--name", type=parse_stack_name, required=True, metavar="NAME", help="the name of the new stack"
+    )
+    if with_machines:
+        for option, machine_type in (("--control-plane", "controlplane"), ("--worker", "worker")):
+            parser.add_argument(
+                option,
+                type=partial(_parse_node, machine_type),
+                dest="declared",
+                action="append",
+                default=[],
+                metavar="NAME=ADDRESS",
+                help=f"a {machine_type} node whose name or address is not in the input; repeatable",
+            )
+    parser.add_argument("--out", type=Path, metavar="DIR", help="the project to write to (default: write nothing)")
+    parser.add_argument("--force", action="store_true", help="overwrite existing files that differ")
+    add_output_option(parser)
+
+
+def import_machines(
+    options: argparse.Namespace, machines: Sequence[Machine], secrets: SourceSecrets | None = None
+) -> int:
+    """Create a stack from the machines, write it, and report how it differs from them.
+
+    None of the ``secrets`` is written or printed in plaintext.
+    """
+    secrets = secrets or SourceSecrets()
+    with secrets.masked_errors():
+        imported = import_cluster(machines, options.name, resolve_project(options) / "patches", secrets.values)
+        differences = [diff for diff in _differences(options.name, imported, machines) if diff.differs]
+    secrets.reject_exposed(imported.exposed)
+    if options.out is not None:
+        # Without its secrets, the stack file would create a new cluster, so the backend must be available.
+        if backend.run_in_project(options.out, "whoami").returncode:
+            raise CliError(
+                f"nothing was written; log in to the state backend first with `{pulumi_command_name()} login`"
+            )
+        write_stack_files(options.name, imported.files, options.out, force=options.force)
+        _store_secrets(read(options.name, options.out), imported)
+    if options.output == "json":
+        print_json(_to_json(options.name, imported, differences, secrets))
+    else:
+        for line in _format_report(imported, differences):
+            print_result(secrets.mask(line))
+    if options.out is not None:
+        print_progress(
+            f"wrote {plural(len(imported.files), 'file')} to {options.out};"
+            f" next: `talos-stacks check --stack {options.name}`"
+        )
+    return _EXIT_FINDINGS if differences or imported.blanks else 0
+
+
+def first_ipv4(*texts: object) -> IPv4Address | None:
+    """Return the first IPv4 address in the texts, each of which may be a comma-separated list."""
+    for candidate in ",".join(str(text or "") for text in texts).split(","):
+        try:
+            return IPv4Address(candidate.strip())
+        except ValueError:
+            continue
+    return None
+
+
+def _parse_node(machine_type: str, text: str) -> NodeSpec:
+    name, _, address = text.partition("=")
+    try:
+        return NodeSpec(name, machine_type, IPv4Address(address) if address else None)
+    except ValueError:
+        raise argparse.ArgumentTypeError(f"{text!r} has no valid address; use the form cp-01=10.0.0.11") from None
+
+
+def _differences(stack: str, imported: ImportedCluster, machines: Sequence[Machine]) -> Iterator[NodeDifference]:
+    """Yield the changes that the stack would make to each machine."""
+    secret_values = (*imported.secrets.values(), *(value for value, _ in machine_secrets(imported.bundle)))
+    file = StackFile(stack, Path(f"Pulumi.{stack}.yaml"), {})
+    prepared = PreparedStack(file, imported.plan, imported.bundle, imported.secrets, secret_values)
+    for machine in machines:
+        node = imported.plan.topology.node(machine.name)
+        sides = running_and_rendered(prepared, node, machine.configuration.text)
+        changes = compare(*(side.redacted for side in sides))
+        disk = format_path((*imported.plan.topology.place_of(node), "installDisk"))
+        ignored_paths = DISKS if disk in imported.blanks else ()
+        yield NodeDifference(
+            stack, machine.name, tuple(change for change in changes if change.path[:3] not in ignored_paths)
+        )
+
+
+def _store_secrets(stack: StackFile, imported: ImportedCluster) -> None:
+    """Create the stack, and store the machine secrets and the secrets that its patches use."""
+    backend.create_stack(stack)
+    for name, value in {MACHINE_SECRETS_KEY: write_secrets_yaml(imported.bundle), **imported.secrets}.items():
+        backend.set_secret(stack, name, value)
+    print_progress(f"encrypted {plural(1 + len(imported.secrets), 'secret')} in {stack.path.name}; commit that file")
+
+
+def _format_report(imported: ImportedCluster, differences: Sequence[NodeDifference]) -> Iterator[str]:
+    if imported.waived:
+        yield f"{colorize('waived, because the cluster already runs this way', 'yellow')}: {len(imported.waived)}"
+        yield from (f"  {finding}" for finding in imported.waived)
+    if imported.warnings:
+        yield f"{colorize('warnings', 'yellow')}: {len(imported.warnings)}"
+        yield from (f"  {finding}" for finding in imported.warnings)
+    for description in dict.fromkeys(blank.description for blank in imported.blanks.values()):
+        paths = (path for path, blank in imported.blanks.items() if blank.description == description)
+        yield f"{colorize('to be filled in', 'yellow')}: {', '.join(paths)}"
+        yield f"  {description}"
+    for diff in differences:
+        yield from diff.lines()
+    if not differences:
+        yield colorize("the stack renders the machine configs that the nodes have", "green")
+
+
+def _to_json(
+    stack: str, imported: ImportedCluster, differences: Sequence[NodeDifference], secrets: SourceSecrets
+) -> dict[str, Any]:
+    return {
+        "stack": stack,
+        "files": dict(imported.files),
+        "secrets": [MACHINE_SECRETS_KEY, *imported.secrets],
+        "waived": secrets.mask_json([finding_json(finding) for finding in imported.waived]),
+        "warnings": secrets.mask_json([finding_json(finding) for finding in imported.warnings]),
+        "blanks": list(imported.blanks),
+        "differences": secrets.mask_json([diff.to_json() for diff in differences]),
+    }

@@ -1,0 +1,129 @@
+"""Import from tools that render machine configs. The tool itself is run, so its rules need no reimplementation."""
+
+import argparse
+import os
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from ipaddress import IPv4Address
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+from talos_stacks.cli.commands.import_.common import first_ipv4
+from talos_stacks.cli.commands.import_.encrypted import documents_in, read_source
+from talos_stacks.cli.commands.import_.programs import Program
+from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.machineconfig.paths import leaves
+from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.yaml.load import load
+from talos_stacks.migration.talos import Machine, NodeSpec, images_in, machines_per_file, node_name
+
+_SCHEMATIC_SEARCH_DEPTH = 3
+
+
+def add_plaintext_option(parser: argparse.ArgumentParser) -> None:
+    """Add the option that declares a protected value public."""
+    parser.add_argument(
+        "--plaintext",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="write this variable or encrypted value in plaintext; accepts * as a wildcard; repeatable",
+    )
+
+
+def run_renderer(
+    program: Program | str, arguments: Iterable[str], folder: Path, install: str = "", *, bundles: Sequence[Path] = ()
+) -> dict[str, str]:
+    """Run a tool that writes machine configs to the directory given as its last argument, and return them by name.
+
+    The directory is deleted afterwards, because the files contain secrets. Raises CliError with the tool's reasons,
+    which are cleared of the machine secrets in the files ``bundles``. ``install`` is the command that installs a
+    program that is given by its name.
+    """
+    if isinstance(program, str):
+        program = Program(program, "render the machine configs", install)
+    with TemporaryDirectory(prefix="talos-stacks-") as out:
+        try:
+            program.run([*arguments, out], folder)
+        except CliError as error:
+            raise CliError(SourceSecrets(_machine_secrets(bundles, folder)).mask(str(error))) from None
+        files = [file for file in sorted(Path(out).rglob("*")) if file.is_file() and file.name != "talosconfig"]
+        if not files:
+            raise CliError(f"{program.name} rendered no machine config in {folder}; add the cluster's nodes")
+        return {str(file.relative_to(out)): read_text_file(file) for file in files}
+
+
+def _machine_secrets(bundles: Sequence[Path], folder: Path) -> Iterator[Secret]:
+    for bundle in bundles:
+        with suppress(CliError):  # the tool's own error explains a file that cannot be decrypted
+            documents = documents_in(read_source(bundle, folder, with_vals=True).text)
+            yield from ((bundle.name, value) for _, value in leaves(documents) if isinstance(value, str))
+
+
+def machines_of_hosts(
+    texts: Mapping[str, str], hosts: Mapping[str, str], images: Sequence[Any], declared: Sequence[NodeSpec]
+) -> list[Machine]:
+    """Return the machines in the rendered ``texts``. Raises FindingsError.
+
+    ``hosts`` has the comma-separated addresses of each of the tool's nodes. Its keys are labels for files and logs,
+    which need not be hostnames. The user's ``declared`` nodes win.
+    """
+    machines = []
+    for machine in machines_per_file(texts, hosts):
+        addresses = [ip for part in hosts.get(machine.label, "").split(",") if (ip := first_ipv4(part))]
+        for one in _per_address(replace(machine, images=tuple(images)), addresses):
+            machines.append(_with_declared(one, declared))
+    return machines
+
+
+def _per_address(machine: Machine, addresses: Sequence[IPv4Address]) -> list[Machine]:
+    """Return a machine per address. talhelper sends a config without a name or an address to several machines."""
+    if len(addresses) < 2 or machine.configuration.hostname or machine.address:
+        return [replace(machine, said_address=next(iter(addresses), None))]
+    return [
+        replace(machine, source=f"{machine.source} ({ip})", said_address=ip, label=f"{machine.name}-{number}")
+        for number, ip in enumerate(addresses, start=1)
+    ]
+
+
+def _with_declared(machine: Machine, declared: Sequence[NodeSpec]) -> Machine:
+    """Take the address of the declared node with the machine's name, or the name of the one with its address."""
+    for node in declared:
+        if node_name(node.name) in (machine.name, node_name(machine.label)):
+            return replace(machine, said_address=node.address or machine.said_address)
+    for node in declared:
+        if node.address and node.address == machine.address and not machine.configuration.hostname:
+            return replace(machine, said_name=node.name)
+    return machine
+
+
+def images_near(folder: Path) -> Iterator[dict[str, Any]]:
+    """Yield the schematics in a project's YAML files. Projects often keep the file behind a schematic ID there."""
+    for parent, folders, files in os.walk(folder):
+        is_deepest = len(Path(parent).relative_to(folder).parts) >= _SCHEMATIC_SEARCH_DEPTH
+        folders[:] = [] if is_deepest else sorted(name for name in folders if not name.startswith("."))
+        for path in (Path(parent, name) for name in sorted(files) if ".yaml" in name or ".yml" in name):
+            text = path.read_text(errors="replace") if os.access(path, os.R_OK) and path.is_file() else ""
+            if "customization:" in text or "overlay:" in text:
+                yield from images_in(documents_in(text))
+
+
+def parse_yaml_map(text: str, path: Path) -> dict[str, Any]:
+    """Return the map in the text of a YAML file. Raises CliError."""
+    try:
+        documents = load(text)
+    except ConfigError as error:
+        raise CliError(f"{path}: {error}") from None
+    if len(documents) != 1 or not isinstance(documents[0], dict):
+        raise CliError(f"{path} must contain a single YAML map")
+    return documents[0]
+
+
+def nodes_in(config: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the nodes in a tool's config. Malformed entries are the tool's to report."""
+    nodes = config.get("nodes")
+    return [node for node in nodes if isinstance(node, dict)] if isinstance(nodes, list) else []

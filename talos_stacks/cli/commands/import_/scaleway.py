@@ -1,0 +1,62 @@
+"""Convert Scaleway Instances in an OpenTofu state to stack file settings that adopt them."""
+
+from collections.abc import Sequence
+
+from talos_stacks.cli.commands.import_.attributes import (
+    Attributes,
+    first_block,
+    instances_of,
+    volumes_blank,
+    without_none,
+)
+from talos_stacks.migration.talos import Machine, VirtualMachine
+from talos_stacks.migration.yaml_writer import Blank
+
+KIND = "scaleway_instance_server"
+_UNKNOWN = "00000000-0000-0000-0000-000000000000"
+_GATEWAY = Blank("the public address of the network's gateway, as `scw vpc-gw gateway list` shows it", "192.0.2.1")
+_NETWORK = Blank("the id of its private network, as `scw vpc private-network list` shows it", _UNKNOWN)
+_NIC = Blank("the id of its private NIC, as `scw instance private-nic list` shows it", _UNKNOWN)
+_ADDRESS = Blank("the id of its address in the private network, as `scw ipam ip list` shows it", _UNKNOWN)
+
+
+def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine | None:
+    """Return the settings for the Instance with a machine's name or address, or None if there is none."""
+    address = str(machine.address)
+    nics = {item["server_id"]: item for item in instances_of("scaleway_instance_private_nic", resources)}
+    servers = instances_of(KIND, resources)
+    server = next((item for item in servers if item["name"] == machine.name or address in _addresses(item)), None)
+    if server is None:
+        return None
+    inline_nic, nic = first_block(server, "private_network"), nics.get(server["id"], {})
+    reserved = {item["address"]: item["id"] for item in instances_of("scaleway_ipam_ip", resources)}
+    gateways = instances_of("scaleway_vpc_public_gateway_ip", resources)
+    root = first_block(server, "root_volume")
+    platform = {
+        "kind": "scaleway",
+        "project": server["project_id"],
+        "zone": server["zone"],
+        "privateNetwork": _bare_id(nic.get("private_network_id") or inline_nic.get("pn_id")) or _NETWORK,
+        "gateway": {"address": gateways[0]["address"] if len(gateways) == 1 else _GATEWAY},
+    }
+    node = {
+        "type": server["type"],
+        "rootVolume": {"size": root["size_in_gb"], "type": root["volume_type"]},
+        "volumes": volumes_blank(map(_bare_id, server.get("additional_volume_ids") or ())),
+        "adopt": {
+            "id": _bare_id(server["id"]),
+            "privateNic": _bare_id(nic.get("id") or inline_nic.get("pnic_id")) or _NIC,
+            "address": _bare_id(reserved.get(address) or _addresses(server).get(address)) or _ADDRESS,
+        },
+    }
+    return VirtualMachine(without_none(platform), without_none(node))
+
+
+def _addresses(server: Attributes) -> dict[str, str]:
+    """Return the ids of a server's private addresses, by address."""
+    return {item["address"]: item["id"] for item in server.get("private_ips") or ()}
+
+
+def _bare_id(resource_id: str | None) -> str:
+    """Return an id without its zone or region prefix."""
+    return (resource_id or "").rpartition("/")[2]

@@ -1,0 +1,113 @@
+"""`talos-stacks import talhelper`: import from a talconfig.yaml."""
+
+import argparse
+import os
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
+from talos_stacks.cli.commands.import_.encrypted import documents_in, read_source
+from talos_stacks.cli.commands.import_.programs import Program
+from talos_stacks.cli.commands.import_.rendered import (
+    add_plaintext_option,
+    images_near,
+    machines_of_hosts,
+    nodes_in,
+    parse_yaml_map,
+    run_renderer,
+)
+from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets, is_setting
+from talos_stacks.cli.commands.import_.variables import names_in, parse_variables, substitute
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.machineconfig.paths import leaves
+from talos_stacks.migration.talos import images_in
+
+_ABOUT = """Run talhelper to render the machine configs of a talconfig.yaml, with the secrets and variables next to
+it, and create a stack from them. Values from SOPS files become secrets of the stack. So do other
+variables, unless they hold a setting such as a version, a name or an address."""
+_EPILOG = f"""examples:
+  talos-stacks import talhelper talconfig.yaml --name prod
+  talos-stacks import talhelper ../home-ops/talos/talconfig.yaml --name prod --out .
+
+{EXIT_CODES}"""
+_TALHELPER = Program("talhelper", "render the machine configs", "go install github.com/budimanjojo/talhelper/v3@latest")
+_SECRETS = ("talsecret.sops.yaml", "talsecret.sops.yml", "talsecret.yaml", "talsecret.yml")
+_VARIABLES = ("talenv.yaml", "talenv.sops.yaml", "talenv.yml", "talenv.sops.yml")
+"""The files with variables. Each overrides the environment and the files before it."""
+_KEYS_WITH_FILES = frozenset(("patches", "machineFiles", "inlineManifests"))
+"""The keys below which ``@FILE`` stands for the content of a file. In extraManifests, the ``@`` is optional."""
+_SETTING_KEYS = frozenset(
+    (
+        *("clusterName", "endpoint", "domain", "additionalApiServerCertSans", "additionalMachineCertSans"),
+        *("hostname", "ipAddress", "installDisk", "installDiskSelector", "interface", "deviceSelector"),
+        *("talosImageURL", "imageFactory", "systemExtensions", "overlay", "machineSpec"),
+    )
+)
+"""The keys that describe the cluster. An unencrypted variable that is used below one is no secret."""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "talhelper", run, summary="import from a talconfig.yaml", about=_ABOUT, epilog=_EPILOG
+    )
+    parser.add_argument("file", type=Path, metavar="FILE", help="the path of talconfig.yaml")
+    add_import_options(parser)
+    add_plaintext_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Render the machine configs and create the stack."""
+    folder = options.file.parent
+    template = parse_yaml_map(read_text_file(options.file), options.file)
+    bundles = [folder / name for name in _SECRETS if (folder / name).exists()]
+    if not bundles:  # talhelper would generate new secrets, which no node has
+        raise CliError(f"{folder / _SECRETS[0]} is missing; put the cluster's machine secrets there")
+    config, values = _read_project(template, folder)
+    secrets = SourceSecrets(values, options.plaintext)
+    with secrets.masked_errors():
+        arguments = ["genconfig", "--config-file", options.file.name, "--no-gitignore", "--offline-mode", "--out-dir"]
+        texts = run_renderer(_TALHELPER, arguments, folder, bundles=bundles)
+        hosts = {str(node.get("hostname")): str(node.get("ipAddress") or "") for node in nodes_in(config)}
+        machines = machines_of_hosts(texts, hosts, [*images_in(config), *images_near(folder)], options.declared)
+    return import_machines(options, machines, secrets)
+
+
+def _read_project(template: Mapping[str, Any], folder: Path) -> tuple[dict[str, Any], list[Secret]]:
+    """Return the config with its variables substituted, and the project's secrets."""
+    variables, encrypted = dict(os.environ), set[str]()
+    for file in _VARIABLES:
+        source = read_source(folder / file, folder)
+        assigned, stored = parse_variables(source.text), parse_variables(source.stored)
+        variables |= assigned
+        encrypted |= {name for name, value in assigned.items() if stored.get(name) != value}
+    config = substitute(template, variables)
+    sources = [read_source(folder / file, folder) for file in dict.fromkeys(_files_in(config))]
+    texts = [*(str(part) for path, value in leaves(template) for part in (*path, value)), *(s.text for s in sources)]
+    used = {name for text in texts for name in names_in(text) if name in variables}
+    settings = {name for path, value in leaves(template) if _SETTING_KEYS & {*path} for name in names_in(str(value))}
+    secrets = [
+        (name, value)
+        for name in sorted(used)
+        if name in encrypted or not (name in settings or is_setting(variables[name]))
+        for value in _pasted_into_yaml(variables[name])
+    ]
+    for name, value in (secret for source in sources for secret in source.secrets):
+        secrets += [(name, value), (name, substitute(value, variables))]
+    return config, secrets
+
+
+def _pasted_into_yaml(value: str) -> list[str]:
+    """Return a value, and what YAML makes of it without quotes and in double quotes. talhelper escapes nothing."""
+    parsed = (document for text in (value, f'"{value}"') for document in documents_in(text))
+    return [value, *(document for document in parsed if isinstance(document, str))]
+
+
+def _files_in(config: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the files whose content talhelper includes."""
+    for path, value in leaves(config):
+        if isinstance(value, str) and ("extraManifests" in path or (value[:1] == "@" and _KEYS_WITH_FILES & {*path})):
+            yield value.removeprefix("@").strip()

@@ -1,0 +1,78 @@
+"""`talos-stacks import tofu`: import from an OpenTofu or Terraform state."""
+
+import argparse
+import json
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.commands.import_ import openstack, proxmox, scaleway
+from talos_stacks.cli.commands.import_.attributes import instances_of
+from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, first_ipv4, import_machines
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.machinery import ConfigError, parse_configuration
+from talos_stacks.migration.talos import Machine
+
+_APPLY = "talos_machine_configuration_apply"
+_PLATFORMS = (openstack, proxmox, scaleway)
+_ABOUT = f"""Read an OpenTofu or Terraform state, as `tofu state pull` prints it from any backend. Each
+{_APPLY} resource in it becomes a node.
+
+With --adopt, the stack also takes over the OpenStack, Proxmox VE or Scaleway VMs in the state, by their
+ids. Other resources are not imported."""
+_EPILOG = f"""examples:
+  tofu state pull | talos-stacks import tofu - --name prod
+  tofu state pull > state.json && talos-stacks import tofu state.json --name prod --out .
+  talos-stacks import tofu state.json --name prod --out . --adopt
+
+{EXIT_CODES}"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "tofu", run, summary="import from an OpenTofu or Terraform state", about=_ABOUT, epilog=_EPILOG
+    )
+    parser.add_argument("file", metavar="FILE", help="the state file, or - for standard input")
+    parser.add_argument("--adopt", action="store_true", help="also manage the existing VMs in the new stack")
+    add_import_options(parser, with_machines=False)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Read the state and create the stack."""
+    path = Path("/dev/stdin" if options.file == "-" else options.file)
+    try:
+        state = json.loads(read_text_file(path))
+        machines = list(_read_machines(state["resources"]))
+    except (ValueError, LookupError, TypeError):
+        hint = "pass the unencrypted output of `tofu state pull`"
+        raise CliError(f"{options.file} is not a state with resources; {hint}") from None
+    if not machines:
+        raise CliError(f"{options.file} has no {_APPLY}")
+    return import_machines(options, _add_vms(options.file, machines, state["resources"]) if options.adopt else machines)
+
+
+def _add_vms(file: str, machines: Sequence[Machine], resources: Sequence[dict[str, Any]]) -> list[Machine]:
+    """Add each machine's VM settings. Raises CliError if a VM is not in the state."""
+    platform = next((module for module in _PLATFORMS if instances_of(module.KIND, resources)), None)
+    if platform is None:
+        raise CliError(f"{file} has none of {', '.join(module.KIND for module in _PLATFORMS)}; omit --adopt")
+    with_vms = [replace(machine, virtual=platform.virtual(machine, resources)) for machine in machines]
+    if unknown := [machine.name or machine.source for machine in with_vms if machine.virtual is None]:
+        raise CliError(f"{file} has no {platform.KIND} with the name or address of {', '.join(unknown)}")
+    return with_vms
+
+
+def _read_machines(resources: list[dict[str, Any]]) -> Iterator[Machine]:
+    for resource in resources:
+        for instance in resource["instances"] if resource["type"] == _APPLY else ():
+            key = f"[{json.dumps(instance['index_key'])}]" if "index_key" in instance else ""
+            source, attributes = f"{_APPLY}.{resource['name']}{key}", instance["attributes"]
+            try:
+                configuration = parse_configuration(attributes["machine_configuration"])
+            except ConfigError as error:
+                raise CliError(f"{source}: {error}") from None
+            yield Machine(source, configuration, said_address=first_ipv4(attributes["node"]))

@@ -1,0 +1,20 @@
+"""`talos-stacks kubeadm`: migrate a running kubeadm cluster to Talos."""
+
+from talos_stacks.cli.commands.kubeadm import finish, importing, preflight, transcribe
+from talos_stacks.cli.options import Parsers, add_command_group
+
+_COMMANDS = (transcribe, preflight, importing, finish)
+_ABOUT = "Migrate a running kubeadm cluster to Talos, one node at a time."
+_EPILOG = """examples:
+  talos-stacks kubeadm transcribe --kubeconfig admin.conf --name prod
+  talos-stacks kubeadm preflight --kubeconfig admin.conf
+  talos-stacks kubeadm import pki --token token.txt --stack prod
+  talos-stacks kubeadm finish --stack prod
+  talos-stacks kubeadm import --help"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command and its subcommands."""
+    add_command_group(
+        parsers, "kubeadm", _COMMANDS, summary="migrate a kubeadm cluster to Talos", about=_ABOUT, epilog=_EPILOG
+    )

@@ -1,0 +1,129 @@
+"""`talos-stacks kubeadm import`: turn a kubeadm cluster's PKI into a stack's machine secrets."""
+
+import argparse
+import getpass
+import sys
+import tarfile
+from pathlib import Path, PurePosixPath
+
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.machinery import Bundle, ConfigError, read_secrets_yaml
+from talos_stacks.machinery.authority import describe_ca
+from talos_stacks.machinery.importing import SecretsImportError
+from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml
+from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_pki
+from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY, pki_files
+
+_ABOUT = f"""Validate the CAs and keys of a kubeadm cluster, and create a stack's machine secrets from them. They
+are stored encrypted in the stack file as the secret {MACHINE_SECRETS_KEY}. The first `pulumi up` copies them
+into the state; after that, you can remove the secret. Repeating an import changes nothing, and
+different machine secrets are never overwritten. No key is printed.
+
+DIR is a copy of a control plane's /etc/kubernetes/pki. These files are read:
+{", ".join(FILES)}.
+With -, they are read from a tar archive on standard input and never written to disk.
+
+--token provides a bootstrap token of the cluster. It is read from a file or standard input, because
+arguments end up in the shell's history."""
+_EPILOG = f"""examples:
+  talos-stacks kubeadm import pki --token token.txt --stack prod
+  ssh cp-01 sudo tar c -C /etc/kubernetes pki | talos-stacks kubeadm import - --stack prod --token \\
+    <(ssh cp-01 sudo {CREATE_TOKEN})"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "import", run, summary="import the cluster's CAs and keys", about=_ABOUT, epilog=_EPILOG
+    )
+    parser.add_argument("folder", metavar="DIR", help="the PKI directory, or - for a tar archive on standard input")
+    parser.add_argument(
+        "--token", metavar="FILE", required=True, help="a file with a bootstrap token, or - for standard input"
+    )
+    add_stack_option(parser, SINGLE_STACK)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Validate the PKI and store it, unless the stack already has it."""
+    stack = selected_stack(options)
+    if options.folder == options.token == "-":
+        raise CliError("standard input can provide the files or the token, not both; put the token in a file")
+    files = _read_archive() if options.folder == "-" else _read_folder(Path(options.folder))
+    try:
+        imported = import_pki(files, _read_token(options.token))
+    except SecretsImportError as error:
+        problems = (f"{finding.message}; {finding.hint}" for finding in error.findings)
+        raise CliError("\n".join(["this PKI cannot be imported; nothing was changed", *problems])) from None
+    for finding in imported.warnings:
+        warn(f"{finding.message}; {finding.hint}")
+    _store(stack, imported.bundle)
+    for attribute, name in CAS.items():
+        print_result(f"{name}.crt: {describe_ca(getattr(imported.bundle, attribute).crt)}")
+    print_progress(f"the cluster in {stack.path.name} must have:\n  secrets: {{ importFrom: {MACHINE_SECRETS_KEY} }}")
+    return 0
+
+
+def _read_folder(folder: Path) -> dict[str, str]:
+    if not folder.is_dir():
+        raise CliError(f"{folder} is not a directory; pass a copy of a control plane's /etc/kubernetes/pki")
+    return pki_files(folder)
+
+
+def _read_archive() -> dict[str, str]:
+    """Read the PKI files from a tar archive on standard input, at any depth."""
+    files: dict[str, str] = {}
+    try:
+        with tarfile.open(fileobj=sys.stdin.buffer, mode="r|*") as archive:
+            for member in archive:
+                *folders, name = PurePosixPath(member.name).parts or ("",)
+                name = f"etcd/{name}" if folders[-1:] == ["etcd"] else name
+                file = archive.extractfile(member) if name in FILES and member.isfile() else None
+                if file is None:
+                    continue
+                if name in files:
+                    raise CliError(f"the archive contains {name} twice; include only one control plane's pki")
+                files[name] = file.read().decode(errors="surrogateescape")
+    except tarfile.TarError:
+        raise CliError("standard input is not a complete tar archive") from None
+    return files
+
+
+def _read_token(source: str) -> str:
+    if source == "-":
+        return getpass.getpass("bootstrap token: ") if sys.stdin.isatty() else sys.stdin.read()
+    if not Path(source).exists():  # the argument may be the token itself, so it is not shown
+        raise CliError(
+            "the file named by --token does not exist; if you passed the token itself, it is now in the shell's"
+            " history, so delete it with `kubeadm token delete` and create another"
+        )
+    return Path(source).read_text(errors="replace")
+
+
+def _store(stack: StackFile, bundle: Bundle) -> None:
+    """Store the machine secrets. Existing ones are kept, because nodes may already use their generated parts."""
+    stored = backend.secret_config(stack).get(MACHINE_SECRETS_KEY)
+    if stored is None:
+        backend.set_secret(stack, MACHINE_SECRETS_KEY, write_secrets_yaml(bundle))
+        print_progress(f"stored {MACHINE_SECRETS_KEY} as a secret of stack {stack.name}; commit {stack.path.name}")
+    elif not _is_same_cluster(stored, bundle):
+        raise CliError(
+            f"stack {stack.name} already has different {MACHINE_SECRETS_KEY}; nothing was"
+            " changed. If no node uses them, run"
+            f" `pulumi config rm {MACHINE_SECRETS_KEY} --stack {stack.name}` and import again"
+        )
+
+
+def _is_same_cluster(stored: str, bundle: Bundle) -> bool:
+    """Return whether the stored secrets have the same CAs, service account key and token."""
+    try:
+        existing = read_secrets_yaml(stored)
+    except ConfigError:
+        return False
+    return all(
+        getattr(existing, attribute) == getattr(bundle, attribute)
+        for attribute in (*CAS, KEY_WITHOUT_CERTIFICATE, "bootstrap_token")
+    )

@@ -1,0 +1,86 @@
+"""The inputs, options and JSON format that `kubeadm preflight` and `kubeadm transcribe` share."""
+
+import argparse
+import re
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.commands.kubeadm.reading import STDIN, from_files
+from talos_stacks.cli.errors import CliError
+from talos_stacks.compatibility import DEFAULT_TALOS
+from talos_stacks.findings import Finding, Location, format_path
+from talos_stacks.migration.kubeadm.objects import Object
+from talos_stacks.topology.types import LABEL
+from talos_stacks.versions import Version, read_version
+
+
+def add_shared_options(parser: argparse.ArgumentParser, *, waiver: str, waiver_help: str) -> None:
+    """Add the input files, --kubeconfig, --talos, --waive and --force. ``waiver`` is the metavar of what is waived."""
+    parser.add_argument(
+        "sources", metavar="FILE", nargs="*", help=f"an input file or directory, or {STDIN} for standard input"
+    )
+    parser.add_argument(
+        "--kubeconfig", type=Path, metavar="FILE", help="also read from the cluster, with this kubeconfig"
+    )
+    parser.add_argument(
+        "--talos",
+        type=_parse_version,
+        default=str(DEFAULT_TALOS),
+        metavar="VERSION",
+        help=f"the Talos version to migrate to (default: {DEFAULT_TALOS})",
+    )
+    parser.add_argument(
+        "--waive",
+        type=_parse_waiver,
+        metavar=f"{waiver}=REASON",
+        action="append",
+        default=[],
+        help=f"{waiver_help}; repeatable",
+    )
+    parser.add_argument("--force", action="store_true", help="overwrite existing files that differ")
+
+
+def read_objects(options: argparse.Namespace, query: Callable[[Path], tuple[Object, ...]]) -> tuple[Object, ...]:
+    """Return the objects that ``query`` reads with --kubeconfig, followed by those in the files. Raises CliError."""
+    if not options.sources and options.kubeconfig is None:
+        raise CliError("there is nothing to read; name input files, or pass --kubeconfig")
+    objects = from_files(options.sources)
+    return objects if options.kubeconfig is None else (*query(options.kubeconfig), *objects)
+
+
+def finding_json(finding: Finding) -> dict[str, Any]:
+    """Return a finding as JSON data."""
+    return {
+        "check": finding.check or None,
+        **location_json(finding.location),
+        "value": finding.value or None,
+        "message": finding.message,
+        "cure": finding.hint,
+    }
+
+
+def location_json(location: Location) -> dict[str, Any]:
+    """Return a finding's location as JSON data."""
+    return {"file": location.file or None, "line": location.line, "path": format_path(location.path) or None}
+
+
+def parse_stack_name(text: str) -> str:
+    """Validate the name of a new stack, as an argparse type."""
+    if not re.fullmatch(LABEL, text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a valid name; use lowercase letters, digits and hyphens")
+    return text
+
+
+def _parse_version(text: str) -> Version:
+    version = read_version(text)
+    if version is None:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a version; use the form v1.13.9")
+    return version
+
+
+def _parse_waiver(text: str) -> tuple[str, str]:
+    name, _, reason = text.partition("=")
+    if not name or not reason.strip():
+        raise argparse.ArgumentTypeError(f"{text!r} has no reason; use the form NAME=REASON")
+    return name, reason.strip()

@@ -1,0 +1,162 @@
+"""`talos-stacks kubeadm preflight`: check whether a kubeadm cluster is ready to migrate."""
+
+import argparse
+import sys
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.commands.kubeadm.collect import collect_from_cluster
+from talos_stacks.cli.commands.kubeadm.options import add_shared_options, finding_json, read_objects
+from talos_stacks.cli.commands.kubeadm.reading import STDIN
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import Parsers, add_command, add_output_option
+from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
+from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.cli.project.write_files import write_all
+from talos_stacks.migration.kubeadm.preflight import (
+    CHECKS,
+    TOKEN_FILE,
+    MigrationTarget,
+    PreflightCluster,
+    Report,
+    Severity,
+    preflight,
+    read_token,
+    remediation_files,
+)
+
+_EXIT_FINDINGS = 2
+_EVIDENCE = r"""
+  echo 'kind: NodeEvidence'
+  echo "node: $(hostname)"
+  echo "synchronized: $(timedatectl show -p NTPSynchronized --value)"
+  echo 'reaches:'
+  for address in "$@"; do for port in 2379 2380 6443 10250; do
+    state=$(LC_ALL=C timeout 3 bash -c "</dev/tcp/$address/$port" 2>&1) && state=open
+    case $state in open) ;; *refused*) state=refused ;; *) state=blocked ;; esac
+    echo "  '$address:$port': $state"
+  done; done
+  if [ -e /etc/kubernetes/pki/apiserver.crt ]; then
+    echo 'certificate: |'
+    sed 's/^/  /' /etc/kubernetes/pki/apiserver.crt
+  fi
+  if [ -d /var/lib/etcd/member ] && command -v etcdutl >/dev/null; then
+    copy=$(mktemp -d) && trap 'rm -rf "$copy"' EXIT && mkdir -p "$copy/member/snap" &&
+      cp -r /var/lib/etcd/member/wal "$copy/member" &&
+      find /var/lib/etcd/member/snap -name '*.snap' -exec cp {} "$copy/member/snap" \; &&
+      echo 'v2store: |' && etcdutl check v2store --data-dir "$copy" 2>&1 | sed 's/^/  /'
+  fi
+"""
+_ABOUT = f"""Check whether Talos nodes can join a kubeadm cluster, without changing it. Each finding has its location,
+its fix and its check id. A finding is a blocker, a warning, or unknown if there is no evidence for the
+check. When reading files, any kind of object that is in none of them counts as unknown. `up` does not
+migrate the first node while there are blockers or unknowns.
+
+To accept a finding, waive its check with a reason: ID=REASON, or ID@OBJECT=REASON for one object.
+
+--write generates manifests that fix findings: an identity for health probes, Cilium values for the mixed
+cluster and, with --token, the bootstrap token's Secret, valid for 30 days. Nothing is applied.
+
+Clocks, open ports and etcd v2 data can only be checked on the machines. Save this script as evidence.sh,
+run it as root, and pass its output as input files:
+{_EVIDENCE}
+On each control plane, with an address in the Talos nodes' network:
+  bash evidence.sh 10.0.0.31 > cp-1.yaml
+On a Linux host in that network, with all kubeadm node addresses:
+  bash evidence.sh 10.0.0.11 10.0.0.21 > new.yaml
+For etcd 3.5, the latest etcdutl 3.5 must be on PATH. It works on a copy of the data."""
+_EPILOG = """examples:
+  talos-stacks kubeadm preflight --kubeconfig admin.conf evidence/
+  talos-stacks kubeadm preflight kubeadm.yaml manifests/ addons/ apiserver.crt
+  talos-stacks kubeadm preflight --kubeconfig admin.conf --waive 'endpoint-health=HAProxy checks TCP'
+  talos-stacks kubeadm preflight --kubeconfig admin.conf --token token.txt --write fixes
+  talos-stacks kubeadm preflight --list
+
+exit codes:
+  0  the first node can be migrated; there may be warnings
+  1  error; nothing was checked, see stderr
+  2  there are blockers or unknowns"""
+_TITLES = {
+    Severity.STOP: ("blockers", "red"),
+    Severity.UNKNOWN: ("unknown", "red"),
+    Severity.WARNING: ("warnings", "yellow"),
+}
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    summary = "check whether the cluster is ready to migrate"
+    parser = add_command(parsers, "preflight", run, summary=summary, about=_ABOUT, epilog=_EPILOG, with_project=False)
+    add_shared_options(parser, waiver="ID", waiver_help="accept the findings of this check")
+    parser.add_argument(
+        "--token", metavar="FILE", help=f"a file with the stack's bootstrap token, or {STDIN} for standard input"
+    )
+    parser.add_argument("--write", type=Path, metavar="DIR", help="write manifests that fix findings to this directory")
+    parser.add_argument("--list", action="store_true", help="list the checks and their ids, for use with --waive")
+    add_output_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Run the checks, write the fixes if requested, and print the report."""
+    if options.list:
+        return _list_checks(options.output)
+    token = _read_token_option(options)
+    objects = read_objects(options, collect_from_cluster)
+    plan = MigrationTarget(options.talos, datetime.now(UTC), token[0] if token else "")
+    report = preflight(objects, plan, dict(options.waive))
+    if options.write is not None:
+        files = remediation_files(PreflightCluster(objects, plan), token)
+        write_all(files, options.write, force=options.force, private={TOKEN_FILE})
+        print_progress(f"wrote {', '.join(files)} to {options.write}; review them, then apply them")
+    if options.output == "json":
+        print_json(_to_json(report))
+    else:
+        for line in format_report(report):
+            print_result(line)
+    return 0 if report.is_clean else _EXIT_FINDINGS
+
+
+def _read_token_option(options: argparse.Namespace) -> tuple[str, str] | None:
+    if options.token is None:
+        return None
+    if options.token == STDIN and STDIN in options.sources:
+        raise CliError("standard input can provide the token or a file, not both")
+    text = sys.stdin.read() if options.token == STDIN else read_text_file(Path(options.token))
+    token = read_token(text)
+    if token is None:
+        raise CliError("--token does not contain a bootstrap token, which is six characters, a dot and sixteen more")
+    return token
+
+
+def format_report(report: Report) -> Iterator[str]:
+    """Yield the report as text."""
+    for severity, (title, color) in _TITLES.items():
+        if problems := report.with_severity(severity):
+            yield f"{colorize(title, color)}: {len(problems)}"
+            yield from (f"  {problem}" for problem in problems)
+    if report.waived:
+        yield f"{colorize('waived', 'yellow')}: {len(report.waived)}"
+        yield from (f"  {problem}" for problem in report.waived)
+    if report.is_clean:
+        yield colorize("the first node can be migrated", "green")
+
+
+def _to_json(report: Report) -> dict[str, Any]:
+    problems = [
+        {"severity": str(problem.severity), "about": problem.subject or None, **finding_json(problem.finding)}
+        for problem in report.problems
+    ]
+    waived = [{**finding_json(waiver.finding), "reason": waiver.reason} for waiver in report.waived]
+    return {"clean": report.is_clean, "findings": problems, "waived": waived}
+
+
+def _list_checks(output: str) -> int:
+    if output == "json":
+        print_json([{"check": name, "says": check.description} for name, check in CHECKS.items()])
+        return 0
+    width = max(map(len, CHECKS))
+    for name, check in CHECKS.items():
+        print_result(f"{colorize(name.ljust(width), 'bold')}  {check.description}")
+    return 0

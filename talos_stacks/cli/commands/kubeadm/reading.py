@@ -1,0 +1,74 @@
+"""Read a kubeadm cluster's objects from files or from its API, for the I/O-free migration package."""
+
+import asyncio
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.clients.kubernetes import Client, KubernetesError
+from talos_stacks.clients.kubernetes.kubeadm import read
+from talos_stacks.clients.talos import CredentialsError
+from talos_stacks.clients.talos.kubernetes import Identity
+from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.yaml.load import load
+from talos_stacks.migration.kubeadm.objects import Object, from_api, read_texts
+
+STDIN = "-"
+_SUFFIXES = {".yaml", ".yml", ".json"}
+_KUBECONFIG_HINT = "use a copy of /etc/kubernetes/admin.conf, or the output of `kubectl config view --flatten --minify`"
+
+
+def from_files(sources: Sequence[str]) -> tuple[Object, ...]:
+    """Read files, the YAML and JSON files under directories, and standard input. Raises CliError and FindingsError."""
+    texts: dict[str, str] = {}
+    for source in sources:
+        if source == STDIN:
+            texts["standard input"] = sys.stdin.read()
+        for path in () if source == STDIN else _files(Path(source)):
+            texts[str(path)] = read_text_file(path)
+    return read_texts(texts)
+
+
+def _files(source: Path) -> Iterator[Path]:
+    if source.is_dir():
+        yield from sorted(path for path in source.rglob("*") if path.suffix in _SUFFIXES and path.is_file())
+    elif source.is_file():
+        yield source
+    else:
+        raise CliError(f"{source} does not exist")
+
+
+def from_cluster(kubeconfig: Path, lists: Mapping[str, Mapping[str, str]]) -> tuple[Object, ...]:
+    """Read kubeadm's ConfigMaps, the Nodes and the static pods from the API. Raises CliError.
+
+    ``lists`` maps the paths of further lists to their query parameters. The result records each list that was read,
+    even an empty one.
+    """
+    try:
+        return asyncio.run(_query(_client(kubeconfig), lists))
+    except KubernetesError as error:
+        raise CliError(str(error)) from None
+
+
+def _client(kubeconfig: Path) -> Client:
+    text = read_text_file(kubeconfig)
+    try:
+        return Client(_server_url(text), Identity.of(text).context())
+    except (CredentialsError, ConfigError, LookupError, TypeError, ValueError):
+        raise CliError(f"{kubeconfig} has no embedded CA and client certificate; {_KUBECONFIG_HINT}") from None
+
+
+def _server_url(kubeconfig: str) -> str:
+    """Return the API server URL of the current context."""
+    (config,) = load(kubeconfig)
+    contexts, clusters = ({entry["name"]: entry for entry in config[key]} for key in ("contexts", "clusters"))
+    name = contexts[config["current-context"]]["context"]["cluster"]
+    return str(clusters[name]["cluster"]["server"])
+
+
+async def _query(client: Client, lists: Mapping[str, Mapping[str, str]]) -> tuple[Object, ...]:
+    async with client:
+        return tuple(from_api(await read(client, lists, print_progress)))

@@ -1,0 +1,114 @@
+"""`talos-stacks kubeadm transcribe`: convert a kubeadm cluster's configuration to a stack file and patches."""
+
+import argparse
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.commands.kubeadm.options import (
+    add_shared_options,
+    finding_json,
+    location_json,
+    parse_stack_name,
+    read_objects,
+)
+from talos_stacks.cli.commands.kubeadm.reading import from_cluster
+from talos_stacks.cli.options import Parsers, add_command, add_output_option
+from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
+from talos_stacks.cli.project.write_files import write_stack_files
+from talos_stacks.findings import plural
+from talos_stacks.migration.kubeadm.cni import LISTS
+from talos_stacks.migration.kubeadm.conversion_report import ReportLine
+from talos_stacks.migration.kubeadm.convert import Conversion, convert
+from talos_stacks.topology.platforms import PLATFORMS
+
+_EXIT_FINDINGS = 2
+_ABOUT = """Convert a kubeadm cluster's configuration to a stack file and patches, so that Talos nodes can join it.
+The cluster is not changed. These are read from files, directories or the API:
+
+  - ClusterConfiguration (v1beta3, v1beta4), KubeletConfiguration, KubeProxyConfiguration, the Corefile
+  - the static pods in /etc/kubernetes/manifests; manual edits are detected and carried over
+  - Nodes, with their addresses, labels and taints
+  - the CNI's DaemonSet and Calico's IPPools, for the ports that the CNI needs
+  - the API server's audit policy, admission and encryption files, which must be passed as files
+
+The report lists what is carried over, what changes and why, and what is not supported. Nothing is written
+while anything is unsupported. An item that ends with a name in brackets can be left out with --waive.
+
+Values that you must provide are marked `fill in` in the stack file, and `check` lists them. Even with
+--force, a stack file that contains more than the cluster, such as secrets, is never overwritten."""
+_EPILOG = """examples:
+  talos-stacks kubeadm transcribe --kubeconfig admin.conf --name prod
+  talos-stacks kubeadm transcribe --kubeconfig admin.conf audit-policy.yaml --name prod --out .
+  talos-stacks kubeadm transcribe kubeadm.yaml manifests/ --name prod --platform bare-metal --out .
+  talos-stacks kubeadm transcribe kubeadm.yaml --name prod --waive 'etcd.extraEnvs.GOGC=not needed'
+
+exit codes:
+  0  everything is carried over or waived
+  1  error; see stderr
+  2  something is not supported; nothing was written"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    summary = "convert the configuration to a stack file and patches"
+    parser = add_command(parsers, "transcribe", run, summary=summary, about=_ABOUT, epilog=_EPILOG, with_project=False)
+    parser.add_argument(
+        "--name", type=parse_stack_name, required=True, metavar="NAME", help="the name of the new stack"
+    )
+    parser.add_argument(
+        "--platform",
+        choices=tuple(PLATFORMS),
+        help="the platform of the Talos nodes (default: left for you to fill in)",
+    )
+    parser.add_argument("--out", type=Path, metavar="DIR", help="the project to write to (default: write nothing)")
+    add_shared_options(parser, waiver="NAME", waiver_help="leave out this unsupported setting")
+    add_output_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Convert the configuration, write the files, and print the report."""
+    objects = read_objects(options, lambda kubeconfig: from_cluster(kubeconfig, LISTS))
+    conversion = convert(objects, options.name, options.talos, options.platform, dict(options.waive))
+    if options.out is not None:
+        write_stack_files(options.name, conversion.files, options.out, force=options.force)
+    if options.output == "json":
+        print_json(_to_json(options.name, conversion))
+    else:
+        for line in format_report(conversion):
+            print_result(line)
+    if options.out is not None and conversion.files:
+        print_progress(
+            f"wrote {plural(len(conversion.files), 'file')} to {options.out};"
+            f" next: `talos-stacks check --stack {options.name}`"
+        )
+    return _EXIT_FINDINGS if conversion.unsupported else 0
+
+
+def format_report(conversion: Conversion) -> Iterator[str]:
+    """Yield the report as text."""
+    sections: tuple[tuple[str, str, Sequence[object]], ...] = (
+        ("carried over", "green", conversion.carried),
+        ("changed", "yellow", conversion.changed),
+        ("waived", "yellow", conversion.waived),
+        ("not supported", "red", conversion.unsupported),
+    )
+    for title, color, entries in sections:
+        if entries:
+            yield f"{colorize(title, color)}: {len(entries)}"
+            yield from (f"  {entry}" for entry in entries)
+
+
+def _to_json(name: str, conversion: Conversion) -> dict[str, Any]:
+    return {
+        "stack": name,
+        "carried": [{**_line_json(line), "to": line.description} for line in conversion.carried],
+        "changed": [{**_line_json(line), "why": line.description} for line in conversion.changed],
+        "waived": [{**finding_json(waived.finding), "reason": waived.reason} for waived in conversion.waived],
+        "refused": [finding_json(finding) for finding in conversion.unsupported],
+        "files": dict(conversion.files),
+    }
+
+
+def _line_json(line: ReportLine) -> dict[str, Any]:
+    return {**location_json(line.location), "value": line.value or None}

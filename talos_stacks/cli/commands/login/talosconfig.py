@@ -1,0 +1,67 @@
+"""Merge one context into the user's talosconfig."""
+
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.yaml.emit import dump
+from talos_stacks.machinery.yaml.load import load
+from talos_stacks.pulumi_cli import locks
+
+
+def default_path() -> Path:
+    """Return the talosconfig that talosctl reads by default."""
+    home = Path(os.environ.get("TALOS_HOME", ""))
+    return Path(os.environ.get("TALOSCONFIG") or (home if home.is_absolute() else Path.home() / ".talos") / "config")
+
+
+def merge_context(path: Path, name: str, values: Mapping[str, Any]) -> None:
+    """Set values in a context, and make it the current one. The file is replaced atomically, with mode 0600.
+
+    A symlink is followed. Raises CliError, and changes nothing, if the file is not a talosconfig.
+    """
+    target = path.resolve()
+    if target.exists() and not target.is_file():
+        raise CliError(f"{path} is not a regular file; name a talosconfig with --talosconfig")
+    target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with locks.hold(target.with_name(f".{target.name}.lock")):  # a login to another cluster must not lose this context
+        config = _read(target)
+        contexts = config.get("contexts") or {}
+        context = {**(contexts.get(name) or {}), **values}  # keeps settings such as proxy-url
+        _replace(target, dump([{**config, "context": name, "contexts": {**contexts, name: context}}]))
+
+
+def _read(path: Path) -> dict[str, Any]:
+    try:
+        documents = [document for document in load(read_text_file(path)) if document] if path.exists() else []
+    except ConfigError:  # its message could quote a key
+        documents = [None]
+    if not documents:
+        return {"context": "", "contexts": {}}
+    if len(documents) > 1 or not _is_talosconfig(documents[0]):
+        raise CliError(f"{path} is not a talosconfig, and was left as it is; name another file with --talosconfig")
+    return dict(documents[0])
+
+
+def _is_talosconfig(document: object) -> bool:
+    if not isinstance(document, dict) or not {"context", "contexts"} & document.keys() or "apiVersion" in document:
+        return False
+    contexts = document.get("contexts") or {}
+    return isinstance(contexts, dict) and all(isinstance(context, dict | None) for context in contexts.values())
+
+
+def _replace(path: Path, text: str) -> None:
+    temporary = path.with_name(f".{path.name}.new")
+    temporary.unlink(missing_ok=True)  # left by a killed process
+    try:
+        with os.fdopen(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
+            file.write(text)
+            file.flush()
+            os.fsync(file.fileno())
+        temporary.replace(path)
+    finally:
+        temporary.unlink(missing_ok=True)

@@ -1,0 +1,112 @@
+"""Find a stack's outdated charts, then fetch, render and check them."""
+
+import time
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from talos_stacks.cli.commands.manifests import checks
+from talos_stacks.cli.commands.manifests.helm import TIME_ZONES, Helm, HelmError, digest_of
+from talos_stacks.cli.commands.manifests.normalize import normalize_chart
+from talos_stacks.cli.commands.manifests.objects import ManifestObject, parse_documents
+from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.charts import chart_path, check_stale, is_rendered, with_header
+from talos_stacks.machinery import ConfigError
+from talos_stacks.topology import Topology
+
+
+@dataclass(frozen=True, eq=False)
+class Charts:
+    """The charts of one stack. ``errors`` collects the findings from rendering them."""
+
+    file: StackFile
+    topology: Topology
+    errors: list[Finding] = field(default_factory=list)
+
+    def path_of(self, name: str) -> Path:
+        """Return the path of a chart's rendered file."""
+        return self.file.patches / chart_path(self.topology, name)
+
+    def outdated(self) -> list[str]:
+        """Return the charts whose rendered file is missing or does not match the stack file."""
+        return [
+            name
+            for name in self.topology.manifests.charts
+            if any(check_stale(self.topology, name, self._read_rendered(name)))
+        ]
+
+    def obsolete_files(self) -> Iterator[Path]:
+        """Yield the rendered files of charts that are no longer in the stack file."""
+        expected = {self.path_of(name) for name in self.topology.manifests.charts}
+        for path in sorted((self.file.patches / chart_path(self.topology, "")).parent.glob("*.yaml")):
+            if path not in expected and is_rendered(path.read_text(encoding="utf-8")):
+                yield path
+
+    def error_lines(self) -> Iterable[str]:
+        """Return one line per error, with its location in the stack file."""
+        return dict.fromkeys(str(self.file.locate(finding)) for finding in self.errors)
+
+    def render(self, helm: Helm, names: list[str]) -> dict[Path, str]:
+        """Fetch and render charts, and return their content by path. Problems are added to ``errors``."""
+        archives = {name: archive for name in names if (archive := self._fetch(helm, name))}
+        first = self._render_all(helm, archives, TIME_ZONES[0])
+        time.sleep(1 - time.time() % 1 if first else 0)  # render again in the next second, so that timestamps differ
+        second = self._render_all(helm, archives, TIME_ZONES[1])
+        texts = {}
+        for name in first.keys() & second.keys():
+            self.errors.extend(
+                (
+                    *checks.unreproducible_objects(name, first[name], second[name]),
+                    *checks.floating_images(name, first[name]),
+                )
+            )
+            chart = self.topology.manifests.charts[name]
+            text = normalize_chart(chart, first[name])
+            self.errors.extend(checks.lost_secrets(name, chart, text))
+            texts[self.path_of(name)] = with_header(self.topology, name, text)
+        return texts
+
+    def _read_rendered(self, name: str) -> str | None:
+        path = self.path_of(name)
+        return path.read_text(encoding="utf-8") if path.is_file() else None
+
+    def _fetch(self, helm: Helm, name: str) -> Path | None:
+        """Fetch a chart. Return None if that fails, or if its digest does not match the stack file."""
+        chart = self.topology.manifests.charts[name]
+        try:
+            archive = helm.pull(name, chart)
+        except HelmError as error:
+            hint = "check its repository, name and version, and that the repository is reachable"
+            self.errors.append(checks.chart_finding(name, f"cannot be fetched: {error}", hint))
+            return None
+        digest = digest_of(archive)
+        if chart.digest == digest:
+            return archive
+        hint = f"set it to {digest} if that is the intended chart"
+        message = f"{chart.digest} is not the digest of {archive.name}" if chart.digest else "is missing"
+        self.errors.append(checks.chart_finding(name, message, hint, "digest"))
+        return None
+
+    def _render_all(self, helm: Helm, archives: Mapping[str, Path], time_zone: str) -> dict[str, list[ManifestObject]]:
+        renderings = {}
+        for name, archive in archives.items():
+            try:
+                rendering = parse_documents(helm.render(archive, name, self.topology, time_zone))
+            except HelmError as error:
+                self.errors.append(
+                    checks.chart_finding(name, f"cannot be rendered: {error}", "correct its values", "values")
+                )
+            except ConfigError as error:
+                self.errors.append(
+                    checks.chart_finding(name, f"renders invalid YAML: {error}", "correct its values", "values")
+                )
+            else:
+                hooks = [document for document in rendering if document.hook]
+                if hooks and time_zone == TIME_ZONES[0]:
+                    print_progress(
+                        f"{name}: skipped hooks, which only Helm can run: {', '.join(hook.name for hook in hooks)}"
+                    )
+                renderings[name] = [document for document in rendering if not document.hook]
+        return renderings

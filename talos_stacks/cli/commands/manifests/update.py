@@ -1,0 +1,73 @@
+"""`talos-stacks manifests update`: render Helm charts to files, so that no other command needs Helm or the chart."""
+
+import argparse
+import os
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from talos_stacks.cli.commands.manifests.charts import Charts
+from talos_stacks.cli.commands.manifests.helm import Helm
+from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import Parsers, add_command, add_stack_option, resolve_project, selected_stacks
+from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.pulumi_cli.tools import HELM, ToolError, ensure_tool
+
+_ABOUT = """Render the charts in `manifests.charts` to patches/manifests/<cluster>/. Commit those files; a preview
+then needs neither Helm nor network access. Only outdated charts are rendered again. Helm 4 is taken
+from PATH, or built once from its Go module.
+
+A chart without a digest is fetched but not rendered; its digest is printed for the stack file. Each
+chart is rendered twice and rejected if the results differ, for example because it generates a key.
+Images without a fixed tag are rejected too. Hooks and tests are skipped. Helm and the files only see
+placeholders for secrets.
+
+Either all charts are written or none."""
+_EPILOG = """examples:
+  talos-stacks manifests update                    # all stacks
+  talos-stacks manifests update --stack staging"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "update", run, summary="render outdated charts to files", about=_ABOUT, epilog=_EPILOG
+    )
+    add_stack_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Render missing and outdated charts, and delete the files of charts that were removed."""
+    folder = resolve_project(options)
+    stacks = [Charts(file, load_topology(file)) for file in selected_stacks(options)]
+    outdated = {stack: names for stack in stacks if (names := stack.outdated())}
+    texts: dict[Path, str] = {}
+    if outdated:
+        try:
+            program = ensure_tool(HELM, print_progress)
+        except ToolError as error:
+            raise CliError(str(error)) from None
+        with TemporaryDirectory(prefix="talos-stacks-") as temporary:
+            for number, (stack, names) in enumerate(outdated.items()):
+                scratch = Path(temporary) / str(number)
+                scratch.mkdir()
+                texts |= stack.render(Helm(program, scratch), names)
+    if errors := [line for stack in stacks for line in stack.error_lines()]:
+        raise CliError("\n".join(["nothing was written", *errors]))
+    for path, text in texts.items():
+        _write(path, text)
+        print_result(f"rendered {path.relative_to(folder)}")
+    for path in (path for stack in stacks for path in stack.obsolete_files()):
+        path.unlink()
+        print_result(f"removed {path.relative_to(folder)}: its chart is no longer in the stack file")
+    if not texts:
+        print_result("all charts are up to date")
+    return 0
+
+
+def _write(path: Path, text: str) -> None:
+    """Write a file atomically."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    temporary = path.with_name(f".{path.name}.{os.getpid()}")
+    temporary.write_text(text, encoding="utf-8", newline="\n")
+    temporary.replace(path)

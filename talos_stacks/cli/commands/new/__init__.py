@@ -1,0 +1,122 @@
+"""`talos-stacks new`: create a project with a first stack, or add a stack to a project."""
+
+import argparse
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+from talos_stacks.cli.commands.new.corrections import error_lines, unaffected_keys
+from talos_stacks.cli.commands.new.files import link_environment, stack_file, write_project
+from talos_stacks.cli.commands.new.questions import Answers, answer_errors, build_cluster, prompt, questions
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.cli.project.write_files import write_stack_files
+from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.project import is_project
+from talos_stacks.pulumi_cli.stack_errors import pulumi_command_name
+from talos_stacks.topology.platforms import PLATFORMS
+
+_SUMMARY = "create a project or add a stack"
+_ABOUT = """Create a project folder with everything that Pulumi needs to run a cluster, and its first stack file. In an
+existing project, add another stack file. Prompts for the values that --set does not give, and validates the stack
+before writing anything.
+"""
+_EPILOG = """examples:
+  talos-stacks new homelab
+  talos-stacks new homelab --platform proxmox
+  talos-stacks new . --platform bare-metal --set name=prod --set controlplanes=10.0.0.11,10.0.0.12,10.0.0.13
+  talos-stacks new template --empty"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(parsers, "new", run, summary=_SUMMARY, about=_ABOUT, epilog=_EPILOG)
+    parser.add_argument("folder", type=Path, metavar="DIR", help="the project folder")
+    parser.add_argument(
+        "--set",
+        dest="answers",
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        help="set a value by its stack file key instead of being prompted for it; repeatable",
+    )
+    parser.add_argument("--platform", choices=tuple(PLATFORMS), help="the platform that the nodes run on")
+    parser.add_argument("--empty", action="store_true", help="create a project without a stack, to use as a template")
+    parser.add_argument("--force", action="store_true", help="overwrite an existing stack file that differs")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Collect and validate the answers, write the files, and print the next steps."""
+    folder: Path = options.folder
+    exists = is_project(folder)
+    if not exists and folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
+        raise CliError(f"{folder} is neither empty nor a project; choose a new folder")
+    if options.empty:
+        if exists:
+            raise CliError(f"{folder} is already a project; nothing was written. To update it, run talos-stacks update")
+        write_project(folder)
+        print_result(
+            f"created a project without a stack in {folder}; to copy it: pulumi new {folder.resolve()} --generate-only"
+        )
+        return 0
+    answers, plan = _collect_answers(options, folder / "patches")
+    name = answers["name"]
+    if not exists:
+        write_project(folder)
+    write_stack_files(name, {f"Pulumi.{name}.yaml": stack_file(build_cluster(answers))}, folder, force=options.force)
+    link_environment(folder)
+    for warning in plan.warnings:
+        warn(warning)
+    print_result("\n".join(_next_steps(folder, name, PLATFORMS[answers["platform.kind"]].secrets)))
+    return 0
+
+
+def _collect_answers(options: argparse.Namespace, patches: Path) -> tuple[Answers, Plan]:
+    """Prompt until the stack is valid. Without a terminal, raise CliError instead."""
+    answers = {"name": options.folder.resolve().name, **_command_line_answers(options)}
+    is_interactive = sys.stdin.isatty()
+    skipped = frozenset(answers) - {"name"}
+    previous_lines: list[str] = []
+    while True:
+        if is_interactive:
+            answers = prompt(answers, skipped)
+        elif errors := list(answer_errors(answers)):
+            raise CliError("\n".join(["these values are missing or invalid:", *errors]))
+        try:
+            return answers, make_plan(build_cluster(answers), patches=patches)
+        except PlanError as error:
+            lines = error_lines(error.findings)
+            if not is_interactive:
+                raise CliError("\n".join(["the stack is invalid; nothing was written:", *lines])) from None
+            print_progress("\n".join(["", "The stack is invalid:", *(f"  {line}" for line in lines), ""]))
+            # If nothing has improved, the fix may lie in another answer.
+            skipped = unaffected_keys(answers, error.findings) if lines != previous_lines else frozenset()
+            previous_lines = lines
+
+
+def _command_line_answers(options: argparse.Namespace) -> dict[str, str]:
+    """Return the values of --set and --platform. Raises CliError for an unknown key or conflicting values."""
+    keys = {question.key for kind in PLATFORMS for question in questions({"platform.kind": kind})}
+    assignments = [*options.answers, *([f"platform.kind={options.platform}"] if options.platform else [])]
+    answers: dict[str, str] = {}
+    for assignment in assignments:
+        key, separator, value = assignment.partition("=")
+        if not separator or key not in keys:
+            raise CliError(f"{assignment}: expected KEY=VALUE; valid keys: {', '.join(sorted(keys))}")
+        if answers.get(key, value) != value:
+            raise CliError(f"{key} is set to both {answers[key]} and {value}; set it once")
+        answers[key] = value
+    return answers
+
+
+def _next_steps(folder: Path, name: str, secrets: tuple[str, ...]) -> Iterator[str]:
+    pulumi = pulumi_command_name()
+    yield f"wrote {folder / f'Pulumi.{name}.yaml'}; next, in that folder:"
+    yield f"  {f'make rehearse STACK={name}':50} try the cluster on simulated machines"
+    yield f"  {f'{pulumi} login':50} choose a state backend, such as s3://BUCKET"
+    yield f"  {f'{pulumi} stack init {name}':50} create the stack and set its passphrase"
+    for secret in secrets:
+        yield f"  {pulumi} config set --secret {secret} --stack {name}"
+    yield f"  {f'talos-stacks doctor --stack {name}':50} check tools, backend and connectivity"
+    yield f"  {f'make up STACK={name}':50} preview, confirm and create the cluster"

@@ -1,0 +1,87 @@
+"""The files that a release writes into a project, and the text of a new stack file."""
+
+import importlib.metadata
+import sys
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.commands import schema
+from talos_stacks.cli.commands.new import requirements
+from talos_stacks.machineconfig.built_in import built_in_digests, fingerprints
+from talos_stacks.migration import yaml_writer
+from talos_stacks.migration.yaml_writer import Commented
+from talos_stacks.project import DATA, LOCK_FILE, PROJECT
+from talos_stacks.project_lock import ProjectLock, digest
+
+LAUNCHER = "provider/pulumi-resource-talos-lifecycle"
+EXECUTABLES = (LAUNCHER, "pipelines/run")
+_TEMPLATES = Path(__file__).parent / "project"
+_DOC_SUFFIXES = (".md", ".png", ".svg", ".jpg", ".jpeg", ".gif", ".webp")
+_VERSION_COMMENTS = {
+    "talos": "change this line to upgrade Talos",
+    "contract": "the Talos minor version that the cluster was created with; leave it when you upgrade",
+}
+
+
+def project_files() -> dict[str, bytes]:
+    """Return the content of each file by its path in the project, except for the lock file."""
+    templates = sorted(path for path in _TEMPLATES.iterdir() if path.is_file())
+    docs = (name for name in _shipped("docs") if name.endswith(_DOC_SUFFIXES) and not name.startswith("docs/examples/"))
+    copied = ("stacks.mk", "renovate.json", LAUNCHER, "patches/README.md", *_shipped("pipelines"), *docs)
+    return {
+        **{path.name.replace("gitignore", ".gitignore"): path.read_bytes() for path in templates},
+        requirements.FILE: "\n".join([*requirements.release_lines(), *requirements.release_pins(), ""]).encode(),
+        schema.FILE.as_posix(): schema.schema_text().encode(),
+        **{name: (DATA / name).read_bytes() for name in copied},
+    }
+
+
+def _shipped(folder: str) -> Iterator[str]:
+    return (path.relative_to(DATA).as_posix() for path in sorted((DATA / folder).rglob("*")) if path.is_file())
+
+
+def release_lock(files: Mapping[str, bytes]) -> ProjectLock:
+    """Return the lock of a project that has the installed release's ``files``."""
+    digests = {name: digest(content) for name, content in files.items() if name != requirements.FILE}
+    return ProjectLock(
+        version=importlib.metadata.distribution(PROJECT).version,
+        built_in_patches=dict(fingerprints()),
+        files=dict(sorted({**digests, **built_in_digests()}.items())),
+        pins=requirements.release_pins(),
+    )
+
+
+def write_project(folder: Path) -> None:
+    """Write the files of a project into a new or empty folder."""
+    files = project_files()
+    for name, content in {LOCK_FILE: release_lock(files).text().encode(), **files}.items():
+        path = folder / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(content)
+        if name in EXECUTABLES:
+            path.chmod(0o755)
+    for layer in ("all", "controlplane", "worker"):  # scripts write their patches there without creating the folder
+        (folder / "patches" / layer).mkdir(exist_ok=True)
+
+
+def stack_file(cluster: Mapping[str, Any]) -> str:
+    """Return the text of a stack file."""
+    versions = {
+        key: Commented(value, (_VERSION_COMMENTS[key],)) if key in _VERSION_COMMENTS else value
+        for key, value in cluster["versions"].items()
+    }
+    header = f"`make rehearse STACK={cluster['name']}` creates this cluster on simulated machines."
+    return yaml_writer.stack_file([header], {**cluster, "versions": versions})
+
+
+def runs_in_virtualenv() -> bool:
+    """Return whether talos-stacks is installed in a virtual environment, to which a project can link."""
+    return sys.prefix != sys.base_prefix
+
+
+def link_environment(folder: Path) -> None:
+    """Link the project's .venv to the running virtual environment, unless the project already has one."""
+    environment = folder / ".venv"
+    if runs_in_virtualenv() and not environment.exists() and not environment.is_symlink():
+        environment.symlink_to(sys.prefix)

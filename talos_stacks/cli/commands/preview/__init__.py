@@ -1,0 +1,67 @@
+"""`talos-stacks preview`: summarize what the next `up` will do to each node, as text, Markdown or JSON."""
+
+import argparse
+
+from talos_stacks.cli.commands.preview import json_format, markdown, pulumi_preview, text
+from talos_stacks.cli.commands.preview.changes import Preview, build_preview
+from talos_stacks.cli.deployed import state
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    add_command,
+    add_output_option,
+    add_stack_option,
+    selected_stack,
+)
+from talos_stacks.cli.output.terminal import print_json, print_result
+
+_FORMATTERS = {"text": text.lines, "markdown": markdown.lines}
+_ABOUT = """Run `pulumi preview` and summarize it in rollout order: which nodes get a new Talos or Kubernetes version,
+which join or leave, and which machine config values change, each with its file, line and effect on a
+running node. Pulumi's errors, warnings and notes are included. Secrets are hidden as in `diff`. This needs
+the Pulumi state and its passphrase or key.
+
+--refresh also reports drift. The next `up` reverts changed versions, reset nodes and changed Kubernetes
+objects. It leaves a manually edited machine config alone until the files change it. Unreachable nodes
+are listed.
+
+Markdown output is a merge request comment, truncated to fit GitHub's size limit."""
+_EPILOG = """examples:
+  talos-stacks preview --stack prod
+  talos-stacks preview --stack prod --output markdown > comment.md
+
+exit codes:
+  0  no changes
+  1  the preview failed; the errors are part of the output
+  2  there are changes, or a node was unreachable"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "preview", run, summary="summarize what the next `up` will do", about=_ABOUT, epilog=_EPILOG
+    )
+    add_stack_option(parser, SINGLE_STACK)
+    parser.add_argument("--refresh", action="store_true", help="query the nodes and the platform for drift")
+    add_output_option(parser, "markdown")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Combine Pulumi's preview with the machine configs in the state, and print the result."""
+    stack = selected_stack(options)
+    digest = pulumi_preview.run_preview(stack, *(["--refresh"] if options.refresh else []))
+    try:
+        stack_state = state.read(stack)
+    except CliError:  # a new stack has no state, and a failed preview has the reason in its diagnostics
+        summary = Preview.of(stack.name, digest)
+    else:
+        summary = build_preview(stack, digest, stack_state, query_nodes=options.refresh)
+    if options.output == "json":
+        print_json(json_format.to_json(summary))
+    else:
+        for line in _FORMATTERS[options.output](summary):
+            print_result(line)
+    if summary.errors:
+        return 1
+    return 2 if summary.has_changes else 0

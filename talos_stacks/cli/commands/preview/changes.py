@@ -1,0 +1,220 @@
+"""Derive the changes to each node from Pulumi's steps and from the applied and rendered machine configs."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Self
+
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
+from talos_stacks.cli.commands.render import origins_table
+from talos_stacks.cli.configs.compare import running_and_rendered
+from talos_stacks.cli.configs.difference import cause_finder, format_change
+from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
+from talos_stacks.cli.deployed import running_configs
+from talos_stacks.cli.deployed.cluster_context import accepted_credentials
+from talos_stacks.cli.deployed.state import State
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.clients.talos import address_map
+from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
+from talos_stacks.health.reconfigure import reconfigure_hint
+from talos_stacks.machineconfig.diff import compare
+from talos_stacks.machineconfig.impact import Impact, effects
+from talos_stacks.topology import Node, port_forwards
+
+_RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
+_SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"
+_NODE_PACKAGES = frozenset({"pulumi", "talos", "talos-lifecycle", "talos-stacks"})
+"""The packages whose resources are reported by their effect on nodes, rather than as platform resources."""
+_IMAGE_PATHS = frozenset(".".join((*component.path, "image")) for component in COMPONENTS)
+"""The machine config paths that the Kubernetes upgrade resource manages."""
+
+
+@dataclass(frozen=True)
+class VersionChange:
+    """A change of the Talos or Kubernetes version."""
+
+    old: str
+    new: str
+    machines: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class ValueChange:
+    """A change of one machine config value, and the nodes that it affects. ``text`` is safe to show."""
+
+    path: str
+    text: str
+    impact: Impact
+    cause: str
+    machines: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class Preview:
+    """The changes that the next ``up`` will make."""
+
+    stack: str
+    errors: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    talos: tuple[VersionChange, ...] = ()
+    kubernetes: tuple[VersionChange, ...] = ()
+    joining: tuple[str, ...] = ()
+    rejoining: tuple[str, ...] = ()
+    """Nodes that are recreated or configured again, for example after a reset."""
+    leaving: tuple[str, ...] = ()
+    changed: tuple[ValueChange, ...] = ()
+    edited: tuple[ValueChange, ...] = ()
+    """Manual edits of running machine configs, shown as the change that would revert them."""
+    unreachable: tuple[str, ...] = ()
+    """Nodes that did not return their machine config, each with the reason."""
+    manifests: bool = False
+    """Whether manifests or their Secrets will be applied to the running cluster again."""
+    resources: tuple[Step, ...] = ()
+    workers_at_once: int = field(default=1)
+    notes: tuple[str, ...] = ()
+    talos_access: tuple[str, ...] = ()
+    """The changes that follow from the stack key ``talosAccess``."""
+
+    @classmethod
+    def of(cls, stack: str, digest: PulumiPreview) -> Self:
+        """Create a preview from Pulumi's steps alone, without machine config changes."""
+        applies = [step for step in digest.steps if step.kind == _APPLY]
+        return cls(
+            stack,
+            digest.errors,
+            digest.warnings,
+            _merge_version_changes(
+                _talos_row(step) for step in digest.steps if step.kind == _RELEASE and step.op == "update"
+            ),
+            _merge_version_changes(
+                row
+                for step in digest.steps
+                if step.kind == _KUBERNETES and step.op == "update"
+                for row in _kubernetes_rows(step)
+            ),
+            tuple(step.name for step in applies if step.op == "create"),
+            tuple(step.name for step in applies if step.op == "replace"),
+            tuple(step.name for step in applies if step.op == "delete"),
+            manifests=any(step.kind in (_MANIFESTS, _SECRETS) for step in digest.steps),
+            resources=tuple(step for step in digest.steps if step.package not in _NODE_PACKAGES),
+            notes=digest.notes,
+            talos_access=tuple(
+                row for step in digest.steps if step.kind == _TALOS_ACCESS for row in _access_rows(step)
+            ),
+        )
+
+    @property
+    def has_changes(self) -> bool:
+        """Whether anything will change, or a node could not be checked."""
+        node_changes = (
+            self.talos,
+            self.kubernetes,
+            self.joining,
+            self.rejoining,
+            self.leaving,
+            self.changed,
+            self.edited,
+        )
+        return any((*node_changes, self.unreachable, self.manifests, self.talos_access, self.resources))
+
+
+def build_preview(stack: StackFile, digest: PulumiPreview, state: State, *, query_nodes: bool = False) -> Preview:
+    """Create a preview with the machine config changes of deployed nodes. ``query_nodes`` adds manual edits.
+
+    Raises CliError if the stack is invalid.
+    """
+    summary = Preview.of(stack.name, digest)
+    if summary.errors:
+        return summary
+    prepared = prepare(stack, state)
+    topology = prepared.plan.topology
+    nodes = [node for node in topology.nodes if node.name in state.configurations]
+    planned = {
+        node.name: _config_changes(prepared, node, state.configurations[node.name], upgrades=topology.installs(node))
+        for node in nodes
+    }
+    summary = replace(summary, changed=_merge_config_changes(planned), workers_at_once=topology.rollout.workers_at_once)
+    if not query_nodes:
+        return summary
+    address_map.use(port_forwards.forwarded_addresses(topology))
+    answers = running_configs.fetch_configs(nodes, accepted_credentials(nodes, state))
+    edited = {
+        answer.node.name: [
+            change
+            for change in _config_changes(prepared, answer.node, answer.text)
+            if not any(planned_change.text == change.text for planned_change in planned[answer.node.name])
+            and change.path not in _IMAGE_PATHS
+        ]
+        for answer in answers
+        if not answer.error
+    }
+    unreachable = (
+        f"{answer.node.name}: {answer.error}"
+        + (f"; {reconfigure_hint(answer.node.name, stack=stack.name)}" if answer.in_maintenance else "")
+        for answer in answers
+        if answer.error and not (answer.in_maintenance and answer.node.name in summary.rejoining)
+    )
+    return replace(summary, edited=_merge_config_changes(edited), unreachable=tuple(unreachable))
+
+
+def _config_changes(prepared: PreparedStack, node: Node, text: str, *, upgrades: bool = False) -> list[ValueChange]:
+    """Compare ``text`` with the machine config that the files produce for a node."""
+    old, new = running_and_rendered(prepared, node, text)
+    cause = cause_finder(lambda: origins_table(prepared.origins(node)), None)
+    minor = prepared.plan.topology.talos_of(node).minor
+    impacts = {effect.path: effect.impact for effect in effects(old.documents, new.documents, minor, upgrades=upgrades)}
+    return [
+        ValueChange(
+            change.display_path,
+            format_change(change),
+            next((impacts[prefix] for prefix in impacts if change.display_path.startswith(prefix)), Impact.NOTHING),
+            cause(change),
+        )
+        for change in compare(old.redacted, new.redacted)
+    ]
+
+
+def _merge_config_changes(changes: Mapping[str, Sequence[ValueChange]]) -> tuple[ValueChange, ...]:
+    """Merge identical changes into one that lists all its nodes."""
+    rows: dict[ValueChange, list[str]] = {}
+    for name, node_changes in changes.items():
+        for change in node_changes:
+            rows.setdefault(change, []).append(name)
+    return tuple(replace(change, machines=tuple(names)) for change, names in rows.items())
+
+
+def _merge_version_changes(changes: Iterable[tuple[str, str, str]]) -> tuple[VersionChange, ...]:
+    """Merge (old, new, node) rows by version change. An empty node name means all nodes."""
+    rows: dict[tuple[str, str], list[str]] = {}
+    for old, new, name in changes:
+        if old != new:
+            rows.setdefault((old, new), []).append(name)
+    return tuple(VersionChange(*versions, tuple(sorted(filter(None, names)))) for versions, names in rows.items())
+
+
+def _talos_row(step: Step) -> tuple[str, str, str]:
+    """Return a Release step's old and new version, each with a short schematic id, and its node."""
+    old, new = (f"{side['version']} ({str(side['schematic'])[:8] or 'no schematic'})" for side in (step.old, step.new))
+    return old, new, step.name
+
+
+def _access_rows(step: Step) -> list[str]:
+    """Describe the roles that groups get and lose, or else what the update is for."""
+    old, new = (
+        {(group, role) for role, groups in (side.get("groups") or {}).items() for group in groups}
+        for side in (step.old, {} if step.op == "delete" else step.new)
+    )
+    return [
+        *(f"{group} gets {role}" for group, role in sorted(new - old)),
+        *(f"{group} loses {role}" for group, role in sorted(old - new)),
+    ] or ["the objects that `talos-stacks login` reads are brought up to date"]
+
+
+def _kubernetes_rows(step: Step) -> Iterator[tuple[str, str, str]]:
+    """Yield the cluster-wide version change if there is one, or else each node's old and new component images."""
+    if step.old["version"] != step.new["version"]:
+        yield step.old["version"], step.new["version"], ""
+        return
+    before = {entry["node"]: entry["images"] for entry in step.old["nodes"]}
+    for entry in step.new["nodes"]:
+        for component, image in entry["images"].items():
+            yield before.get(entry["node"], entry["images"])[component], image, entry["node"]

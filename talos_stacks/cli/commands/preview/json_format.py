@@ -1,0 +1,43 @@
+"""Format a preview as JSON data."""
+
+from typing import Any
+
+from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
+
+
+def to_json(summary: Preview) -> dict[str, Any]:
+    """Return the changes in rollout order, with complete node lists."""
+    return {
+        "stack": summary.stack,
+        "refused": list(summary.errors),
+        "warnings": list(summary.warnings),
+        "notes": list(summary.notes),
+        "resources": [
+            {"op": step.op, "kind": step.kind, "name": step.name, "because": list(step.diff_reasons)}
+            for step in summary.resources
+        ],
+        "talos": [_version_json(change) for change in summary.talos],
+        "kubernetes": [_version_json(change) for change in summary.kubernetes],
+        "joining": list(summary.joining),
+        "again": list(summary.rejoining),
+        "configurations": [_config_json(change) for change in summary.changed],
+        "edited": [_config_json(change) for change in summary.edited],
+        "silent": list(summary.unreachable),
+        "manifests": summary.manifests,
+        "talosAccess": list(summary.talos_access),
+        "leaving": list(summary.leaving),
+    }
+
+
+def _version_json(change: VersionChange) -> dict[str, Any]:
+    return {"from": change.old, "to": change.new, "machines": list(change.machines)}
+
+
+def _config_json(change: ValueChange) -> dict[str, Any]:
+    return {
+        "path": change.path,
+        "change": change.text,
+        "impact": change.impact.name.lower(),
+        "cause": change.cause or None,
+        "machines": list(change.machines),
+    }

@@ -1,0 +1,88 @@
+"""Format a preview as a merge request comment.
+
+Text from stack files, patches, nodes and providers appears only as code, so it cannot mention, link or add HTML.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+
+from talos_stacks.cli.commands.preview.changes import Preview, ValueChange
+from talos_stacks.cli.commands.preview.text import format_nodes, sections
+from talos_stacks.findings import plural
+
+_MAX_LENGTH = 60_000
+"""The length in characters at which the comment is truncated. GitHub's limit is 65,536."""
+_TRUNCATED = "The rest does not fit in a comment; run `talos-stacks preview` to see it."
+_PLAIN_NAME = re.compile(r"[A-Za-z0-9]+([-_][A-Za-z0-9]+)*")
+_ESCAPED_PIPE = "\\|"
+
+
+def lines(preview: Preview) -> Iterator[str]:
+    """Yield the comment's lines. The first is a marker that lets a later run find the comment."""
+    yield _marker(preview.stack)
+    name = preview.stack if _PLAIN_NAME.fullmatch(preview.stack) else _code(preview.stack)
+    yield f"### {name}: {_summary(preview)}"
+    yield ""
+    length = 0
+    for block, closing in _body(preview):
+        for number, line in enumerate(block):
+            length += len(line) + 1
+            if length + len(closing) > _MAX_LENGTH:
+                # The blank line keeps the note from becoming a row of a truncated table.
+                yield from (closing if number else "", "", _TRUNCATED)
+                return
+            yield line
+
+
+def _marker(stack: str) -> str:
+    """Return the HTML comment that identifies a stack's comment."""
+    return f"<!-- talos-stacks preview {stack} -->"
+
+
+def _summary(preview: Preview) -> str:
+    if preview.errors:
+        return f"failed with {plural(len(preview.errors), 'error')}"
+    upgrades, changed = (*preview.talos, *preview.kubernetes), (*preview.changed, *preview.edited)
+    groups = [change.machines for change in upgrades] + [change.machines for change in changed]
+    machines = {name for names in (*groups, preview.joining, preview.rejoining, preview.leaving) for name in names}
+    if not preview.has_changes:
+        return "no changes"
+    return f"changes to {plural(len(machines), 'node')}"
+
+
+def _body(preview: Preview) -> Iterator[tuple[Sequence[str], str]]:
+    """Yield blocks of lines, each with the line that ends it if it is truncated. Notes are the first to be cut."""
+    for error in preview.errors:
+        fence = _fence(error, 3)
+        # GitLab looks for quick actions and quotes at the start of a line. The fence's indent is not rendered.
+        yield [f" {line}" for line in (fence, *error.splitlines(), fence)], f" {fence}"
+    yield _messages("warning", preview.warnings), ""
+    for number, (title, rows) in enumerate(sections(preview), 1):
+        changes = [row for row in rows if isinstance(row, ValueChange)]
+        items = (f"   - {_code(row)}" for row in rows if isinstance(row, str))
+        yield [f"{number}. **{title}**", "", *(_table(changes) if changes else ()), *items, ""], ""
+    yield _messages("note", preview.notes), ""
+
+
+def _messages(severity: str, messages: Sequence[str]) -> Sequence[str]:
+    return [*(f"- **{severity}** {_code(message)}" for message in messages), ""] if messages else ()
+
+
+def _table(changes: Sequence[ValueChange]) -> Iterator[str]:
+    yield "   | change | effect | nodes | source |"
+    yield "   | --- | --- | --- | --- |"
+    for change in changes:
+        cells = (_code(change.text), change.impact.value, _code(format_nodes(change.machines)), _code(change.cause))
+        yield f"   | {' | '.join(cell.replace('|', _ESCAPED_PIPE) for cell in cells)} |"
+
+
+def _code(text: str) -> str:
+    """Format text as inline code on one line."""
+    line = " ".join(part.strip() for part in text.strip().splitlines())
+    fence, padding = _fence(line, 1), " " if "`" in line else ""
+    return f"{fence}{padding}{line}{padding}{fence}" if line else ""
+
+
+def _fence(text: str, minimum: int) -> str:
+    """Return a run of backticks that is longer than any in the text."""
+    return "`" * max([minimum, *(len(run) + 1 for run in re.findall("`+", text))])

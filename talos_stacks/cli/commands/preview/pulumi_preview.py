@@ -1,0 +1,106 @@
+"""Run ``pulumi preview --json`` and parse its steps and diagnostics."""
+
+import os
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from talos_stacks.cli.deployed.backend import pulumi_executable
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.pulumi_cli.shims import with_language_host
+from talos_stacks.pulumi_cli.stack import PulumiStack, parse_json
+from talos_stacks.pulumi_state import tokens, urn_name, urn_type
+
+_NO_CHANGE_OPS = frozenset({"same", "read", "refresh"})
+_EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: 1$", re.I)
+"""The error that the language host adds after the program has reported its own."""
+_COLOR_CODE = re.compile(r"<\{%[^%]*%\}>|\x1b\[[0-9;]*m")
+_CLI_DIAGNOSTIC = re.compile(r"^(warning|error): .*?(?=^(?:warning|error): |\Z)", re.M | re.S)
+_STACK_TYPE = tokens.STACK
+
+
+@dataclass(frozen=True)
+class Step:
+    """A planned operation on one resource. Pulumi masks the secrets in it."""
+
+    op: str
+    package: str
+    kind: str
+    name: str
+    diff_reasons: tuple[str, ...]
+    """The properties that differ."""
+    old: Mapping[str, Any] = field(repr=False)
+    """The inputs and outputs in the state, or those that a refresh observed."""
+    new: Mapping[str, Any] = field(repr=False)
+    """The desired inputs."""
+
+
+@dataclass(frozen=True)
+class PulumiPreview:
+    """The steps of a preview that change something, and its diagnostics without their severity prefix."""
+
+    steps: tuple[Step, ...]
+    warnings: tuple[str, ...]
+    errors: tuple[str, ...]
+    notes: tuple[str, ...] = ()
+    """Informational messages, and what the program and the providers have printed."""
+
+
+def run_preview(stack: StackFile, *options: str) -> PulumiPreview:
+    """Run a preview with additional Pulumi options. Raises CliError if Pulumi prints no JSON."""
+    pulumi = PulumiStack(pulumi_executable(), stack.name, stack.folder)
+    result = pulumi.run("preview", "--json", *options, environment=with_language_host(os.environ, pulumi.executable))
+    try:
+        preview = parse_json(result.stdout)
+    except ValueError:
+        lines = result.stderr.strip().splitlines() or ["no error message"]
+        raise CliError("\n".join([f"`pulumi preview` exited with code {result.returncode}", *lines[-5:]])) from None
+    # A resource that drifted has two steps: the refresh, then the fix. Keep the last.
+    steps = {step["urn"]: step for step in preview.get("steps") or ()}.values()
+    diagnostics = [*(preview.get("diagnostics") or ()), *_cli_diagnostics(result.stderr)]
+    errors = _messages(diagnostics, "error")
+    if result.returncode and not errors:
+        errors = (f"`pulumi preview` exited with code {result.returncode}",)
+    return PulumiPreview(
+        tuple(_parse_step(step) for step in steps if step["op"] not in _NO_CHANGE_OPS),
+        _messages(diagnostics, "warning"),
+        tuple(message for message in errors if not _EXIT_CODE_ERROR.search(message)) or errors,
+        _messages(diagnostics, "info", "info#err"),
+    )
+
+
+def _cli_diagnostics(stderr: str) -> Iterator[Mapping[str, str]]:
+    """Yield the warnings and errors that the Pulumi CLI prints itself, which are not part of the JSON."""
+    for match in _CLI_DIAGNOSTIC.finditer(_COLOR_CODE.sub("", stderr)):
+        yield {"severity": match[1], "message": match[0]}
+
+
+def _messages(diagnostics: Iterable[Mapping[str, str]], *severities: str) -> tuple[str, ...]:
+    """Return the distinct messages of some severities."""
+    messages = (_message(entry) for entry in diagnostics if entry["severity"] in severities)
+    return tuple(dict.fromkeys(filter(None, messages)))
+
+
+def _message(diagnostic: Mapping[str, str]) -> str:
+    """Return a message without Pulumi's severity prefix, after the resource that Pulumi lists it under."""
+    message = _COLOR_CODE.sub("", diagnostic["message"]).strip().removeprefix(f"{diagnostic['severity']}: ")
+    urn = diagnostic.get("urn")
+    if not message or not urn or urn_type(urn) == _STACK_TYPE or urn_name(urn) in message:
+        return message
+    return f"{urn_type(urn).rpartition(':')[2]} {urn_name(urn)}: {message}"
+
+
+def _parse_step(step: Mapping[str, Any]) -> Step:
+    type_token = urn_type(step["urn"])
+    old, new = (step.get(side) or {} for side in ("oldState", "newState"))
+    return Step(
+        op=step["op"],
+        package=type_token.partition(":")[0],
+        kind=type_token.rpartition(":")[2],
+        name=urn_name(step["urn"]),
+        diff_reasons=tuple(step.get("diffReasons") or ()),
+        old={**(old.get("inputs") or {}), **(old.get("outputs") or {})},
+        new=new.get("inputs") or {},
+    )

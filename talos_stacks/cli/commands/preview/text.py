@@ -1,0 +1,72 @@
+"""Format a preview for the terminal."""
+
+from collections.abc import Iterator, Sequence
+
+from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
+from talos_stacks.cli.output.terminal import colorize
+from talos_stacks.findings import join_names
+
+_DRIFT_HINT = "add the edit to a patch, or revert it with `talosctl edit machineconfig`"
+
+
+def lines(preview: Preview) -> Iterator[str]:
+    """Yield the errors, the warnings, the changes in rollout order, the notes, and whether it is rejected."""
+    for error in preview.errors:
+        yield f"{colorize('error:', 'red')} {error}"
+    for warning in preview.warnings:
+        yield f"{colorize('warning:', 'yellow')} {warning}"
+    for number, (title, rows) in enumerate(sections(preview), 1):
+        yield colorize(f"{number}. {title}", "bold")
+        yield from (f"   {_format_config_change(row) if isinstance(row, ValueChange) else row}" for row in rows)
+    for note in preview.notes:
+        yield f"{colorize('note:', 'bold')} {note}"
+    if preview.errors:
+        # Scripts look for a line that starts with this word, which is also the key of the errors in the JSON.
+        yield f"{colorize('refused:', 'red')} fix the errors above before you run `up` in {preview.stack}"
+    elif not preview.has_changes:
+        yield f"no changes in {preview.stack}"
+
+
+def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange]]]:
+    """Yield the title and rows of each section: the changes in rollout order, then what `up` leaves alone."""
+    order = f"control planes one at a time, then workers, {preview.workers_at_once} at a time"
+    manifests = ["objects that differ from Talos's or the stack's manifests are applied"]
+    candidates: tuple[tuple[str, Sequence[str | ValueChange]], ...] = (
+        (
+            "Platform resources",
+            [f"{step.op} {step.kind} {step.name}{_format_reasons(step.diff_reasons)}" for step in preview.resources],
+        ),
+        (f"Talos, with a reboot: {order}", [_format_version(change) for change in preview.talos]),
+        ("Kubernetes, component by component", [_format_version(change) for change in preview.kubernetes]),
+        ("Nodes that join", _node_rows(preview.joining)),
+        ("Nodes that rejoin after being reset or recreated", _node_rows(preview.rejoining)),
+        (f"Machine configs: {order}", preview.changed),
+        ("Manifests", manifests if preview.manifests else ()),
+        ("Talos API access", preview.talos_access),
+        ("Nodes that leave", _node_rows(preview.leaving)),
+        (f"Edited on the nodes, and left alone by `up`: {_DRIFT_HINT}", preview.edited),
+        ("Not compared, because the nodes are unreachable", preview.unreachable),
+    )
+    yield from ((title, rows) for title, rows in candidates if rows)
+
+
+def format_nodes(names: Sequence[str]) -> str:
+    """Return the names of a few nodes, and the number of the others."""
+    return join_names(names, limit=4, conjunction="")
+
+
+def _node_rows(names: Sequence[str]) -> Sequence[str]:
+    return [format_nodes(names)] if names else ()
+
+
+def _format_version(change: VersionChange) -> str:
+    return f"{change.old} -> {change.new}{f': {format_nodes(change.machines)}' if change.machines else ''}"
+
+
+def _format_config_change(change: ValueChange) -> str:
+    cause = f"  {change.cause}" if change.cause else ""
+    return f"{change.text}  ({change.impact.value}; {format_nodes(change.machines)}){cause}"
+
+
+def _format_reasons(properties: Sequence[str]) -> str:
+    return f" ({', '.join(properties)})" if properties else ""

@@ -1,0 +1,183 @@
+"""`talos-stacks render`: write each node's patches and machine config to a directory."""
+
+import argparse
+import json
+from collections.abc import Iterable, Iterator, Mapping
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.configs.render_output import FINAL, MANIFEST, ORIGINS, SECRETS, Rendering, write
+from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
+from talos_stacks.cli.configs.secrets_file import SECRETS_FILE, format_secrets
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import (
+    Parsers,
+    add_command,
+    add_node_option,
+    add_output_option,
+    add_stack_option,
+    resolve_project,
+    selected_stacks,
+)
+from talos_stacks.cli.output.terminal import print_json, print_result, warn
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.findings import plural
+from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machineconfig.paths import format_config_path
+from talos_stacks.machineconfig.placeholder import with_all_markers
+from talos_stacks.machineconfig.provenance.origins import Origins, SectionOrigins
+from talos_stacks.machineconfig.provenance.trace import ValueEvents
+from talos_stacks.machineconfig.redaction import DocumentPath, placeholder_paths
+from talos_stacks.sharing import once_per_object
+
+_ABOUT = """Write each node's rendered patches and final machine config to a directory. This needs no Pulumi,
+credentials or network access, and the same input always gives the same bytes.
+
+  <node>/patches/NN-<level>-<file>   the patches, in the order in which they apply
+  <node>/final.yaml                  the machine config that the node receives
+  <node>/origins.json                the file and line that set each value
+  kubernetes-secrets.json            the Secrets of the manifests, which no node receives
+
+Either everything is written or nothing. Unchanged files are not touched, and obsolete files are
+removed. With --node, the files of other nodes are kept.
+
+Secrets appear as placeholders, such as <certs.os.key> and <secret registryPassword>. --show-secrets
+reads the real values from the Pulumi state and the stack's config. Only you can then read the files,
+and <node>/secrets.json lists the paths of the secrets."""
+_EPILOG = """examples:
+  talos-stacks render                          # all stacks, into out/<stack>
+  talos-stacks render --stack lab --out /tmp/a
+  talos-stacks render --stack lab --node lab-worker-01 --output json"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "render", run, summary="write rendered patches and machine configs", about=_ABOUT, epilog=_EPILOG
+    )
+    add_stack_option(parser)
+    add_node_option(parser)
+    parser.add_argument(
+        "--out",
+        type=Path,
+        metavar="DIR",
+        help="the output directory; without --stack, DIR/<stack> (default: out/<stack>)",
+    )
+    parser.add_argument(
+        "--show-secrets", action="store_true", help="write real secrets instead of placeholders, with file mode 0600"
+    )
+    parser.add_argument(
+        "--origins",
+        action=argparse.BooleanOptionalAction,
+        default=True,
+        help="write origins.json, which lets `diff` name the patch behind a change; --no-origins is faster",
+    )
+    add_output_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Render the selected stacks, either all or none."""
+    stacks = selected_stacks(options)
+    if options.node and len(stacks) > 1:
+        raise CliError("--node needs --stack, because node names are specific to a stack")
+    renderings: list[Rendering] = []
+    summaries: list[dict[str, Any]] = []
+    for prepared in [_prepare_stack(stack, options) for stack in stacks]:
+        for warning in prepared.plan.warnings:
+            warn(f"{prepared.stack}: {warning}")
+        names = [node.name for node in prepared.nodes(options.node)]
+        folder = _output_folder(options, prepared.stack)
+        renderings.append(Rendering(folder, _render_files(prepared, options), is_partial=bool(options.node)))
+        summaries.append({"stack": prepared.stack, "folder": str(folder), "nodes": names})
+    write(renderings, secret=options.show_secrets)
+    if options.output == "json":
+        print_json(summaries)
+        return 0
+    for summary, result in zip(summaries, renderings, strict=True):
+        print_result(f"{summary['stack']}: {plural(len(summary['nodes']), 'node')} in {_display_path(result.folder)}")
+    return 0
+
+
+def _prepare_stack(stack: StackFile, options: argparse.Namespace) -> PreparedStack:
+    if not options.show_secrets:
+        return prepare(stack)
+    from talos_stacks.cli.deployed import state
+
+    return prepare(stack, state=state.read(stack))
+
+
+def _render_files(prepared: PreparedStack, options: argparse.Namespace) -> dict[str, str]:
+    """Return the content of each file of a rendering, by relative path."""
+    hide = (lambda text: text) if options.show_secrets else cache(with_all_markers)
+    manifest = {
+        "stack": prepared.stack,
+        "secrets": "shown" if options.show_secrets else "redacted",
+        "origins": options.origins,
+    }
+    files = {MANIFEST: _json(manifest)}
+    if objects := prepared.kubernetes_secrets():
+        files[SECRETS_FILE] = hide(format_secrets(objects))
+    for node in prepared.nodes(options.node):
+        for name, patch in patch_files(prepared.patches(node)):
+            files[f"{node.name}/patches/{name}"] = hide(patch.text)
+        final = prepared.final(node)
+        files[f"{node.name}/{FINAL}"] = hide(final)
+        origins = prepared.origins(node) if options.origins else None
+        secret_paths: Iterable[DocumentPath] = ()
+        if options.show_secrets:
+            from talos_stacks.cli.configs.compare import rendered_side  # imports the modules for diffs, which is slow
+
+            secret_paths = rendered_side(prepared, node, final).secret_paths
+        elif origins:
+            secret_paths = {path for section in origins.sections for path in _placeholder_paths(section)}
+        secrets = sorted(hide(format_config_path(*path)) for path in secret_paths)
+        if options.show_secrets:
+            files[f"{node.name}/{SECRETS}"] = _json(secrets)
+        if origins:
+            files[f"{node.name}/{ORIGINS}"] = _json({**origins_table(origins), "secret": secrets})
+    return files
+
+
+@once_per_object
+def _placeholder_paths(section: SectionOrigins) -> frozenset[DocumentPath]:
+    return placeholder_paths(section.title, section.path, section.value)
+
+
+def patch_files(patches: tuple[Patch, ...]) -> Iterator[tuple[str, Patch]]:
+    """Yield each patch with its file name, numbered in the order in which the patches apply."""
+    for number, patch in enumerate(patches, 1):
+        yield f"{number:02}-{patch.source.replace('/', '-').removesuffix('.j2')}", patch
+
+
+def origins_table(origins: Origins) -> dict[str, Mapping[str, list[str]]]:
+    """Return each path's origins, the effective one first. The table contains no values."""
+    return {
+        "set": {path: steps for section in origins.sections for path, steps in _section_table(section).items()},
+        "removed": {format_config_path(title, path): _newest_first(steps) for title, path, steps in origins.removed},
+    }
+
+
+@once_per_object
+def _section_table(section: SectionOrigins) -> Mapping[str, list[str]]:
+    return {format_config_path(section.title, path): _newest_first(steps) for path, _, steps in section.all()}
+
+
+def _output_folder(options: argparse.Namespace, stack: str) -> Path:
+    if options.out is None:
+        return resolve_project(options) / "out" / stack
+    out = Path(options.out.absolute())
+    return out if options.stack else out / stack
+
+
+def _display_path(folder: Path) -> str:
+    cwd = Path.cwd()
+    return str(folder.relative_to(cwd)) if folder.is_relative_to(cwd) else str(folder)
+
+
+def _newest_first(steps: ValueEvents) -> list[str]:
+    return [f"{step.origin}{' (deletes it)' if step.deleted else ''}" for step in reversed(steps)]
+
+
+def _json(value: object) -> str:
+    return f"{json.dumps(value, indent=2, ensure_ascii=False)}\n"

@@ -1,0 +1,74 @@
+"""`talos-stacks reset NODE`: remove a node from the cluster and return it to maintenance mode."""
+
+import argparse
+
+from talos_stacks.cli.deployed.cluster_context import load_context, run_async
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
+from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.lifecycle.node_removal.run import remove_node
+from talos_stacks.lifecycle.node_removal.spec import Membership
+from talos_stacks.topology import Node, Topology
+
+_ABOUT = """Remove a node from the cluster and reset it, as when it retires. The node is drained within its
+PodDisruptionBudgets. A control plane leaves etcd if the others keep quorum. The system partitions are
+wiped, and the Kubernetes Node is deleted. The last control plane cannot be reset; use `destroy`.
+
+The machine then waits in maintenance mode, and `pulumi up --refresh` configures it again. After an
+interruption, run the same command again to resume.
+
+The EPHEMERAL partition is /var. Wiping it erases the node's local volumes (hostPath, local-path,
+Longhorn's default directory)."""
+_EPILOG = """examples:
+  talos-stacks reset talos-worker-01 --stack homelab
+  talos-stacks reset talos-worker-01 --stack homelab --system-labels-to-wipe STATE --yes"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "reset", run, summary="remove a node from the cluster and reset it", about=_ABOUT, epilog=_EPILOG
+    )
+    parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
+    parser.add_argument(
+        "--system-labels-to-wipe",
+        metavar="LABEL",
+        action="append",
+        help="a system partition to wipe; repeatable, and STATE must be included (default: rollout.reset)",
+    )
+    add_yes_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Confirm, then remove and reset the node."""
+    context = load_context(options)
+    node = find_node(context.topology, options.node)
+    labels = tuple(options.system_labels_to_wipe or context.topology.rollout.reset.system_labels_to_wipe)
+    if labels and "STATE" not in labels:
+        raise CliError("without STATE, the node keeps its machine config and rejoins; add STATE")
+    wiped = f"{join_names(labels) or 'its whole system disk'} will be wiped"
+    if not labels or "EPHEMERAL" in labels:
+        wiped += "\nthis erases all of /var, including local volumes (hostPath, local-path, Longhorn)"
+    confirm(options, f"{node.name} ({node.address}) will leave {context.topology.name}, and {wiped}", node.name)
+    membership = removal_spec(context.topology, node, labels)
+    run_async(lambda: remove_node(membership, context.credentials, print_progress))
+    print_result(f"{node.name} was reset; run `pulumi up --refresh --stack {context.stack.name}` to configure it again")
+    return 0
+
+
+def find_node(topology: Topology, name: str) -> Node:
+    """Return a node by name, including one that is retiring. Raises CliError."""
+    nodes = {node.name: node for node in (*topology.nodes, *topology.retiring)}
+    if name not in nodes:
+        raise CliError(f"there is no node {name} in {topology.name}; available nodes: {', '.join(nodes)}")
+    return nodes[name]
+
+
+def removal_spec(topology: Topology, node: Node, labels: tuple[str, ...]) -> Membership:
+    """Return the inputs for removing a node. ``labels`` are the system partitions to wipe."""
+    return Membership(**task_fields(topology, node, topology.members), labels=labels, reboot=True)

@@ -1,0 +1,53 @@
+"""`talos-stacks rotate-ca`: rotate the Talos or Kubernetes CA of a running cluster."""
+
+import argparse
+
+from talos_stacks.cli.deployed import backend, pulumi, state
+from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.output.confirm import add_yes_option
+from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.lifecycle.rotation.spec import CA_KINDS
+
+_ABOUT = """Rotate a CA of a running cluster. This increments `secrets.rotations` in the stack file and runs
+`pulumi up`, which shows a preview and asks for confirmation. You can also edit the counter yourself.
+
+The new CA is saved in the state before any node sees it. All nodes then trust both CAs, switch to the
+new one, and drop the old one. Each phase is verified on all nodes before the next. Nothing reboots.
+Talosconfigs or kubeconfigs signed by the old CA stop working.
+
+After a failure or an interruption, run the same command again to resume. The counter is only
+incremented once the previous rotation is complete."""
+_EPILOG = """examples:
+  talos-stacks rotate-ca talos --stack homelab
+  talos-stacks rotate-ca kubernetes --stack homelab --yes"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "rotate-ca", run, summary="rotate the Talos or Kubernetes CA", about=_ABOUT, epilog=_EPILOG
+    )
+    parser.add_argument("ca", choices=CA_KINDS, help="the CA to rotate")
+    add_stack_option(parser, SINGLE_STACK)
+    add_yes_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Rotate the selected CA."""
+    return rotate(options, options.ca)
+
+
+def rotate(options: argparse.Namespace, kind: str) -> int:
+    """Increment a rotation counter, unless a rotation is still pending, and run `pulumi up`."""
+    stack = selected_stack(options)
+    requested = getattr(load_topology(stack).secrets.rotations, kind)
+    completed = state.completed_rotations(stack)[kind]
+    if requested > completed:
+        print_progress(f"{stack.path.name} has a rotation that is not complete yet; resuming it")
+    else:
+        path = f"secrets.rotations.{kind}"
+        backend.set_value(stack, path, completed + 1)
+        print_progress(f"set {path} to {completed + 1} in {stack.path.name}; commit that change")
+    pulumi.run(stack, "up", *(["--yes", "--skip-preview", "--non-interactive"] if options.yes else []))
+    return 0

@@ -1,0 +1,31 @@
+"""`talos-stacks rotate-token`: rotate the bootstrap token that new nodes join with."""
+
+import argparse
+
+from talos_stacks.cli.commands.rotate_ca import rotate
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
+from talos_stacks.cli.output.confirm import add_yes_option
+from talos_stacks.lifecycle.rotation.spec import TOKEN
+
+_ABOUT = """Rotate the bootstrap token of a running cluster. This increments `secrets.rotations.token` in the stack
+file and runs `pulumi up`, which shows a preview and asks for confirmation. You can also edit the
+counter yourself.
+
+The new token's Secret is created, all nodes receive the token, and the old Secret is deleted. Kubelets
+restart, and pods keep running. After a failure or an interruption, run the same command again to resume."""
+_EPILOG = """examples:
+  talos-stacks rotate-token --stack homelab
+  talos-stacks rotate-token --stack homelab --yes"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    summary = "rotate the bootstrap token"
+    parser = add_command(parsers, "rotate-token", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser, SINGLE_STACK)
+    add_yes_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Rotate the token."""
+    return rotate(options, TOKEN)

@@ -1,0 +1,42 @@
+"""`talos-stacks schema`: print the JSON schema of stack files, for editors."""
+
+import argparse
+import json
+from pathlib import Path
+
+from talos_stacks.cli.options import Parsers, add_command, resolve_project
+from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.topology.schema import stack_schema
+
+FILE = Path("docs", "stack.schema.json")
+_ABOUT = """Print the JSON schema of Pulumi.NAME.yaml. Editors find it through the first line of a stack file, and
+use it to complete keys and validate single values. Rules that involve several values are enforced by
+`check` and by previews. The output is always JSON, so there is no --output."""
+_EPILOG = """examples:
+  talos-stacks schema > stack.schema.json
+  talos-stacks schema --write"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "schema", run, summary="print the JSON schema of stack files", about=_ABOUT, epilog=_EPILOG
+    )
+    parser.add_argument("--write", action="store_true", help=f"write the schema to {FILE} instead")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Print the schema, or write it."""
+    if options.write:
+        path = resolve_project(options) / FILE
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(schema_text(), encoding="utf-8")
+        print_result(f"wrote {path}")
+    else:
+        print_result(schema_text().rstrip())
+    return 0
+
+
+def schema_text() -> str:
+    """Return the content of the schema file."""
+    return f"{json.dumps(stack_schema(), indent=2)}\n"

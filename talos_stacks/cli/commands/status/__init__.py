@@ -1,0 +1,80 @@
+"""`talos-stacks status`: show node, etcd and Kubernetes health, and the changes that `up` still has to make."""
+
+import argparse
+from concurrent.futures import ThreadPoolExecutor
+
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    add_command,
+    add_output_option,
+    add_stack_option,
+    add_talosconfig_option,
+    selected_stack,
+    selected_stack_ref,
+)
+
+_ABOUT = """Query all nodes, etcd and the Kubernetes API concurrently, and show their current state. Only the last
+applied machine configs come from the Pulumi state. A node that does not respond within three seconds is
+reported as unknown, never as gone.
+
+columns:
+  VERSION, SCHEMATIC  the running Talos version and image schematic
+  STAGE, READY        the node's stage, and whether all its conditions are met
+  ETCD                leader, voter, learner or none
+  TIME                whether the clock is synchronized
+  KUBELET, CORDONED   from the node's Kubernetes Node
+  CONFIGURATION       "in step" with the last applied config, "staged" until the next reboot, or
+                      "differs" after a change outside Pulumi
+  CERTIFICATE UNTIL   expiry of the Talos API certificate, which the node renews itself
+
+Below the table are the expiry dates of the CAs and stored credentials, any findings, and the changes
+that `up` still has to make. With an os:reader or os:operator talosconfig, machine configs and Kubernetes
+are not checked, which does not affect the exit code. In JSON, `endpointAnswers` is then null and `notes`
+has the reason.
+
+If etcd runs but no member has a leader, the summary reads "etcd has lost quorum" (`quorum` is false in
+JSON). A finding names the control planes to bring back, and the command to restore etcd if they are lost.
+
+For logs, use `talosctl -n ADDRESS logs SERVICE` or `talosctl -n ADDRESS dmesg --follow`."""
+_EPILOG = """examples:
+  talos-stacks status --stack prod
+  talos-stacks status --stack prod --watch
+  talos-stacks status --stack prod --output json
+  talos-stacks status --stack prod --output html > prod.html
+
+exit codes:
+  0  the cluster is healthy and matches the stack file
+  1  error in the stack file, state or credentials, or no node is reachable
+  2  something is unhealthy or unknown, or `up` has changes to make"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(
+        parsers, "status", run, summary="show node, etcd and Kubernetes health", about=_ABOUT, epilog=_EPILOG
+    )
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
+    parser.add_argument("--watch", action="store_true", help="refresh until interrupted")
+    parser.add_argument(
+        "--interval",
+        type=float,
+        default=5.0,
+        metavar="SECONDS",
+        help="the pause between refreshes with --watch (default: 5)",
+    )
+    add_output_option(parser, "html")
+
+
+def run(options: argparse.Namespace) -> int:
+    """Show the status once, or repeatedly with --watch."""
+    stack = selected_stack_ref(options)
+    if not stack.path.is_file():  # report a missing stack file before looking for Pulumi
+        stack = selected_stack(options)
+    with ThreadPoolExecutor() as executor:
+        resources = None if options.talosconfig else executor.submit(backend.decrypted_resources, stack)
+        from talos_stacks.cli.commands.status.display import show  # imports and renders while Pulumi decrypts the state
+
+        return show(options, selected_stack(options), resources)

@@ -1,0 +1,137 @@
+"""Query a running cluster concurrently: every node, etcd, and Kubernetes through its endpoint."""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from talos_stacks.cli.commands.status import gateway
+from talos_stacks.cli.commands.status.gateway import OpenPorts
+from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
+from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
+from talos_stacks.clients.talos import Code, Credentials, CredentialsError, TalosError, address_map
+from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health import etcd_maintenance, node_status
+from talos_stacks.health.etcd_maintenance import EtcdReport
+from talos_stacks.health.node_status import NodeReport
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
+from talos_stacks.lifecycle.inspection.probes import RunningNode
+from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
+from talos_stacks.machinery.contract import DEFAULT_RELEASE
+from talos_stacks.topology import Node, Topology
+
+_QUICK_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)
+_CONCURRENCY = 100
+
+
+@dataclass(frozen=True)
+class ClusterObservation:
+    """The observed state of a cluster."""
+
+    machines: Mapping[str, NodeReport]
+    etcd: EtcdReport
+    kubernetes: Mapping[str, KubernetesNode] | None
+    """The Kubernetes Nodes, by node name. None if they could not be listed."""
+    kubernetes_error: str = ""
+    """Why the Nodes could not be listed."""
+    foreign: frozenset[str] = frozenset()
+    """The names of Nodes that do not run Talos."""
+    open_ports: OpenPorts = field(default_factory=OpenPorts)
+    unchecked: "NoKubeconfig | None" = None
+    """Set if the endpoint was not queried, because no control plane returned a kubeconfig."""
+    inspections: Mapping[str, Inspection] = field(default_factory=dict)
+    """What is not in effect on each node that responds."""
+
+
+@dataclass(frozen=True)
+class NoKubeconfig:
+    """The reason why no control plane returned a kubeconfig. ``denied`` means that the role may not request one."""
+
+    reason: str
+    denied: bool = False
+
+
+async def observe_cluster(
+    topology: Topology, credentials: Credentials, secrets: Mapping[str, str]
+) -> ClusterObservation:
+    """Query the cluster once. ``secrets`` has the cloud's credentials. Raises CredentialsError."""
+    slots = asyncio.Semaphore(_CONCURRENCY)
+    async with _QUICK_PROBE.client_pool(credentials) as client_pool:
+
+        async def query_node(node: Node) -> NodeReport:
+            async with slots:
+                return await node_status.query_node(client_pool, node)
+
+        etcd, kubernetes, machines, open_ports = await asyncio.gather(
+            etcd_maintenance.collect_report(client_pool, topology.members),
+            _list_kubernetes_nodes(client_pool, topology),
+            asyncio.gather(*map(query_node, topology.nodes)),
+            gateway.query_open_ports(topology, secrets),
+        )
+        reports = dict(zip((node.name for node in topology.nodes), machines, strict=True))
+        matched = _match_nodes(topology.nodes, kubernetes) if isinstance(kubernetes, list) else None
+
+        async def inspect(node: Node) -> tuple[str, Inspection]:
+            async with slots:
+                found = (matched or {}).get(node.name)
+                return node.name, await _inspect(client_pool, topology, node, reports[node.name], found)
+
+        responding = (node for node in topology.nodes if not reports[node.name].unknown)
+        inspections = dict(await asyncio.gather(*map(inspect, responding)))
+    observed = ClusterObservation(reports, etcd, matched, open_ports=open_ports, inspections=inspections)
+    if isinstance(kubernetes, NoKubeconfig):
+        return replace(observed, kubernetes_error=kubernetes.reason, unchecked=kubernetes)
+    if isinstance(kubernetes, str):
+        return replace(observed, kubernetes_error=kubernetes)
+    return replace(observed, foreign=frozenset(node.name for node in kubernetes if "Talos" not in node.system))
+
+
+async def _inspect(
+    client_pool: ClientPool, topology: Topology, node: Node, report: NodeReport, found: KubernetesNode | None
+) -> Inspection:
+    """Check the effects of the active config. A role that cannot read it still sees failed volumes and services."""
+
+    async def read_node() -> KubernetesNode | None:
+        return found
+
+    try:
+        config = (
+            parse_configuration(report.active, lenient=True) if report.active else Configuration((), DEFAULT_RELEASE)
+        )
+    except ConfigError:
+        return Inspection({}, {"machine config": "it cannot be parsed"})
+    client = await client_pool.client(node)
+    return await inspect_node(RunningNode(topology, node, client, config, read_node if found else None))
+
+
+async def _list_kubernetes_nodes(
+    client_pool: ClientPool, topology: Topology
+) -> list[KubernetesNode] | str | NoKubeconfig:
+    """Return the Nodes from the endpoint, or the reason why that failed."""
+    last_error = ""
+    for control_plane in topology.controlplanes:  # any of them can issue a kubeconfig
+        try:
+            context = await client_pool.kubernetes_context(control_plane)
+        except (TalosError, CredentialsError) as error:
+            if isinstance(error, TalosError) and error.code is Code.PERMISSION_DENIED:
+                return NoKubeconfig("only the role os:admin may get a kubeconfig", denied=True)
+            last_error = str(error)
+            continue
+        try:
+            async with Client(
+                address_map.url(topology.endpoint.host, topology.endpoint.port),
+                context,
+                timeout=_QUICK_PROBE.call_timeout,
+            ) as client:
+                return list(await nodes.nodes(client))
+        except KubernetesError as error:
+            return str(error)
+    return NoKubeconfig(last_error)
+
+
+def _match_nodes(machines: Sequence[Node], kubernetes_nodes: Sequence[KubernetesNode]) -> dict[str, KubernetesNode]:
+    """Match Nodes by address, then by name."""
+    by_address = {address: node for node in kubernetes_nodes for address in node.addresses}
+    by_name = {node.name: node for node in kubernetes_nodes}
+    matched = {machine.name: by_address.get(str(machine.address)) or by_name.get(machine.name) for machine in machines}
+    return {name: node for name, node in matched.items() if node}

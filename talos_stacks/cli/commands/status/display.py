@@ -1,0 +1,98 @@
+"""Collect the status, once or in a loop, and print it as a table, JSON or HTML."""
+
+import argparse
+import asyncio
+import sys
+from collections.abc import Iterator, Mapping
+from concurrent.futures import Future
+from dataclasses import asdict
+from typing import Any
+
+from talos_stacks.cli.commands.status.collect import observe_cluster
+from talos_stacks.cli.commands.status.desired import DesiredState
+from talos_stacks.cli.commands.status.evaluate import Status
+from talos_stacks.cli.commands.status.page import render_status_page
+from talos_stacks.cli.deployed import backend, running_configs, state
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.output.table import format_cell, format_table
+from talos_stacks.cli.output.terminal import colorize, print_json, print_result, supports_color
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.findings import plural
+from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.topology.platforms import PLATFORMS
+
+_COLUMNS = (
+    *("name", "role", "version", "schematic", "stage", "ready", "etcd", "time", "kubelet", "cordoned"),
+    *("configuration", "certificateUntil"),
+)
+_ENDPOINT_STATES = {True: "is reachable", False: "is unreachable", None: "was not checked"}
+
+
+def show(options: argparse.Namespace, stack: StackFile, resources: Future[backend.Resources] | None) -> int:
+    """Print the status and return the exit code. ``resources`` is the state being read, or None with a talosconfig."""
+    plan, errors = unchecked_plan(load_topology(stack), stack.patches)
+    if resources is None:
+        context = ClusterContext.of(stack, plan.topology, running_configs.read_talosconfig(options.talosconfig))
+    else:
+        needs_secrets = plan.secrets or PLATFORMS[plan.topology.platform.kind].secrets
+        secrets = backend.secret_config(stack) if needs_secrets and stack.may_have_secrets else {}
+        context = ClusterContext.of(stack, plan.topology, state.from_resources(stack, resources.result(), secrets))
+    desired = DesiredState.of(context, plan, errors)
+    return run_async(lambda: _poll_and_print(options, desired, stack.name, context.credentials))
+
+
+async def _poll_and_print(
+    options: argparse.Namespace, desired: DesiredState, stack: str, credentials: Credentials
+) -> int:
+    while True:
+        observed = await observe_cluster(desired.topology, credentials, desired.state.config if desired.state else {})
+        status = Status.of(stack, desired, observed)
+        if options.watch and options.output == "text" and supports_color(sys.stdout):
+            sys.stdout.write("\x1b[H\x1b[2J")
+        if options.output == "json":
+            print_json(asdict(status))
+        elif options.output == "html":
+            print_result(render_status_page(status, desired.topology).rstrip())
+        else:
+            for line in _format_status(status):
+                print_result(line)
+        sys.stdout.flush()
+        if not options.watch:
+            break
+        await asyncio.sleep(options.interval)
+    if all(report.unknown and not report.maintenance for report in observed.machines.values()):
+        raise CliError(f"no node of {stack} is reachable")
+    return 2 if status.findings or status.todo else 0
+
+
+def _format_status(status: Status) -> Iterator[str]:
+    yield from format_table([{name: _format_cell(name, row[name]) for name in _COLUMNS} for row in status.nodes])
+    cluster = status.cluster
+    yield ""
+    yield (
+        f"{cluster['name']}: Talos {cluster['talos']}, Kubernetes {cluster['kubernetes']}; {_etcd_summary(cluster)};"
+        f" {cluster['endpoint']} {_ENDPOINT_STATES[cluster['endpointAnswers']]}"
+    )
+    if expiries := cluster["certificates"]:
+        yield f"certificates expire: {', '.join(f'{name} {date}' for name, date in expiries.items())}"
+    yield from status.notes
+    for finding in status.findings:
+        yield colorize(finding, "yellow")
+    if status.todo:
+        yield "`up` would still:"
+    for line in status.todo:
+        yield f"  {line}"
+
+
+def _etcd_summary(cluster: Mapping[str, Any]) -> str:
+    if cluster["quorum"] is False:
+        return "etcd has lost quorum"
+    if not cluster["members"]:
+        return "the etcd members are unknown"
+    return f"etcd has {plural(cluster['members'], 'member')}, {cluster['voters']} voting"
+
+
+def _format_cell(name: str, value: Any) -> str:
+    return format_cell(value[:8] or "none" if name == "schematic" and value is not None else value)

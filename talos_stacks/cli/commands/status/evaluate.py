@@ -1,0 +1,227 @@
+"""Turn a cluster's observed state into table rows, findings and pending changes."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+from talos_stacks.cli.commands.status import gateway
+from talos_stacks.cli.commands.status.collect import ClusterObservation
+from talos_stacks.cli.commands.status.desired import DIFFERS, IN_STEP, STAGED, DesiredState
+from talos_stacks.clients.talos.models import Stage
+from talos_stacks.health.members import describe_unknown_member
+from talos_stacks.health.node_status import NodeReport
+from talos_stacks.lifecycle.node.annotations import marker_in
+from talos_stacks.lifecycle.rotation.spec import KINDS
+from talos_stacks.topology import Node, Topology
+
+_EXPIRY_WARNING = timedelta(days=30)
+
+
+@dataclass(frozen=True)
+class Status:
+    """A stack's status, as `--output json` prints it.
+
+    ``findings`` describe what is unhealthy or unknown, and ``pending_changes`` what `up` would do. ``notes`` name what
+    the credentials' role cannot check, which is not a problem of the cluster.
+    """
+
+    stack: str
+    cluster: Mapping[str, Any]
+    nodes: tuple[Mapping[str, Any], ...]
+    findings: tuple[str, ...]
+    todo: tuple[str, ...]
+    notes: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, stack: str, desired: DesiredState, observed: ClusterObservation) -> "Status":
+        """Evaluate the observed state against the desired state."""
+        topology = desired.topology
+        nodes = tuple(_node_row(node, observed, desired) for node in topology.nodes)
+        expiries = desired.certificate_expiries()
+        cluster = {
+            "name": topology.name,
+            "talos": _distinct_versions(row["version"] for row in nodes),
+            "kubernetes": _distinct_versions(row["kubelet"] for row in nodes),
+            "members": len(observed.etcd.etcd.members),
+            "voters": len(observed.etcd.etcd.voters),
+            "quorum": observed.etcd.etcd.has_quorum,
+            "endpoint": topology.endpoint.url,
+            "endpointAnswers": None if observed.unchecked else observed.kubernetes is not None,
+            "certificates": {name: _format_date(expiry) for name, expiry in expiries.items()},
+        }
+        findings = (
+            *_file_findings(desired),
+            *_node_findings(topology, observed),
+            *gateway.findings(stack, topology, observed.open_ports, observed.machines),
+            *_row_findings(nodes),
+            *_cluster_findings(topology, observed),
+            *_expiry_findings(expiries),
+        )
+        notes = (_unchecked_note(topology, observed),) if observed.unchecked and observed.unchecked.denied else ()
+        return cls(stack, cluster, nodes, findings, tuple(_pending_changes(desired, observed)), notes)
+
+
+def _distinct_versions(versions: Iterable[str | None]) -> str:
+    return " and ".join(sorted({version for version in versions if version})) or "unknown"
+
+
+def _pending_changes(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
+    leaving = desired.retiring_nodes
+    if desired.state:
+        yield from (f"complete the rotation of the {KINDS[kind]}" for kind in desired.state.rotating)
+    for node in desired.topology.nodes:
+        actions = [] if node.name in leaving else list(desired.pending_changes(node, observed.machines[node.name]))
+        if (kubernetes_node := (observed.kubernetes or {}).get(node.name)) and marker_in(kubernetes_node.annotations):
+            actions.append("complete its upgrade")
+        if actions:
+            yield f"{node.name}: {', '.join(actions)}"
+    yield from (f"{name}: remove it from the cluster" for name in leaving)
+    yield from (f"{name}: delete its VM" for name in desired.leftover_machines)
+    yield from _pending_migrations(desired.topology, observed)
+
+
+def _pending_migrations(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
+    """Yield the nodes that still run kubeadm, and their replacements."""
+    migration = topology.migration
+    successors = {node.replaces: node.name for node in migration.order} if migration else {}
+    members = {membership.info.hostname for membership in observed.etcd.etcd.members}
+    for old in migration.kubeadm.nodes if migration else ():
+        if old.name in observed.foreign or (old.is_controlplane and old.name in members):
+            plan = f"{successors[old.name]} replaces it" if old.name in successors else "no node replaces it"
+            yield f"{old.name}: still runs kubeadm; {plan}"
+
+
+def _node_row(node: Node, observed: ClusterObservation, desired: DesiredState) -> dict[str, Any]:
+    report = observed.machines[node.name]
+    kubernetes = (observed.kubernetes or {}).get(node.name)
+    status = report.status
+    return {
+        "name": node.name,
+        "role": node.role,
+        "address": str(node.address),
+        "version": report.version,
+        "schematic": report.schematic,
+        "stage": status.stage.name.lower() if status else "maintenance" if report.maintenance else None,
+        "ready": status.ready if status else False if report.maintenance else None,
+        "etcd": _etcd_role(node, observed) if node.is_controlplane else "none",
+        "time": report.time,
+        "kubelet": kubernetes.kubelet if kubernetes else None,
+        "kubernetesReady": kubernetes.ready if kubernetes else None,
+        "cordoned": kubernetes.unschedulable if kubernetes else None,
+        "configuration": desired.config_state(node, report),
+        "certificateUntil": _format_date(report.certificate_until),
+    }
+
+
+def _etcd_role(node: Node, observed: ClusterObservation) -> str | None:
+    """Return a control plane's etcd role: leader, voter, learner or none. Return None if it is unknown."""
+    if not observed.etcd.etcd.members:
+        return observed.etcd.role_on(node.name)
+    membership = next(
+        (candidate for candidate in observed.etcd.etcd.members if candidate.view and candidate.view.name == node.name),
+        None,
+    )
+    return observed.etcd.role_of(membership) if membership else "none"
+
+
+def _file_findings(desired: DesiredState) -> Iterator[str]:
+    if desired.error_summary:
+        yield f"the files have errors, so changes are unknown: {desired.error_summary}; see `talos-stacks check`"
+    for name in desired.unlisted_nodes:
+        yield f"{name} is in the state but not in the stack file; run a preview for the fix"
+    for name, error in desired.failed_machines.items():
+        yield f"{name}: the creation of its VM failed, so `up` replaces it: {error}"
+
+
+def _node_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
+    """Yield the problems that nodes report, and the nodes that do not respond."""
+    for node in topology.nodes:
+        report = observed.machines[node.name]
+        if report.unknown:
+            yield f"{node.name} is {'not configured' if report.maintenance else 'unknown'}: {report.unknown}"
+        elif problem := _readiness_problem(report):
+            yield f"{node.name} is {problem}"
+        if report.installation:
+            yield f"{node.name}: {report.installation}"
+        if inspection := observed.inspections.get(node.name):
+            yield from (f"{node.name}: {fault}" for fault in inspection.all_faults)
+            yield from (f"{node.name}: cannot check its {name}: {error}" for name, error in inspection.unknown.items())
+        if report.time is False:
+            yield f"{node.name}: its clock is not synchronized"
+
+
+def _readiness_problem(report: NodeReport) -> str:
+    status = report.status
+    if status is None:
+        return "unknown: it did not report its stage"
+    if status.stage is Stage.RUNNING and status.ready:
+        return ""
+    reasons = "; ".join(f"{name}: {reason}" for name, reason in status.unmet)
+    return f"{status.stage.name.lower()} and not ready" + (f" ({reasons})" if reasons else "")
+
+
+def _row_findings(nodes: tuple[Mapping[str, Any], ...]) -> Iterator[str]:
+    for row in nodes:
+        if row["configuration"] not in (None, IN_STEP):
+            yield f"{row['name']}: its machine config {_CONFIG_PROBLEMS[row['configuration']]}"
+        if row["kubernetesReady"] is False:
+            yield f"{row['name']}: its Node is not ready"
+        if row["cordoned"]:
+            yield f"{row['name']}: its Node is cordoned"
+
+
+_CONFIG_PROBLEMS = {
+    STAGED: "is staged, and takes effect at the next reboot",
+    DIFFERS: "was changed outside Pulumi; see `talos-stacks diff`",
+}
+
+
+def _cluster_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
+    if not topology.migration and all(observed.machines[node.name].maintenance for node in topology.controlplanes):
+        return  # there is no etcd and no Kubernetes to report on
+    etcd = observed.etcd.etcd
+    already_reported = {name for name, report in observed.machines.items() if report.unknown}
+    # kubeadm's members can only be queried with the keys in the state. Without those, they appear as unknown members.
+    kubeadm_names = {node.name for node in topology.migration.control_planes} if topology.migration else set()
+    expected = [
+        describe_unknown_member(membership, etcd)
+        for membership in etcd.unknown_members
+        if membership.info.hostname in kubeadm_names
+    ]
+    for reason in etcd.doubts():
+        if reason.unknown not in already_reported and reason not in expected:
+            yield f"etcd: {reason.message}; {reason.hint}"
+    for view in etcd.not_voting:
+        if view.up is not None and etcd.members:
+            yield f"etcd: {view.name} is not a voting member: {view.problem or 'it is not in the member list'}"
+    for alarm in observed.etcd.alarms or ():
+        yield f"etcd: a {alarm.kind} alarm is active; see `talos-stacks etcd status`"
+    yield from _kubernetes_findings(topology, observed)
+
+
+def _unchecked_note(topology: Topology, observed: ClusterObservation) -> str:
+    return f"{topology.endpoint.url} was not checked, so Nodes are unknown: {observed.kubernetes_error}"
+
+
+def _kubernetes_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
+    if observed.unchecked:
+        if not observed.unchecked.denied:
+            yield _unchecked_note(topology, observed)
+        return
+    if observed.kubernetes is None:
+        yield f"{topology.endpoint.url} is unreachable, so Nodes are unknown: {observed.kubernetes_error}"
+        return
+    for node in topology.nodes:
+        if node.name not in observed.kubernetes:
+            yield f"{node.name}: it has no Kubernetes Node"
+
+
+def _expiry_findings(expiries: Mapping[str, datetime]) -> Iterator[str]:
+    for name, expiry in expiries.items():
+        if expiry - datetime.now(UTC) < _EXPIRY_WARNING:
+            yield f"{name} expires on {_format_date(expiry)}"
+
+
+def _format_date(expiry: datetime | None) -> str | None:
+    return f"{expiry:%Y-%m-%d}" if expiry else None

@@ -1,0 +1,39 @@
+"""Report the nodes that a gateway exposes to the Internet, whoever opened the ports."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+
+from talos_stacks.health.node_status import NodeReport
+from talos_stacks.pulumi_cli import port_forwards
+from talos_stacks.topology import Topology
+
+
+@dataclass(frozen=True)
+class OpenPorts:
+    """The time since which each node is exposed, by address. ``error`` is set if the gateway could not be queried."""
+
+    since: Mapping[str, str] = field(default_factory=dict)
+    error: str = ""
+
+
+async def query_open_ports(topology: Topology, secrets: Mapping[str, str]) -> OpenPorts:
+    """Query the gateway with the cloud credentials in ``secrets``."""
+    try:
+        return OpenPorts(await port_forwards.open_since(topology, secrets))
+    except port_forwards.PortForwardError as error:
+        return OpenPorts(error=str(error))
+
+
+def findings(stack: str, topology: Topology, open_ports: OpenPorts, reports: Mapping[str, NodeReport]) -> Iterator[str]:
+    """Yield findings for exposed nodes, and for those that would accept a machine config from anyone."""
+    if open_ports.error:
+        yield f"cannot check whether nodes are open to the Internet: {open_ports.error}"
+    exposed = [node.name for node in topology.nodes if str(node.address) in open_ports.since]
+    if exposed:
+        hint = f"unless an update is running, close the ports with `make recover STACK={stack}`"
+        if topology.platform.port_forward_mode is True:
+            hint = "set platform.talosApi.open to false or during-up when this is no longer needed"
+        yield f"open to the whole Internet since {min(open_ports.since.values())}: {', '.join(exposed)}; {hint}"
+    for name in exposed:
+        if reports[name].maintenance:
+            yield f"{name}: is in maintenance mode, and accepts a machine config from anyone who finds its port"

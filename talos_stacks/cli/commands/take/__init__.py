@@ -1,0 +1,70 @@
+"""`talos-stacks take`: put a pull request's stack files and patches into a checkout of its target branch."""
+
+import argparse
+import os
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from talos_stacks.cli.commands.preview import markdown
+from talos_stacks.cli.commands.preview.changes import Preview
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
+from talos_stacks.cli.commands.take.guard import accepted_changes
+from talos_stacks.cli.commands.take.inputs import request_inputs, tree_inputs
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import Parsers, add_command, resolve_project
+from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.findings import FindingsError
+from talos_stacks.topology.stackfile import StackFileError
+
+_ABOUT = """Overwrite the stack files and patches with the result of merging a pull request into HEAD. A CI job
+runs this in a fresh checkout of the target branch, before a preview with credentials. It needs Git 2.38.
+
+Nothing is written if the request changes something that needs review first, such as a secret or the
+platform's URL. A changed stack file is rewritten without comments and aliases, so that Pulumi reads
+exactly the values that were checked. See docs/how-to/ci.md#what-a-pull-request-can-access."""
+_EPILOG = """examples:
+  talos-stacks take origin/upgrade --yes
+
+exit codes:
+  0  the files were taken
+  1  error, such as a merge conflict or invalid YAML
+  2  the request needs review before a preview"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    summary = "overwrite stack files and patches with a pull request's, in CI"
+    parser = add_command(parsers, "take", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser.add_argument("request", metavar="REQUEST", help="the request's commit, or a .tar.gz to take without merging")
+    parser.add_argument("--comment-for", metavar="STACK", help="print a rejection as the preview comment of this stack")
+    add_yes_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Check all of the request's changes, then write them."""
+    project = resolve_project(options)
+    confirm(options, f"the stack files and patches in {project} will be overwritten", project.name)
+    try:
+        target, request = tree_inputs(project, "HEAD"), request_inputs(project, options.request)
+        changes = accepted_changes(project, target, request)
+    except (CliError, FindingsError) as error:
+        errors = tuple(str(error).splitlines())
+        stack = options.comment_for
+        for line in markdown.lines(Preview.of(stack, PulumiPreview((), (), errors))) if stack else errors:
+            print_result(line)
+        return 1 if isinstance(error, CliError | StackFileError) else 2
+    _write(project, target.keys() - request.keys(), changes)
+    return 0
+
+
+def _write(project: Path, removed: Iterable[str], changes: Mapping[str, bytes]) -> None:
+    for path in (project / name for name in (*removed, *changes)):
+        if path.is_symlink() or path.is_file():
+            path.unlink()
+            with suppress(OSError):  # the folder is not empty
+                os.removedirs(path.parent)
+    for name, content in changes.items():
+        (project / name).parent.mkdir(parents=True, exist_ok=True)
+        (project / name).write_bytes(content)

@@ -1,0 +1,84 @@
+"""`talos-stacks update`: move a project to the installed release.
+
+``plan`` collects the changes from ``managed_files``, ``requirements``, ``patch_copies`` and ``environment``, and
+``impact`` renders their effect. Nothing is written until the user has seen the ``report``.
+"""
+
+import argparse
+import re
+from pathlib import Path
+
+from talos_stacks.cli.commands.new import requirements
+from talos_stacks.cli.commands.update.changes import check_unchanged, commit, read_file, staged
+from talos_stacks.cli.commands.update.environment import EnvironmentAction, prepared_environment, switch_environment
+from talos_stacks.cli.commands.update.plan import UpdatePlan, plan_update
+from talos_stacks.cli.commands.update.report import report_lines
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import Parsers, add_command, resolve_project
+from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.output.terminal import print_progress, print_result
+
+_SUMMARY = "update a project to the installed release"
+_ABOUT = """Update a project to the installed release of talos-stacks: the pins in requirements.txt, the Makefile and
+stacks.mk, the provider launcher, __main__.py, Pulumi.yaml, pipelines/, renovate.json, docs/ and .venv. Unmodified
+copies of built-in patches are deleted, because the package has them.
+
+Prints the diff and the effect on each node's machine config, then asks for confirmation. Files that you changed are
+kept, and their new versions go to out/talos-stacks-update/. Stack files and clusters are not touched. If the update
+is interrupted, the project still works; run the command again to finish."""
+_EPILOG = """examples:
+  pipx install --force URL_OF_THE_NEW_WHEEL && talos-stacks update
+  talos-stacks update --dry-run
+  talos-stacks update --yes
+
+exit codes:
+  0  the project is up to date, or can be updated (--dry-run)
+  1  an error, described on stderr
+  2  a conflict keeps patches/ from being updated; the other files are not affected by it"""
+_CONFLICT = 2
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(parsers, "update", run, summary=_SUMMARY, about=_ABOUT, epilog=_EPILOG)
+    parser.add_argument("--dry-run", action="store_true", help="print the changes and write nothing")
+    add_yes_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Plan, report, confirm and apply the update."""
+    folder = resolve_project(options)
+    _reject_checkout(folder)
+    plan = plan_update(folder)
+    if plan.is_empty and not plan.conflicts:
+        print_result(f"{folder} is up to date with talos-stacks {plan.version}")
+        return 0
+    print_result("\n".join(report_lines(plan)))
+    if not (options.dry_run or plan.is_empty):
+        confirm(options, f"\nThis updates {folder} to talos-stacks {plan.version}.", "update")
+        _apply(folder, plan)
+        print_result(f"updated to talos-stacks {plan.version}; review and commit the changes, then run `make preview`")
+    return _CONFLICT if plan.conflicts else 0
+
+
+def _reject_checkout(folder: Path) -> None:
+    if re.search(rb'^name = "talos-stacks"', read_file(folder, "pyproject.toml") or b"", re.MULTILINE):
+        raise CliError(
+            f"{folder} is a checkout of talos-stacks itself; update it with `git pull`\n"
+            "to turn it into a project, copy Pulumi.yaml, the stack files and patches/ to a new folder and run "
+            "`talos-stacks update` there"
+        )
+
+
+def _apply(folder: Path, plan: UpdatePlan) -> None:
+    """Prepare everything that can fail, then switch .venv, then the files: an older release cannot read the result."""
+    with staged(folder, plan.files) as pairs:
+        pins = folder / requirements.FILE
+        new_pins = next((temporary for temporary, target in pairs if temporary and target == pins), pins)
+        if plan.environment is EnvironmentAction.REBUILD:
+            print_progress("building the new .venv")
+        with prepared_environment(folder, plan.environment, new_pins) as environment:
+            check_unchanged(folder, plan.files)
+            if environment is not None:
+                switch_environment(folder, environment)
+        commit(folder, pairs)

@@ -1,0 +1,112 @@
+"""Make the project's .venv run the installed release.
+
+A .venv that is a link, as ``talos-stacks new`` creates it, is pointed to the running environment. One that the project
+owns is rebuilt from requirements.txt. A virtual environment cannot be moved, so the new one is built in .venvs/ and
+.venv becomes a link to it. The old one stays in use until the new one works.
+"""
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from enum import Enum
+from pathlib import Path
+
+from talos_stacks.cli.commands.new.files import runs_in_virtualenv
+from talos_stacks.cli.errors import CliError
+from talos_stacks.machineconfig.built_in import built_in_patches
+from talos_stacks.project import PACKAGE
+
+_VENV = ".venv"
+_BUILDS = ".venvs"
+_PREVIOUS = "previous"
+
+
+class EnvironmentAction(Enum):
+    """What an update does to .venv. The value describes it to the user."""
+
+    KEEP = ""
+    LINK = "link .venv to the environment of this command"
+    REBUILD = f"rebuild .venv from requirements.txt, and keep the old one in {_BUILDS}/"
+
+
+def plan_environment(project: Path, *, requirements_change: bool) -> EnvironmentAction:
+    """Return what .venv needs."""
+    venv = project / _VENV
+    target = Path(os.path.realpath(venv))
+    if not target.exists():  # without a virtual environment to link to, `make setup` creates one
+        return EnvironmentAction.LINK if runs_in_virtualenv() else EnvironmentAction.KEEP
+    if target == Path(sys.prefix).resolve() or (not requirements_change and _has_this_release(target)):
+        return EnvironmentAction.KEEP
+    is_shared = not target.is_relative_to(project)
+    return EnvironmentAction.LINK if is_shared and runs_in_virtualenv() else EnvironmentAction.REBUILD
+
+
+def _has_this_release(environment: Path) -> bool:
+    """Compare the code, because builds from a Git URL share one version number."""
+    expected = {path.relative_to(PACKAGE): path for path in PACKAGE.rglob("*.py")}
+    expected.pop(Path("components.py"), None)  # only a checkout has it
+    expected |= {Path("data/patches", source): path for source, path in built_in_patches().items()}
+    return any(
+        all(
+            (other / name).is_file() and (other / name).read_bytes() == path.read_bytes()
+            for name, path in expected.items()
+        )
+        for other in environment.glob("lib/python*/site-packages/talos_stacks")
+    )
+
+
+@contextmanager
+def prepared_environment(project: Path, action: EnvironmentAction, requirements: Path) -> Iterator[Path | None]:
+    """Yield the target for ``switch_environment``, building it first if needed. An unused build is removed."""
+    if action is not EnvironmentAction.REBUILD:
+        yield Path(sys.prefix) if action is EnvironmentAction.LINK else None
+        return
+    builds = project / _BUILDS
+    builds.mkdir(exist_ok=True)
+    (builds / ".gitignore").write_text("*\n", encoding="utf-8")
+    environment = Path(tempfile.mkdtemp(prefix="venv-", dir=builds))
+    try:
+        environment.chmod(builds.stat().st_mode)
+        _build(project, environment, requirements)
+        yield environment.relative_to(project)
+    finally:
+        if Path(os.path.realpath(project / _VENV)) != environment.resolve():
+            shutil.rmtree(environment, ignore_errors=True)
+
+
+def _build(project: Path, environment: Path, requirements: Path) -> None:
+    pip = [str(environment / "bin/python"), "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
+    steps: dict[str, list[str | Path]] = {
+        "python -m venv": [sys.executable, "-m", "venv", environment],
+        "pip install": [*pip, "-r", requirements],
+        "the new talos-stacks": [environment / "bin/talos-stacks", "update", "--help"],
+    }
+    for name, command in steps.items():
+        if subprocess.run(command, cwd=project, stdout=subprocess.DEVNULL, check=False).returncode:  # noqa: S603
+            hint = "fix the error above, or remove .venv so that the update links to the environment of this command"
+            raise CliError(f"cannot rebuild .venv: {name} failed; nothing was updated\n{hint}")
+
+
+def switch_environment(project: Path, target: Path) -> None:
+    """Point .venv to ``target``. Of the environments that the project owns, the new and the previous one are kept."""
+    venv, builds, link = project / _VENV, project / _BUILDS, project / f"{_VENV}.new"
+    previous = Path(os.path.realpath(venv))
+    link.unlink(missing_ok=True)
+    link.symlink_to(target)
+    try:
+        if venv.exists() and not venv.is_symlink():  # a rename cannot replace a folder with a link
+            previous = builds / _PREVIOUS
+            shutil.rmtree(previous, ignore_errors=True)
+            venv.rename(previous)
+    finally:
+        if venv.is_symlink() or not venv.exists():
+            link.replace(venv)
+        link.unlink(missing_ok=True)
+    in_use = (previous.resolve(), venv.resolve())
+    for build in (*builds.glob("venv-*"), builds / _PREVIOUS):
+        if build.resolve() not in in_use:
+            shutil.rmtree(build, ignore_errors=True)

@@ -1,0 +1,107 @@
+"""Plan the changes to the files that a release writes: Makefile, launcher, pipelines, docs and so on."""
+
+import re
+from collections.abc import Mapping
+from pathlib import Path, PurePosixPath
+
+from talos_stacks.cli.commands.new import requirements
+from talos_stacks.cli.commands.new.files import LAUNCHER
+from talos_stacks.cli.commands.update.changes import Changes, FileChange, is_linked, read_file
+from talos_stacks.cli.commands.update.requirements import merge_requirements
+from talos_stacks.project_lock import ProjectLock, digest, file_history
+
+MERGE_FOLDER = "out/talos-stacks-update"
+"""Where the release's version of a file goes if the user has changed the file."""
+_REQUIRED = ("Makefile", "stacks.mk", "__main__.py", LAUNCHER)
+"""Files that are restored if they are missing. Any other file that the user deleted stays deleted."""
+_PULUMI_VERSION = re.compile(rb"^requiredPulumiVersion:([^\r\n]*)", re.MULTILINE)
+_MINIMUM = re.compile(rb"""\s*["']?>=\s*v?(\d+)\.(\d+)\.(\d+)["']?\s*(?:#.*)?""")
+
+
+def plan_managed_files(project: Path, release: Mapping[str, bytes], lock: ProjectLock | None) -> Changes:
+    """Return the changes that bring the project's files to ``release``, without touching the user's edits."""
+    planner = _Planner(project, lock)
+    planner.update_requirements()
+    for name, content in release.items():
+        if name != requirements.FILE:
+            planner.update(name, content)
+    planner.remove_all_but(release)
+    return planner.changes
+
+
+class _Planner:
+    def __init__(self, project: Path, lock: ProjectLock | None) -> None:
+        self._project, self._lock = project, lock
+        self._written: dict[str, set[str]] = {}
+        """By path, the digests that the file can have had when the project last got it."""
+        if lock and lock.files:
+            self._written = {name: {version} for name, version in lock.files.items()}
+        elif (project / "stacks.mk").exists():
+            self._written = {name: set(versions) for name, versions in file_history().files.items()}
+        self.changes = Changes()
+
+    def update_requirements(self) -> None:
+        old = read_file(self._project, requirements.FILE)
+        text, notes = merge_requirements((old or b"").decode("utf-8-sig", "surrogateescape"), self._lock)
+        self.changes.notes += notes
+        if digest(new := text.encode("utf-8", "surrogateescape")) != digest(old or b""):
+            self._change(requirements.FILE, old, new)
+
+    def update(self, name: str, new: bytes) -> None:
+        old = read_file(self._project, name)
+        if old is None:
+            if name in _REQUIRED or name not in self._written:
+                self._change(name, None, new)
+        elif digest(old) == digest(new):
+            return
+        elif self._is_unmodified(name, old):
+            self._change(name, old, new)
+        else:
+            if name == "Pulumi.yaml":
+                self._raise_pulumi_version(old, new)
+            if self._written.get(name) != {digest(new)}:
+                self._offer(name, new, "has your changes")
+
+    def remove_all_but(self, release: Mapping[str, bytes]) -> None:
+        """Remove the unmodified docs and pipelines that the release no longer has."""
+        for name in sorted(self._written.keys() - release.keys()):
+            parts = PurePosixPath(name).parts
+            if name.startswith(("docs/", "pipelines/")) and ".." not in parts and not is_linked(self._project, name):
+                old = read_file(self._project, name)
+                if old is not None and self._is_unmodified(name, old):
+                    self.changes.files.append(FileChange(name, old, None))
+
+    def _is_unmodified(self, name: str, content: bytes) -> bool:
+        return digest(content) in self._written.get(name, ()) or file_history().has(name, content)
+
+    def _change(self, name: str, old: bytes | None, new: bytes) -> None:
+        if is_linked(self._project, name):
+            self._offer(name, new, "is behind a symlink")
+            return
+        self.changes.files.append(FileChange(name, old, new))
+        workflow = name.replace("pipelines/github/", ".github/workflows/")
+        if workflow != name and (self._project / workflow).exists():
+            self.changes.notes.append(f"{workflow} is your copy of {name}; make the same changes to it")
+
+    def _offer(self, name: str, new: bytes, reason: str) -> None:
+        """Leave a file as it is, and put the release's version where the user can merge it."""
+        copy = f"{MERGE_FOLDER}/{name}"
+        self.changes.notes.append(f"{name} {reason} and is kept; merge the new version from {copy}")
+        if (old := read_file(self._project, copy)) != new:
+            self.changes.files.append(FileChange(copy, old, new))
+
+    def _raise_pulumi_version(self, old: bytes, new: bytes) -> None:
+        """Update only requiredPulumiVersion in a Pulumi.yaml that the user has changed."""
+        current, required = _PULUMI_VERSION.search(old), _PULUMI_VERSION.search(new)
+        if required is None:
+            return
+        if current is None:
+            self._change("Pulumi.yaml", old, old.rstrip(b"\n") + b"\n" + required[0] + b"\n")
+        elif (minimum := _minimum(current[1])) and minimum < _minimum(required[1]):
+            self._change("Pulumi.yaml", old, old[: current.start()] + required[0] + old[current.end() :])
+
+
+def _minimum(constraint: bytes) -> tuple[int, ...]:
+    """Return the version of a plain ``>=`` constraint, or an empty tuple for any other."""
+    match = _MINIMUM.fullmatch(constraint)
+    return tuple(map(int, match.groups())) if match else ()

@@ -1,0 +1,92 @@
+"""Plan an update: which files change, in which order, and what that does to the machine configs."""
+
+import re
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from talos_stacks.cli.commands.new import requirements
+from talos_stacks.cli.commands.new.files import project_files, release_lock
+from talos_stacks.cli.commands.update.changes import Changes, FileChange, read_file
+from talos_stacks.cli.commands.update.environment import EnvironmentAction, plan_environment
+from talos_stacks.cli.commands.update.impact import UpdateImpact, assess
+from talos_stacks.cli.commands.update.managed_files import plan_managed_files
+from talos_stacks.cli.commands.update.patch_copies import plan_patch_copies
+from talos_stacks.machineconfig.built_in import DISABLED, changed_since
+from talos_stacks.machineconfig.model import project_path
+from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.project import LOCK_FILE
+from talos_stacks.project_lock import ProjectLock, digest, read_lock
+
+
+@dataclass(frozen=True)
+class UpdatePlan:
+    """Everything that an update does."""
+
+    version: str
+    files: list[FileChange]
+    """In an order in which the project renders either its old or its new machine configs after every step."""
+    environment: EnvironmentAction
+    notes: list[str]
+    impact: UpdateImpact
+    conflicts: list[str]
+    """Why the copies of built-in patches stay in the project. Empty if they can be removed."""
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether there is nothing to do."""
+        return not self.files and self.environment is EnvironmentAction.KEEP
+
+
+def plan_update(project: Path) -> UpdatePlan:
+    """Plan the update of a project to the installed release. Writes nothing."""
+    release, old_lock, root = project_files(), read_lock(project), project / "patches"
+    lock = release_lock(release)
+    managed, patches = plan_managed_files(project, release, old_lock), plan_patch_copies(project, old_lock)
+    before = Sources(root)
+    changed_built_ins = changed_since(old_lock) if before.inherits else []
+    converting = replace(lock, obsolete_patches=[_source(change) for change in patches.files if change.new is None])
+    disabled = [_source(change) for change in patches.files if change.name.endswith(DISABLED)]
+    impact = assess(project, before, Sources(root, lock=converting, disabled=disabled), changed_built_ins)
+    conflicts = impact.conflicts if patches.files or not before.inherits else []
+    if root.is_symlink() and not before.inherits:
+        conflicts = ["patches is a symlink, so other projects may share its files; replace it with a copy"]
+    if conflicts:
+        lock = converting = replace(lock, uses_built_in_patches=before.inherits)
+        patches, impact = Changes(), assess(project, before, Sources(root, lock=lock), changed_built_ins)
+    notes = [*_downgrade_notes(old_lock, lock), *managed.notes, *patches.notes]
+    files = _in_safe_order(project, [*managed.files, *patches.files], converting, lock)
+    environment = plan_environment(project, requirements_change=any(file.name == requirements.FILE for file in files))
+    return UpdatePlan(lock.version, files, environment, notes, impact, conflicts)
+
+
+def _source(change: FileChange) -> str:
+    return change.name.removeprefix(project_path(""))
+
+
+def _in_safe_order(
+    project: Path, changes: list[FileChange], converting: ProjectLock, lock: ProjectLock
+) -> list[FileChange]:
+    """Order the changes around the lock file, whose first replacement switches to the new patches in one step."""
+
+    def must_follow_lock(change: FileChange) -> bool:
+        if change.name == "stacks.mk":  # without a lock file, its presence marks a project with copies
+            return change.old is None
+        return change.new is None and change.name.startswith(project_path(""))
+
+    texts = [read_file(project, LOCK_FILE), converting.text().encode(), lock.text().encode()]
+    first, second = (
+        [FileChange(LOCK_FILE, old, new)] if digest(old or b"") != digest(new or b"") else []
+        for old, new in (texts[:2], texts[1:])
+    )
+    early = [change for change in changes if not must_follow_lock(change)]
+    return [*early, *first, *filter(must_follow_lock, changes), *second]
+
+
+def _downgrade_notes(old: ProjectLock | None, new: ProjectLock) -> list[str]:
+    if old is None or _numbers(old.version) <= _numbers(new.version):
+        return []
+    return [f"this is a downgrade: the project is at {old.version}, and {new.version} is installed"]
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(number) for number in re.findall(r"\d+", version)[:3]]

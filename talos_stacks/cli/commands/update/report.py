@@ -1,0 +1,62 @@
+"""Describe a planned update to the user."""
+
+import difflib
+import re
+from collections.abc import Iterable, Iterator
+
+from talos_stacks.cli.commands.update.changes import FileChange
+from talos_stacks.cli.commands.update.impact import UpdateImpact
+from talos_stacks.cli.commands.update.managed_files import MERGE_FOLDER
+from talos_stacks.cli.commands.update.plan import UpdatePlan
+from talos_stacks.cli.output.terminal import colorize
+from talos_stacks.findings import URL_CREDENTIALS, plural
+from talos_stacks.project import LOCK_FILE
+
+_HAVE_USER_LINES = ("requirements.txt", "Pulumi.yaml")
+"""Files whose diff has no context lines, because the user's lines may contain credentials."""
+_COLORS = {"+": "green", "-": "red", "@": "dim"}
+
+
+def report_lines(plan: UpdatePlan) -> Iterator[str]:
+    """Yield the diff of the files, the effect on the machine configs, and what is left to the user."""
+    files = {change.name: change for change in reversed(plan.files) if not change.name.startswith(MERGE_FOLDER)}
+    docs = [name for name in files if name.startswith("docs/")]
+    for name in sorted(files.keys() - docs):
+        yield from _file_lines(files[name])
+    if docs:
+        yield f"{colorize('update', 'bold')} {plural(len(docs), 'file')} in docs/"
+    if plan.environment.value:
+        yield plan.environment.value
+    yield from _impact_lines(plan.impact)
+    yield from _section("left to you:", plan.notes)
+    conflict = "conflict: patches/ keeps its copies of the built-in patches, because removing them leaves these errors:"
+    yield from _section(conflict, plan.conflicts)
+    if plan.conflicts:
+        yield "  fix them, or delete the modified copies that you no longer need, then run the update again"
+
+
+def _file_lines(change: FileChange) -> Iterator[str]:
+    action = "create" if change.old is None else "delete" if change.new is None else "update"
+    yield f"{colorize(action, 'bold')} {change.name}"
+    if change.old is None or change.new is None or change.name in (LOCK_FILE, "patches/README.md"):
+        return
+    old, new = (content.decode(errors="replace").splitlines() for content in (change.old, change.new))
+    diff = difflib.unified_diff(old, new, lineterm="", n=0 if change.name in _HAVE_USER_LINES else 2)
+    for line in list(diff)[2:]:
+        text = re.sub(URL_CREDENTIALS, lambda login: f"{login[0].partition('://')[0]}://***@", line)
+        yield f"  {colorize(text, _COLORS[line[0]]) if line[0] in _COLORS else text}"
+
+
+def _impact_lines(impact: UpdateImpact) -> Iterator[str]:
+    changes = (line for difference in impact.differences for line in difference.lines(name_stack=True))
+    yield from _section(f"the machine config of {plural(len(impact.differences), 'node')} changes:", changes)
+    heading = "machine configs may change; compare them with the running nodes using `talos-stacks diff`:"
+    yield from _section(heading, impact.possible)
+    if not (impact.differences or impact.possible or impact.conflicts):
+        yield f"\n{colorize('no machine config changes', 'green')}"
+    yield from _section("`talos-stacks check` reports these errors:", (*impact.errors, *impact.conflicts))
+
+
+def _section(heading: str, lines: Iterable[str]) -> Iterator[str]:
+    if body := [f"  {line}" for line in lines]:
+        yield from ("", colorize(heading, "yellow"), *body)

@@ -1,0 +1,1 @@
+"""Render, store and compare machine configs for the commands."""

@@ -1,0 +1,76 @@
+"""Prepare machine configs for comparison, each with a redacted copy that is safe to show."""
+
+from dataclasses import dataclass, field
+
+from talos_stacks.cli.configs.difference import Cause, NodeDifference
+from talos_stacks.cli.configs.rendered_configs import PreparedStack
+from talos_stacks.cli.errors import CliError
+from talos_stacks.machineconfig.diff import Change, compare, normalize_configs, parse_documents
+from talos_stacks.machineconfig.immutable_fields import immutable_changes
+from talos_stacks.machineconfig.paths import Documents
+from talos_stacks.machineconfig.redaction import (
+    DocumentPath,
+    Redacted,
+    kind_of,
+    redact_live,
+    redact_rendered,
+    secret_paths,
+    without_indexes,
+)
+from talos_stacks.machinery import ConfigError
+from talos_stacks.topology import Node
+
+
+@dataclass(frozen=True)
+class ComparableConfig:
+    """One side of a comparison."""
+
+    documents: Documents = field(repr=False)
+    redacted: Documents = field(repr=False)
+    """The documents with their secrets redacted."""
+    secret_paths: frozenset[DocumentPath] = frozenset()
+    """The locations of values that derive from a secret of the stack."""
+
+
+def rendered_side(prepared: PreparedStack, node: Node, text: str) -> ComparableConfig:
+    """Prepare `text`, the machine config that was rendered for a node."""
+    rendered = parse_documents(text)
+    if prepared.uses_placeholders:
+        return with_secret_paths(rendered, secret_paths(rendered, rendered))
+    with_placeholders = prepared.without_secrets(node)
+    return with_secret_paths(
+        rendered, secret_paths(rendered, None if with_placeholders is None else parse_documents(with_placeholders))
+    )
+
+
+def with_secret_paths(rendered: Documents, secret_paths: frozenset[DocumentPath]) -> ComparableConfig:
+    """Prepare a rendered machine config, given the locations of its secrets."""
+    return ComparableConfig(rendered, redact_rendered(rendered, secret_paths), secret_paths)
+
+
+def running_and_rendered(prepared: PreparedStack, node: Node, text: str) -> tuple[ComparableConfig, ComparableConfig]:
+    """Prepare `text`, a node's running config, and the node's rendered config, in that order. Raises CliError."""
+    with_placeholders = prepared.without_secrets(node)
+    texts = [text, prepared.final(node), *([] if with_placeholders is None else [with_placeholders])]
+    try:
+        live, rendered, *others = normalize_configs(texts, str(prepared.plan.topology.talos_of(node)))
+    except ConfigError:
+        raise CliError(f"{node.name}: cannot parse its running machine config") from None
+    new = with_secret_paths(rendered, secret_paths(rendered, others[0] if others else None))
+    return ComparableConfig(live, redact_live(live, new.redacted, prepared.secret_values)), new
+
+
+def diff_node(stack: str, node: str, old: ComparableConfig, new: ComparableConfig, cause: Cause) -> NodeDifference:
+    """Compare two machine configs of a node."""
+    fields = immutable_changes(old.documents, new.documents)
+    return NodeDifference(stack, node, compare(old.redacted, new.redacted), fields=fields, cause=cause)
+
+
+def is_real_change(change: Change, side: ComparableConfig) -> bool:
+    """Return whether a change is real, rather than a secret that differs from its placeholder in `side`."""
+    if isinstance(change.new, Redacted):
+        title = dict(zip(side.redacted, side.documents, strict=True))[change.document]
+        return (title, change.path) not in side.secret_paths
+    secret_patterns = {(title if path else kind_of(title), without_indexes(path)) for title, path in side.secret_paths}
+    key = (change.document if change.path else kind_of(change.document), without_indexes(change.path))
+    return not (isinstance(change.old, Redacted) and key in secret_patterns)

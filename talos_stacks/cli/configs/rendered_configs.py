@@ -1,0 +1,175 @@
+"""Generate the final machine configs of a stack from its files, as a preview does."""
+
+import difflib
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
+
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.findings import plural
+from talos_stacks.machineconfig import Patch, Plan, PlanError, make_plan
+from talos_stacks.machineconfig.generation import argument_sources, generate_args
+from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_objects
+from talos_stacks.machineconfig.placeholder import (
+    machine_secrets,
+    placeholder_bundle,
+    placeholders_like,
+    resolve_patch_secrets,
+    with_all_markers,
+)
+from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
+from talos_stacks.machineconfig.provenance.trace import Origin
+from talos_stacks.machinery import Bundle, ConfigError, GenerateArgs, generate_configuration
+from talos_stacks.topology import Node
+
+if TYPE_CHECKING:  # the state module imports the Talos client, which is slow
+    from talos_stacks.cli.deployed.state import State
+
+
+@dataclass(frozen=True)
+class PreparedStack:
+    """A validated stack, with either placeholder secrets or the real ones from its state."""
+
+    file: StackFile
+    plan: Plan
+    bundle: Bundle = field(repr=False)
+    values: Mapping[str, str] | None = field(default=None, repr=False)
+    """The real secret values, by name. If None, the bundle contains placeholders too."""
+    secret_values: tuple[str, ...] = field(default=(), repr=False)
+    """All real secret values, including those that no patch uses any more but a node may still have."""
+
+    @property
+    def stack(self) -> str:
+        """The stack's name."""
+        return self.file.name
+
+    def node(self, name: str) -> Node:
+        """Return a node by name. Raises CliError with similar names."""
+        names = [node.name for node in self.plan.topology.nodes]
+        if name not in names:
+            similar = difflib.get_close_matches(name, names, n=3, cutoff=0.5) or names[:5]
+            raise CliError(f"stack {self.stack} has no node {name}; did you mean one of {', '.join(similar)}?")
+        return self.plan.topology.node(name)
+
+    def nodes(self, names: Sequence[str]) -> tuple[Node, ...]:
+        """Return the named nodes, or all if none is named, in stack file order."""
+        selected = {self.node(name).name for name in names}
+        return tuple(node for node in self.plan.topology.nodes if not selected or node.name in selected)
+
+    @property
+    def uses_placeholders(self) -> bool:
+        """Whether all secrets are placeholders."""
+        return self.values is None
+
+    def with_secrets(self, state: "State") -> "PreparedStack":
+        """Return a copy with the real secrets. Raises CliError if one is missing or makes a config invalid."""
+        if errors := tuple(_secret_errors(self.plan, state)):
+            raise _stack_error(self.file, errors)
+        known = (*state.config.values(), *(value for value, _ in machine_secrets(state.bundle)))
+        return replace(self, bundle=state.bundle, values=state.config, secret_values=known)
+
+    def patches(self, node: Node) -> tuple[Patch, ...]:
+        """Return a node's rendered patches, in the order in which they apply."""
+        patches = self.plan.patches[node.name]
+        return patches if self.values is None else tuple(resolve_patch_secrets(patch, self.values) for patch in patches)
+
+    def kubernetes_secrets(self) -> Secrets:
+        """Return the Secrets that are written through the Kubernetes API. Raises FindingsError."""
+        return secret_objects(self.plan.secret_manifests, self.values or {})
+
+    def final(self, node: Node) -> str:
+        """Return a node's final machine config. Raises CliError."""
+        try:
+            return generate_configuration(self._arguments(node))
+        except ConfigError as error:
+            raise self._config_error(node, error) from None
+
+    def finals(self) -> dict[str, str]:
+        """Return the final machine configs of all nodes, by name."""
+        return {node.name: self.final(node) for node in self.plan.topology.nodes}
+
+    def works_with_talosctl(self, node: Node) -> bool:
+        """Return whether talosctl accepts a node's patches too. It rejects deleting a key that does not exist."""
+        try:
+            generate_configuration(replace(self._arguments(node), tolerant=False))
+        except ConfigError:
+            return False
+        return True
+
+    def without_secrets(self, node: Node) -> str | None:
+        """Return a node's machine config with placeholders for all secrets, or None if that is invalid."""
+        try:
+            patches = self.plan.patches[node.name]
+            return generate_configuration(
+                generate_args(self.plan.topology, node, patches, placeholders_like(self.bundle))
+            )
+        except ConfigError:
+            return None
+
+    def origins(self, node: Node) -> Origins:
+        """Return the origin of each value in a node's machine config. Raises CliError."""
+        try:
+            return trace_origins(self._arguments(node), self.patches(node), self._stack_file_origins(node))
+        except ConfigError as error:
+            raise self._config_error(node, error) from None
+
+    def _config_error(self, node: Node, error: ConfigError) -> CliError:
+        has_real_secrets = not self.uses_placeholders and any(patch.is_secret for patch in self.patches(node))
+        message = "the config is invalid with the real secret values; the reason is hidden, as it could contain one"
+        return CliError(f"{node.name}: {message if has_real_secrets else self._mask_machine_secrets(str(error))}")
+
+    def _mask_machine_secrets(self, text: str) -> str:
+        for value, name in machine_secrets(self.bundle):
+            text = text.replace(value, name)
+        return with_all_markers(text)
+
+    def _stack_file_origins(self, node: Node) -> dict[tuple[str | int, ...], Origin]:
+        """Return the stack file lines behind the values that Talos generates from the topology."""
+        name, lines = self.file.path.name, self.file.lines
+        by_path = {}
+        for path, keys in argument_sources(self.plan.topology, node).items():
+            key = next((key for key in keys if key in lines), keys[-1])
+            by_path[path] = Origin(name, self.file.line_of(key), folder="")
+        return by_path
+
+    def _arguments(self, node: Node) -> GenerateArgs:
+        return generate_args(self.plan.topology, node, self.patches(node), self.bundle)
+
+
+def prepare(stack: StackFile, state: "State | None" = None) -> PreparedStack:
+    """Render and validate a stack. Without `state`, secrets are placeholders. Raises CliError with all errors."""
+    return prepare_with(lambda: make_plan(stack.cluster, patches=stack.patches), stack, state)
+
+
+def prepare_with(planning: Callable[[], Plan], stack: StackFile, state: "State | None") -> PreparedStack:
+    """Prepare a stack from ``planning``, which returns the validated plan or raises PlanError."""
+    try:
+        plan = planning()
+    except PlanError as error:
+        raise _stack_error(stack, error.lines) from None
+    prepared = PreparedStack(stack, plan, placeholder_bundle())
+    return prepared.with_secrets(state) if state else prepared
+
+
+def _stack_error(stack: StackFile, errors: Sequence[str]) -> CliError:
+    return CliError("\n".join([f"{stack.path.name}: {plural(len(errors), 'error')}", *errors]))
+
+
+def _secret_errors(plan: Plan, state: "State") -> Iterator[str]:
+    """Report secrets that are missing or make a config invalid. The reason is hidden, as it could contain the value."""
+    for name, file in plan.secrets.items():
+        if name not in state.config:
+            hint = f"set it with `pulumi config set --secret {name} --stack STACK`"
+            yield f"{file}: uses the secret {name}, which the stack does not have; {hint}"
+    with_secrets = {
+        name: [resolve_patch_secrets(patch, state.config) for patch in patches]
+        for name, patches in plan.patches.items()
+        if any(patch.is_secret for patch in patches)  # the other nodes have already been validated
+    }
+    if not with_secrets:
+        return
+    from talos_stacks.machineconfig.checks.secret_values import check_secret_values  # slow, and rarely needed
+
+    message = "is invalid with the real value of a secret; the reason is hidden, as it could contain the value"
+    yield from dict.fromkeys(map(str, check_secret_values(plan.topology, with_secrets, message)))

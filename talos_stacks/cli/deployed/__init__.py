@@ -1,0 +1,1 @@
+"""Reach a deployed stack: its Pulumi backend, its state and its running nodes."""

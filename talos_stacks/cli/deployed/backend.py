@@ -1,0 +1,133 @@
+"""Read and write a stack's state and encrypted config through the Pulumi CLI. Every failure raises CliError.
+
+Secrets pass through pipes and stay in memory. They never appear in an argument, a file or a message.
+"""
+
+import os
+import shutil
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.deployed import labs
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.project import PROJECT
+from talos_stacks.pulumi_cli import stack_errors
+from talos_stacks.pulumi_cli.stack import PulumiStack, Result, parse_json, run_pulumi
+from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool, find_tool
+from talos_stacks.pulumi_state import Resource
+
+Resources = Sequence[Resource]
+_TIMEOUT_SECONDS = 300.0
+_KNOWN_ERRORS = {
+    stack_errors.CORRUPT_STATE: "has an unreadable state; `make recover STACK={stack}` lists its backups",
+    stack_errors.NO_STACK: (
+        "does not exist in this backend; create it with `make up STACK={stack}`, or switch backends with `pulumi login`"
+    ),
+    stack_errors.WRONG_PASSPHRASE: "cannot be read: the passphrase is wrong; correct PULUMI_CONFIG_PASSPHRASE",
+    stack_errors.NO_PASSPHRASE: (
+        "cannot be read without its passphrase; set PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE"
+    ),
+    stack_errors.NOT_LOGGED_IN: "cannot be read; log in to its backend with `pulumi login`",
+}
+"""For each known Pulumi error, the message that follows the stack's name."""
+
+
+def resources(stack: StackRef) -> Resources:
+    """Return the resources in the state, with their secrets encrypted."""
+    return _resources_in(_run_json(pulumi_executable(), stack, "stack", "export"))
+
+
+def decrypted_resources(stack: StackRef) -> Resources:
+    """Return the resources in the state, with their secrets in plaintext."""
+    return _resources_in(_run_decrypting(stack, "stack", "export", "--show-secrets"))
+
+
+def secret_config(stack: StackRef) -> dict[str, str]:
+    """Return the secret values in a stack's config, by key without the project prefix."""
+    entries = _run_decrypting(stack, "config", "--show-secrets", "--json")
+    return {
+        key.removeprefix(f"{PROJECT}:"): str(entry.get("value", ""))
+        for key, entry in entries.items()
+        if isinstance(entry, dict) and entry.get("secret")
+    }
+
+
+def create_stack(stack: StackRef) -> None:
+    """Create a stack in the backend, unless it exists."""
+    target = PulumiStack(pulumi_executable(), stack.name, stack.folder)
+    _run(target.executable, stack, "stack", "select", "--create", *target.creation_options())
+
+
+def set_secret(stack: StackRef, key: str, value: str) -> None:
+    """Set a secret in a stack's config. Without ``--raw``, Pulumi would drop the newline that ends a file."""
+    _run(pulumi_executable(), stack, "config", "set", "--secret", "--raw", f"{PROJECT}:{key}", stdin=value)
+
+
+def set_value(stack: StackRef, path: str, value: int | str) -> None:
+    """Set a value in a stack's topology. ``path`` is relative to the ``cluster`` key."""
+    _run(pulumi_executable(), stack, "config", "set", "--path", f"{PROJECT}:cluster.{path}", str(value))
+
+
+def pulumi_executable() -> Path:
+    """Return the path of the Pulumi CLI, and build it first if necessary."""
+    try:
+        return ensure_tool(PULUMI, print_progress)
+    except ToolError as error:
+        raise CliError(str(error)) from None
+
+
+def run_in_project(folder: Path, *arguments: str) -> Result:
+    """Run a Pulumi command in a project, whatever its exit code. This never builds Pulumi."""
+    executable = find_tool(PULUMI)
+    if executable is None:
+        raise CliError("pulumi is not installed")
+    return run_pulumi(executable, *arguments, folder=folder, timeout=60)
+
+
+def _resources_in(export: dict[str, Any]) -> Resources:
+    return (export.get("deployment") or {}).get("resources") or ()
+
+
+def _run_decrypting(stack: StackRef, *arguments: str) -> dict[str, Any]:
+    """Try the Pulumi on PATH, and spend time on its version check only if it fails. All versions decrypt alike."""
+    unchecked = Path(shutil.which(PULUMI.name) or pulumi_executable()).resolve()
+    try:
+        return _run_json(unchecked, stack, *arguments)
+    except CliError:
+        if (supported := pulumi_executable().resolve()) == unchecked:
+            raise
+    return _run_json(supported, stack, *arguments)
+
+
+def _run_json(executable: Path, stack: StackRef, *arguments: str) -> dict[str, Any]:
+    output = _run(executable, stack, *arguments)
+    try:
+        return parse_json(output)
+    except ValueError:
+        raise CliError(f"`pulumi {arguments[0]} {arguments[1]}` printed no JSON for stack {stack.name}") from None
+
+
+def _run(executable: Path, stack: StackRef, *arguments: str, stdin: str = "") -> str:
+    environment = {"GOGC": "400", **os.environ}  # these short commands would spend a sixth of their time in Go's GC
+    try:
+        result = PulumiStack(executable, stack.name, stack.folder).run(
+            *arguments, stdin=stdin, environment=environment, timeout=_TIMEOUT_SECONDS
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise CliError(f"cannot run pulumi for stack {stack.name}: {type(error).__name__}") from None
+    if result.returncode:  # stdout may contain secrets, so only stderr is shown
+        raise CliError(_explain(stack.name, result.stderr) + labs.running_lab_hint(stack))
+    return result.stdout
+
+
+def _explain(stack: str, stderr: str) -> str:
+    for pattern, message in _KNOWN_ERRORS.items():
+        if pattern.search(stderr):
+            return f"stack {stack} {message.format(stack=stack)}"
+    lines = [line.strip() for line in stderr.splitlines() if line.strip()] or ["no error message"]
+    errors = [line for line in lines if line.startswith("error: ")] or lines[-1:]
+    return f"pulumi failed for stack {stack}: {errors[0].removeprefix('error: ')}"

@@ -1,0 +1,36 @@
+"""Detect a running lab of a stack. Its state is separate, and commands outside the lab do not see it."""
+
+import json
+import os
+from pathlib import Path
+
+from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.project import simulated_stack
+from talos_stacks.pulumi_cli.processes import command_line
+
+
+def is_inside_lab(stack: StackRef) -> bool:
+    """Return whether this command runs inside the stack's lab."""
+    return simulated_stack() == stack.name
+
+
+def running_lab_hint(stack: StackRef) -> str:
+    """Return a hint to append to an error about the state, or "" if no lab is running or this runs inside it."""
+    if is_inside_lab(stack) or not _is_lab_running(stack):
+        return ""
+    return (
+        f". A lab of {stack.name} is running with its own state; to use that, run this command in"
+        f" `make lab-shell STACK={stack.name}`, or prefix it with `.venv/bin/talos-stacks-lab run {stack.name} --`"
+    )
+
+
+def _is_lab_running(stack: StackRef) -> bool:
+    """Return whether the process that the lab recorded in its folder is still running."""
+    home = Path(os.environ.get("LAB_HOME") or stack.folder / ".lab")
+    try:
+        run_info = json.loads((home / stack.name / "run.json").read_text(encoding="utf-8"))
+    except (OSError, ValueError):
+        return False
+    if not isinstance(run_info, dict) or run_info.get("ending"):
+        return False
+    return isinstance(run_info.get("pid"), int) and bool(command_line(run_info["pid"]))

@@ -1,0 +1,57 @@
+"""Find what a cluster's controllers created on its platform. Pulumi does not delete these resources."""
+
+import asyncio
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Any
+
+from talos_stacks.cli.deployed import state
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.clients.talos import CredentialsError, kubernetes
+from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.topology import Topology
+
+Objects = Sequence[Mapping[str, Any]]
+_CLOUD_FINALIZER = "service.kubernetes.io/load-balancer-cleanup"
+"""A cloud controller manager adds this to a Service before it creates the load balancer."""
+_ADVICE = (
+    "they may still be billed, and a load balancer can block the deletion of the network. To remove them, first delete"
+    " their Services and PersistentVolumeClaims: docs/how-to/nodes.md#destroy-a-cluster"
+)
+
+
+def describe_leftovers(stack: StackFile, topology: Topology) -> list[str]:
+    """Return the lines that warn about load balancers and volumes. A broken cluster can still be destroyed."""
+    leftovers = None
+    with suppress(CliError, CredentialsError):
+        leftovers = asyncio.run(_query(topology, state.read(stack).kubeconfig))
+    if leftovers is None:
+        return ["Kubernetes could not be queried; any load balancers and volumes that it created will stay", _ADVICE]
+    return ["these will stay, unless they are stored on the nodes:", *leftovers, _ADVICE] if leftovers else []
+
+
+async def _query(topology: Topology, kubeconfig: str) -> list[str] | None:
+    """Return the leftovers according to the first control plane that responds, or None if none does."""
+    context = kubernetes.Identity.of(kubeconfig).context()
+    for node in topology.controlplanes:
+        with suppress(kubernetes.KubernetesProbeError):
+            services, volumes = [
+                await kubernetes.get(str(node.address), context, f"/api/v1/{kind}", port=KUBERNETES_API_PORT, timeout=3)
+                for kind in ("services", "persistentvolumes")
+            ]
+            return [*_load_balancers(services["items"]), *_volumes(volumes["items"])]
+    return None
+
+
+def _load_balancers(services: Objects) -> Iterator[str]:
+    for metadata in (service["metadata"] for service in services):
+        if _CLOUD_FINALIZER in metadata.get("finalizers", ()):
+            yield f"  the load balancer of Service {metadata['namespace']}/{metadata['name']}"
+
+
+def _volumes(volumes: Objects) -> Iterator[str]:
+    for spec in (volume["spec"] for volume in volumes):
+        if csi := spec.get("csi"):
+            owner = f", claimed by {claim['namespace']}/{claim['name']}" if (claim := spec.get("claimRef")) else ""
+            yield f"  volume {csi['volumeHandle']} of {csi['driver']}{owner}"

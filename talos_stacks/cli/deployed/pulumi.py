@@ -1,0 +1,47 @@
+"""Run Pulumi interactively, with its output going straight to the user."""
+
+import os
+import subprocess
+from collections.abc import Mapping
+
+from talos_stacks.cli.deployed.backend import pulumi_executable
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.pulumi_cli import migrations, port_forwards
+from talos_stacks.pulumi_cli.command import NODE_COMMANDS
+from talos_stacks.pulumi_cli.lock_holders import require_unlocked
+from talos_stacks.pulumi_cli.shims import with_language_host
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+
+_NO_VARIABLES: Mapping[str, str] = {}
+
+
+def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_VARIABLES) -> None:
+    """Run a Pulumi command on a stack, with additional environment variables. Raises CliError if it fails."""
+    executable, command = pulumi_executable(), [*arguments, "--stack", stack.name]
+    variables = with_language_host(os.environ | dict(environment), executable)
+    try:
+        require_unlocked(PulumiStack(executable, stack.name, stack.folder))
+    except PulumiError as error:
+        raise CliError(str(error)) from None
+    code = None
+    if arguments[0] in NODE_COMMANDS:
+        code = port_forwards.run_with_open_ports(executable, command, stack.folder, variables)
+    if code is None:
+        code = subprocess.run([str(executable), *command], cwd=stack.folder, env=variables, check=False).returncode
+    if code:
+        raise CliError(
+            f"`pulumi {arguments[0]}` exited with code {code}; fix the error above and run this command again"
+        )
+
+
+def migrate_state(stack: StackFile) -> None:
+    """Run any state migration that is due, as Pulumi rejects one in a run with --replace. Raises CliError."""
+    target = PulumiStack(pulumi_executable(), stack.name, stack.folder)
+    if migrations.pending_changes(target):
+        print_progress("==> running the state migrations first; no node is changed")
+        try:
+            migrations.migrate(target)
+        except PulumiError as error:
+            raise CliError(f"the state of {stack.name} could not be migrated; no node was changed\n{error}") from None

@@ -1,0 +1,1 @@
+"""Talk to the user: terminal output, confirmations, tables, diagrams and HTML reports."""

@@ -1,0 +1,68 @@
+"""The content of the report, and its rendering."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+
+from talos_stacks.cli.output.html_report.changes import Group
+from talos_stacks.cli.output.html_report.timeline import Lane, Timeline
+
+
+@dataclass(frozen=True)
+class Figure:
+    """A key figure. ``tone`` is "", or "caution" or "bad" if the figure needs the reader's attention."""
+
+    name: str
+    value: str
+    note: str = ""
+    tone: str = ""
+
+
+@dataclass(frozen=True)
+class Page:
+    """The content of a report. Empty sections are omitted."""
+
+    about: str
+    """The subject of the report, and when it was created."""
+    is_well: bool
+    verdict: str
+    cluster: Mapping[str, Any]
+    """The topology, as `talos-stacks draw --output json` prints it. Only its ``name`` is required."""
+    states: Mapping[str, str] = field(default_factory=dict)
+    """Each node's stage, by name. Nodes that are not running are highlighted."""
+    findings: Sequence[str] = ()
+    changes: Sequence[Group] = ()
+    compared: str = ""
+    """A description of what the changes are relative to."""
+    lanes: Sequence[Lane] = ()
+    unit: str = ""
+    """A description of the timeline's time scale."""
+    rows: Sequence[Mapping[str, str]] = ()
+    """The table of nodes. All rows have the same columns."""
+    not_compared: str = ""
+    """The reason why the page cannot show changes, if it should."""
+    summary: str = ""
+    """One sentence that says what happened."""
+    needs_caution: bool = False
+    """Whether a good verdict proves little or has a high price, so that it must not be green."""
+    cause: str = ""
+    """The complete errors of a failure."""
+    next_step: str = ""
+    figures: Sequence[Figure] = ()
+    order: Sequence[Mapping[str, str]] = ()
+    """The batches of nodes in the order of their change, each with the steps by node name."""
+
+
+def html(page: Page) -> str:
+    """Render the report as one file with no scripts or external resources, for any screen width and for print."""
+    environment = Environment(
+        loader=FileSystemLoader(Path(__file__).parent),
+        autoescape=True,
+        undefined=StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+    return environment.get_template("page.html.j2").render(page=page, timeline=Timeline(page.lanes)) + "\n"

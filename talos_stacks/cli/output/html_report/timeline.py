@@ -1,0 +1,149 @@
+"""The timeline's lanes, and their layout. The page has no script, so labels are placed for a narrow and a wide bar."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+
+from talos_stacks.cli.output.html_report import axis
+from talos_stacks.cli.output.html_report.axis import format_duration, format_seconds
+
+_NARROW_BAR, _WIDE_BAR = 260, 640
+"""The least width of a bar in pixels, below and above the width at which page.css switches to the wide layout."""
+_CHARACTER, _PADDING = 7.5, 10
+"""An upper bound for the average width of a label's characters, and the space around a label, in pixels."""
+_NARROW_TICKS, _WIDE_TICKS = 5, 10
+
+
+@dataclass(frozen=True)
+class Span:
+    """An interval in seconds. ``state`` is its CSS class, and ``says`` its label."""
+
+    start: float
+    end: float
+    state: str
+    says: str
+
+
+@dataclass(frozen=True)
+class Mark:
+    """An event at one point in time. ``state`` is its CSS class, and ``says`` its label."""
+
+    at: float
+    state: str
+    says: str
+
+
+@dataclass(frozen=True)
+class Lane:
+    """One row of the timeline: a node, or a cluster service such as etcd."""
+
+    name: str
+    spans: tuple[Span, ...]
+    marks: tuple[Mark, ...] = ()
+    notes: tuple[Mark, ...] = ()
+    """Labels below the bar. Unlike the label of a span, they are shown however little room there is."""
+
+
+@dataclass(frozen=True)
+class Label:
+    """A text at a position in percent. ``width`` is in pixels, and the rows count down from the bar."""
+
+    position: float
+    text: str
+    width: int
+    narrow_row: int = 0
+    wide_row: int = 0
+
+
+@dataclass(frozen=True)
+class Box:
+    """The part of a span between two breaks, in percent. Its text is shown if it has ``text_width`` pixels."""
+
+    left: float
+    width: float
+    state: str
+    text: str
+    text_width: int
+    title: str
+
+
+class Axis(axis.Axis):
+    """The axis of the times that occur in some lanes."""
+
+    def __init__(self, lanes: Sequence[Lane]) -> None:
+        super().__init__(_moments(lanes))
+
+    def ticks(self, limit: int = _NARROW_TICKS) -> list[tuple[float, str]]:
+        """Return the position and label of about ``limit`` round times, counting from 0:00."""
+        return super().ticks(limit)
+
+
+class Timeline:
+    """Lays out lanes on a common axis."""
+
+    def __init__(self, lanes: Sequence[Lane]) -> None:
+        self.axis, self._first = Axis(lanes), min(_moments(lanes), default=0.0)
+        self.states = {span.state for lane in lanes for span in lane.spans}
+        self.states |= {mark.state for lane in lanes for mark in lane.marks}
+        self.label_widths = sorted({_width(span.says) for lane in lanes for span in lane.spans})
+
+    def time(self, moment: float) -> str:
+        """Format a time as the axis does."""
+        return format_duration(moment - self._first)
+
+    def boxes(self, lane: Lane) -> Iterator[Box]:
+        """Yield the boxes of a lane's spans."""
+        for span in lane.spans:
+            title = f"{span.says}: {format_seconds(span.end - span.start)} from {self.time(span.start)}"
+            inside = (bound for skipped in self.axis.breaks for bound in skipped if span.start < bound < span.end)
+            for left, right in list(pairwise(map(self.axis.at, [span.start, *inside, span.end])))[::2]:
+                yield Box(left, round(right - left, 2), span.state, span.says, _width(span.says), title)
+
+    def notes(self, lane: Lane) -> list[Label]:
+        """Return a lane's notes, in rows in which they do not overlap."""
+        return _stack([(self.axis.at(note.at), note.says) for note in lane.notes])
+
+    def breaks(self) -> list[tuple[float, float]]:
+        """Return the left edge and the width of each break."""
+        edges = ((self.axis.at(start), self.axis.at(end)) for start, end in self.axis.breaks)
+        return [(left, round(right - left, 2)) for left, right in edges]
+
+    def break_notes(self) -> list[Label]:
+        """Return a label for each break, with the time that it skips."""
+        skipped = self.axis.breaks
+        return _stack([(self.axis.at((a + b) / 2), f"{format_seconds(b - a)} skipped") for a, b in skipped])
+
+    def ticks(self, *, is_wide: bool) -> Iterator[Label]:
+        """Yield the ticks whose labels fit to their right."""
+        limit, bar = (_WIDE_TICKS, _WIDE_BAR) if is_wide else (_NARROW_TICKS, _NARROW_BAR)
+        free = 0.0
+        for position, text in self.axis.ticks(limit):
+            end = position + 100 * _width(text) / bar
+            if position >= free and end <= 100:
+                free = end
+                yield Label(position, text, _width(text))
+
+
+def _moments(lanes: Sequence[Lane]) -> Iterator[float]:
+    for lane in lanes:
+        yield from (moment for span in lane.spans for moment in (span.start, span.end))
+        yield from (mark.at for mark in lane.marks)
+
+
+def _width(text: str) -> int:
+    return round(len(text) * _CHARACTER + _PADDING)
+
+
+def _stack(notes: Sequence[tuple[float, str]]) -> list[Label]:
+    rows = zip(notes, _rows(notes, _NARROW_BAR), _rows(notes, _WIDE_BAR), strict=True)
+    return [Label(position, text, _width(text), narrow, wide) for (position, text), narrow, wide in rows]
+
+
+def _rows(notes: Iterable[tuple[float, str]], bar: int) -> Iterator[int]:
+    """Yield the first free row for each note. A note is centered on its position, but stays within the bar."""
+    ends: dict[int, float] = {}
+    for position, text in notes:
+        left = min(max(position * bar / 100 - _width(text) / 2, 0), bar - _width(text))
+        row = next((row for row, end in ends.items() if end <= left), len(ends))
+        ends[row] = left + _width(text)
+        yield row

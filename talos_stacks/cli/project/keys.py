@@ -1,0 +1,56 @@
+"""Compare the config keys of a stack file with those that its patches and platform read."""
+
+from collections.abc import Iterator
+
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.findings import NOTHING, Finding, nearest
+from talos_stacks.lifecycle.snapshots.settings import IDENTITY
+from talos_stacks.machineconfig import Plan
+from talos_stacks.migration.secrets_source import BOOTSTRAP_TOKEN_KEY, MACHINE_SECRETS_KEY
+from talos_stacks.project import PROJECT
+from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.platforms.scaleway.foundation import SECRETS
+from talos_stacks.topology.stackfile import KEYS, PARTS
+
+_UNUSED = "is not used"
+
+
+def key_errors(file: StackFile, plan: Plan | None) -> Iterator[Finding]:
+    """Report misspelled config keys and top-level keys. ``plan`` is None for a stack without a cluster."""
+    for key in file.unknown_keys:
+        suggestion = nearest(key, KEYS)
+        hint = f'did you mean "{suggestion}"?' if suggestion else "remove it"
+        yield Finding.at((key,), NOTHING, "is not a valid top-level key", hint)
+    for key, suggestion in _unused_keys(file, plan):
+        if suggestion:
+            yield Finding.at((f"{PROJECT}:{key}",), NOTHING, _UNUSED, f'did you mean "{PROJECT}:{suggestion}"?')
+
+
+def missing_secrets(file: StackFile, plan: Plan) -> Iterator[Finding]:
+    """Report secrets that patches use but the stack does not have.
+
+    Platform credentials may be missing, so that a stack file can be checked before they are set.
+    """
+    credentials = PLATFORMS[plan.topology.platform.kind].cluster_secrets
+    for name, source in sorted(plan.secrets.items()):
+        if name not in credentials and file.is_missing(name):
+            hint = f"set it with `pulumi config set --secret {name} --stack {file.name}`"
+            yield Finding.at((f"{PROJECT}:{name}",), NOTHING, f"is missing, but {source} uses it", hint)
+
+
+def key_warnings(file: StackFile, plan: Plan | None) -> Iterator[Finding]:
+    """Report unused keys. They may be obsolete, or set ahead of the patch that will use them."""
+    for key, suggestion in _unused_keys(file, plan):
+        if not suggestion:
+            yield Finding.at((f"{PROJECT}:{key}",), NOTHING, _UNUSED, "remove it")
+
+
+def _unused_keys(file: StackFile, plan: Plan | None) -> Iterator[tuple[str, str]]:
+    """Yield each unused key, with the known key that it may be a typo of."""
+    known = {*PARTS, *(SECRETS if "foundation" in file.config else ())}
+    if plan:
+        known |= {IDENTITY, *plan.secrets, *PLATFORMS[plan.topology.platform.kind].secrets}
+        known |= {MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY} if plan.topology.secrets.import_from is not None else set()
+    for key in file.config if plan is None or plan.is_complete else ():
+        if key not in known and ":" not in key:
+            yield key, nearest(key, known)

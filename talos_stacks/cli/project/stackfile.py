@@ -1,0 +1,145 @@
+"""Read a stack file for the commands, with the line numbers that findings need.
+
+Nothing is decrypted. Encrypted values are replaced with placeholders.
+"""
+
+import os
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+from talos_stacks import findings
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.findings import Finding, secret_placeholder
+from talos_stacks.project import PROJECT
+from talos_stacks.topology import stackfile
+from talos_stacks.topology.stackfile import KEYS, PARTS
+
+LAB_COPIES_VARIABLE = "TALOS_STACKS_COPIES"
+"""The environment variable with the folder of the stack file copies that Pulumi reads in a rehearsal."""
+
+
+@dataclass(frozen=True)
+class StackFile(StackRef):
+    """A parsed stack file. `config` has the keys without the project prefix, and placeholders for encrypted values."""
+
+    config: Mapping[str, Any] = field(repr=False)
+    misread_values: tuple[Finding, ...] = ()
+    """Values in the cluster and foundation that Pulumi reads differently from how they are written."""
+    unknown_keys: tuple[str, ...] = ()
+    """Top-level keys that Pulumi does not know."""
+    lines: Mapping[findings.Path, int] = field(default_factory=dict, repr=False)
+    """The line of each top-level key, config key and nested value, by path."""
+    has_environment: bool = False
+    """Whether the stack imports more config from a Pulumi ESC environment."""
+    lab_keys: frozenset[str] = frozenset()
+    """The config keys in the lab's copy of this file, during a rehearsal."""
+
+    @property
+    def has_cluster(self) -> bool:
+        """Whether the file defines a cluster. If not, it defines a foundation."""
+        return "cluster" in self.config
+
+    @property
+    def cluster(self) -> Any:
+        """The raw topology. Raises CliError if there is none, or if Pulumi would misread a value."""
+        if self.misread_values:
+            raise CliError(self.format_findings(self.misread_values))
+        if not self.has_cluster:
+            raise CliError(f"{self.path.name} has a foundation but no cluster; choose a stack with a cluster")
+        return self.config["cluster"]
+
+    @property
+    def patches(self) -> Path:
+        """The patches folder."""
+        return self.folder / "patches"
+
+    @property
+    def may_have_secrets(self) -> bool:
+        """Whether the config may have encrypted values. The cluster and the foundation never do."""
+        return self.has_environment or not {*self.config, *self.lab_keys} <= PARTS.keys()
+
+    def is_missing(self, key: str) -> bool:
+        """Return whether a config key is certain to be unset when the program runs."""
+        return not (self.has_environment or key in self.config or key in self.lab_keys)
+
+    def locate(self, finding: Finding) -> Finding:
+        """Return a finding with the line of its value in this file, or of the nearest parent."""
+        if not finding.location.is_in_stack_file or finding.location.file not in ("", self.path.name):
+            return finding
+        location = replace(finding.location, file=self.path.name, line=self.line_of(finding.location.path))
+        return replace(finding, location=location)
+
+    def format_findings(self, findings: Iterable[Finding]) -> str:
+        """Format findings, one per line, with their line numbers."""
+        return "\n".join(str(self.locate(finding)) for finding in findings)
+
+    def line_of(self, path: findings.Path) -> int | None:
+        """Return the line of a value, or of its nearest parent."""
+        if str(path[0]).startswith(f"{PROJECT}:"):
+            return self.lines.get(path)
+        while path and path not in self.lines:
+            path = path[:-1]
+        return self.lines.get(path or ("cluster",))
+
+
+def read(name: str, folder: Path) -> StackFile:
+    """Read `Pulumi.<name>.yaml` from a folder. Raises CliError if it is missing, and StackFileError if invalid."""
+    try:
+        parsed = stackfile.read(name, folder)
+    except stackfile.NoStackError as error:
+        raise CliError(str(error)) from None
+    parts = [key for key in PARTS if key in parsed.config]
+    if not parts:
+        raise stackfile.missing_cluster_error(parsed)
+    for key in parts:
+        if encrypted := next(_encrypted_paths(parsed.config[key], key), None):
+            message = (
+                f"{encrypted} is encrypted, which would make the whole {key} a secret; store the value under"
+                ' its own key (`pulumi config set --secret`) and use it in a patch with secret("key")'
+            )
+            line = parsed.lines[(f"{PROJECT}:{key}",)]
+            raise stackfile.StackFileError(parsed.path.name, line, message)
+    return StackFile(
+        name,
+        parsed.path,
+        {key: _with_placeholders(value, key) for key, value in parsed.config.items()},
+        parsed.misread,
+        tuple(key for key in parsed.top if key not in KEYS),
+        parsed.lines,
+        "environment" in parsed.top,
+        _lab_config_keys(name),
+    )
+
+
+def _lab_config_keys(name: str) -> frozenset[str]:
+    copies = os.environ.get(LAB_COPIES_VARIABLE)
+    try:
+        return frozenset(stackfile.read(name, Path(copies)).config if copies else ())
+    except stackfile.NoStackError:  # the rehearsal is of another stack
+        return frozenset()
+
+
+def _is_encrypted(value: Any) -> bool:
+    return isinstance(value, dict) and set(value) == {"secure"}
+
+
+def _encrypted_paths(value: Any, path: str) -> Iterator[str]:
+    if _is_encrypted(value):
+        yield path
+    elif isinstance(value, dict):
+        for key, item in value.items():
+            yield from _encrypted_paths(item, f"{path}.{key}")
+    elif isinstance(value, list):
+        for index, item in enumerate(value):
+            yield from _encrypted_paths(item, f"{path}[{index}]")
+
+
+def _with_placeholders(value: Any, key: str) -> Any:
+    if _is_encrypted(value):
+        return secret_placeholder(key)
+    if isinstance(value, dict):
+        return {name: _with_placeholders(item, key) for name, item in value.items()}
+    return [_with_placeholders(item, key) for item in value] if isinstance(value, list) else value

@@ -1,0 +1,1 @@
+"""The platform APIs that the program and the commands call without a provider."""

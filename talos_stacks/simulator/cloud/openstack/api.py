@@ -1,0 +1,98 @@
+"""The identity service (Keystone), which also routes requests to the other services."""
+
+import json
+import secrets
+import ssl
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
+from http import HTTPStatus
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
+
+from talos_stacks.simulator.cloud.openstack.compute import Compute, ServerMachine, handle_limits
+from talos_stacks.simulator.cloud.openstack.networking import Service, Transaction, handle_load_balancer, handle_network
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
+from talos_stacks.simulator.fake_providers.openstack import existing
+from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
+from talos_stacks.simulator.fake_providers.store import Store
+from talos_stacks.simulator.machine.http import HttpServer, Request, Response
+from talos_stacks.simulator.run import Run
+from talos_stacks.simulator.stackfile import StackFile
+
+if TYPE_CHECKING:
+    from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
+
+_VERSIONS = {"compute": "/v2.1"}
+"""The version suffix of a service's URL in the catalog."""
+_USER_FIELDS = {"name", "domain", "password"}
+_UNAUTHORIZED = Response.of(
+    {"error": {"code": 401, "title": "Unauthorized", "message": "The request you have made requires authentication."}},
+    HTTPStatus.UNAUTHORIZED,
+)
+
+
+class Api:
+    """Issues and checks tokens. ``url`` is the API base URL; ``services`` has the handlers by service type."""
+
+    def __init__(self, url: str, region: str, services: Mapping[str, Service]) -> None:
+        self._url, self._region, self._services = url, region, services
+        self._tokens: set[str] = set()
+
+    async def answer(self, request: Request) -> Response:
+        """Handle a request."""
+        if (request.method, request.path) == ("POST", "/v3/auth/tokens"):
+            return self._log_in(request)
+        if request.headers.get("x-auth-token") not in self._tokens:
+            return _UNAUTHORIZED
+        kind, _, path = request.path.removeprefix("/").partition("/")
+        return self._services[kind](request.method, path, json.loads(request.body or b"null"))
+
+    def _log_in(self, request: Request) -> Response:
+        if not _is_complete(json.loads(request.body).get("auth") or {}):
+            return _UNAUTHORIZED
+        self._tokens.add(token := secrets.token_urlsafe())
+        endpoint = {"interface": "public", "region": self._region, "region_id": self._region}
+        catalog = [
+            {"type": kind, "endpoints": [{**endpoint, "url": f"{self._url}/{kind}{_VERSIONS.get(kind, '')}"}]}
+            for kind in self._services
+        ]
+        response = Response.of({"token": {"catalog": catalog}}, HTTPStatus.CREATED)
+        return Response(response.status, response.body, headers={"x-subject-token": token})
+
+
+def build_services(
+    servers: Mapping[str, ServerMachine], stop: Callable[[str], Awaitable[object]], change: Transaction
+) -> Mapping[str, Service]:
+    """Return the handlers by service type. ``servers`` has the machines by server id, and ``stop`` powers one off."""
+    return {
+        "compute": Compute(servers, stop, change).answer,
+        "block-storage": handle_limits,
+        "network": partial(handle_network, change),
+        "load-balancer": partial(handle_load_balancer, change),
+    }
+
+
+async def serve(
+    run: Run, stack: StackFile, cluster: "KubeadmCluster | None", stop: Callable[[str], Awaitable[object]]
+) -> None:
+    """Listen at the stack's ``authUrl``. ``cluster`` has the servers that a migration stops."""
+    ids = {str(node["server"]): f"kubeadm-{node['name']}" for node in stack.kubeadm if node.get("server")}
+    servers = {server: machine for server, uuid in ids.items() if cluster and (machine := cluster.find(uuid))}
+    store = Store("openstack", ("things",), run.folder / "openstack.json")
+    change = Cloud(SimulatorClient(), store, lambda: existing.from_cluster(stack.cluster)).transaction
+    url = urlsplit(stack.identity_service)
+    api = Api(f"{url.scheme}://{url.netloc}", stack.openstack_region, build_services(servers, stop, change))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(run.folder / "factory.pem")
+    await HttpServer(api.answer).listen(stack.cloud_address, stack.cloud_port, context)
+
+
+def _is_complete(auth: Mapping[str, Any]) -> bool:
+    """Return whether an authentication request has all required fields. Any secret is accepted."""
+    identity = auth.get("identity") or {}
+    if identity.get("methods") == ["application_credential"]:
+        credential = identity.get("application_credential") or {}
+        return set(credential) == {"id", "secret"} and all(credential.values()) and "scope" not in auth
+    user = (identity.get("password") or {}).get("user") or {}
+    scoped = set((auth.get("scope") or {}).get("project") or {}) == {"name", "domain"}
+    return identity.get("methods") == ["password"] and set(user) == _USER_FIELDS and bool(user["password"]) and scoped

@@ -1,0 +1,1 @@
+"""The fake Image Factory and container registry, and the images that they serve."""

@@ -1,0 +1,163 @@
+"""A fake Image Factory with the real one's URLs, schematic ids and errors. Its images are only file headers.
+
+It serves images only for schematics that were uploaded since it started, or that its registry assumes to exist.
+"""
+
+import json
+import ssl
+import threading
+from collections.abc import Callable
+from functools import partial
+from http import HTTPStatus
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+from talos_stacks.simulator.image_factory.images import build_image
+from talos_stacks.simulator.image_factory.registry import SERVED, Registry, served_minor_version
+from talos_stacks.simulator.image_factory.schematic import (
+    OFFICIAL_EXTENSIONS,
+    SchematicError,
+    canonicalize,
+    schematic_id,
+)
+from talos_stacks.simulator.journal import JournalEvent
+
+_MAX_SCHEMATIC_SIZE = 1 << 20
+"""The size limit of a schematic, in bytes."""
+
+_INDEX = "application/vnd.oci.image.index.v1+json"
+
+Response = tuple[HTTPStatus, str, bytes]
+Recorder = Callable[..., None]
+
+
+class Factory:
+    """The Image Factory's request handling, independent of HTTP."""
+
+    def __init__(self, record: Recorder = lambda *_, **__: None, registry: Registry | None = None) -> None:
+        """``record(event, **fields)`` is called for every schematic and image. ``registry`` has the installers."""
+        self._registry = registry or Registry()
+        self._schematics = self._registry.schematics
+        self._record = record
+
+    def post(self, path: str, body: bytes) -> Response:
+        """Store a schematic and return its id."""
+        if path != "/schematics":
+            return _text(HTTPStatus.NOT_FOUND, "404 page not found")
+        try:
+            text = canonicalize(body.decode())
+        except (SchematicError, UnicodeDecodeError) as error:
+            self._record(JournalEvent.SCHEMATIC_REFUSED, why=str(error))
+            return _text(HTTPStatus.BAD_REQUEST, str(error))
+        name = schematic_id(text)
+        self._schematics[name] = text
+        self._record(JournalEvent.SCHEMATIC, id=name)
+        return _json({"id": name}, HTTPStatus.CREATED)
+
+    def get(self, path: str) -> Response:
+        """Serve an image, a schematic, an installer manifest or a listing."""
+        parts = path.strip("/").split("/")
+        match parts:
+            case ["image", schematic, version, name]:
+                return self._image(schematic, version, name)
+            case ["schematics", schematic] if schematic in self._schematics:
+                return HTTPStatus.OK, "application/yaml", self._schematics[schematic].encode()
+            case ["v2", installer, schematic, "manifests", version]:
+                return self._manifest(f"factory/{installer}/{schematic}:{version}")
+            case ["versions"]:
+                return _json([f"v{major}.{minor}.0" for major, minor in SERVED])
+            case ["version", version, "extensions", "official"] if served_minor_version(version):
+                return _json(
+                    [{"name": name, "ref": f"ghcr.io/{name}:{version}"} for name in sorted(OFFICIAL_EXTENSIONS)]
+                )
+            case ["healthz"]:
+                return _text(HTTPStatus.OK, "")
+        return _text(HTTPStatus.NOT_FOUND, "404 page not found")
+
+    def _manifest(self, installer: str) -> Response:
+        """Respond as an OCI registry does, depending on whether the installer image exists."""
+        if reason := self._registry.pull_error(installer):
+            error = {"code": "MANIFEST_UNKNOWN", "message": reason}
+            return _json({"errors": [error]}, HTTPStatus.NOT_FOUND)
+        index = {"schemaVersion": 2, "mediaType": _INDEX, "manifests": []}
+        return HTTPStatus.OK, _INDEX, json.dumps(index).encode()
+
+    def _image(self, schematic: str, version: str, name: str) -> Response:
+        if not self._registry.has_schematic(schematic):
+            return _text(HTTPStatus.NOT_FOUND, f"schematic ID {schematic!r} not found")
+        if not served_minor_version(version):
+            return _text(HTTPStatus.NOT_FOUND, f"version {version} is not available")
+        content = build_image(name, schematic, version)
+        if content is None:
+            return _text(HTTPStatus.NOT_FOUND, f"no image is called {name}")
+        self._record(JournalEvent.IMAGE, schematic=schematic, version=version, name=name)
+        return HTTPStatus.OK, "application/octet-stream", content
+
+
+class Handler(BaseHTTPRequestHandler):
+    """Serves a Factory over HTTP."""
+
+    protocol_version = "HTTP/1.1"
+    timeout = 60
+
+    def __init__(self, factory: Factory, *arguments: Any) -> None:
+        self.factory = factory
+        super().__init__(*arguments)
+
+    def do_GET(self) -> None:
+        """Send the headers and the body."""
+        self._send(self.factory.get(urlsplit(self.path).path))
+
+    def do_HEAD(self) -> None:
+        """Send only the headers."""
+        self._send(self.factory.get(urlsplit(self.path).path), body=False)
+
+    def do_POST(self) -> None:
+        """Receive a schematic."""
+        length = int(self.headers.get("Content-Length") or 0)
+        if length > _MAX_SCHEMATIC_SIZE:
+            self.close_connection = True
+            return self._send(_text(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "too large"))
+        return self._send(self.factory.post(urlsplit(self.path).path, self.rfile.read(length)))
+
+    def log_message(self, format: str, *args: Any) -> None:
+        """Suppress the access log, because the journal records the requests."""
+
+    def _send(self, response: Response, body: bool = True) -> None:
+        status, content_type, content = response
+        self.send_response(status)
+        self.send_header("Content-Type", content_type)
+        self.send_header("Content-Length", str(len(content)))
+        self.end_headers()
+        if body:
+            self.wfile.write(content)
+
+
+class Server(ThreadingHTTPServer):
+    """A threaded HTTP server."""
+
+    daemon_threads = True
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        """Ignore clients that disconnect or reject the certificate. They report the error themselves."""
+
+
+def serve(factory: Factory, host: str, port: int, certificate: Path | None) -> Server:
+    """Start serving in background threads, with TLS if there is a certificate. Close the server to stop."""
+    server = Server((host, port), partial(Handler, factory))
+    if certificate:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(certificate)
+        server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
+    threading.Thread(target=partial(server.serve_forever, 0.1), name="image factory", daemon=True).start()
+    return server
+
+
+def _json(value: Any, status: HTTPStatus = HTTPStatus.OK) -> Response:
+    return status, "application/json", json.dumps(value).encode()
+
+
+def _text(status: HTTPStatus, text: str) -> Response:
+    return status, "text/plain; charset=utf-8", f"{text}\n".encode()

@@ -1,0 +1,1 @@
+"""Start and stop a lab (``lifecycle``), and run its simulator process (``simulation``, ``server``)."""

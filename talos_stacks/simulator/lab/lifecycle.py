@@ -1,0 +1,307 @@
+"""Start and stop a lab's simulator process. ``stop`` removes everything that ``start`` creates."""
+
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from pathlib import Path
+
+from talos_stacks.findings import join_names, plural
+from talos_stacks.pulumi_cli import processes
+from talos_stacks.pulumi_cli.locks import hold
+from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
+from talos_stacks.simulator import control
+from talos_stacks.simulator.errors import LabError
+from talos_stacks.simulator.kubeadm.reading import KUBEADM_VARIABLE, read_cluster_configuration, runs_older_etcd
+from talos_stacks.simulator.lab import plugins, project
+from talos_stacks.simulator.networking import namespace, network
+from talos_stacks.simulator.run import FORMAT, Run
+from talos_stacks.simulator.settings import HOME, is_enabled, speed
+from talos_stacks.simulator.stackfile import StackFile
+from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, VERSITYGW
+from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, ensure_programs, nearest_minor, version_in
+from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.versions import read_version
+
+_START_TIMEOUT = 30.0  # seconds
+_KUBEADM_START_TIMEOUT = 240.0  # seconds; the simulator is ready only after its kubeadm cluster is up
+_MODULE = "talos_stacks.simulator.lab.simulation"
+_FORMER_MODULES = ("lab.world", "talos_stacks.simulator.simulation")
+"""The simulator's module in earlier releases, whose labs ``stop`` must still recognize."""
+
+Log = Callable[[str], None]
+"""Prints one line of progress."""
+
+
+def start(
+    run: Run,
+    stack: StackFile,
+    log: Log,
+    snapshot: str = "",
+    *,
+    upcoming: StackFile | None = None,
+    replace: bool = False,
+) -> None:
+    """Start a stack's lab. A running lab keeps its machines, and gets those that the stack file has added.
+
+    Args:
+        snapshot: The path of an etcd snapshot that a new lab's cluster is restored from.
+        upcoming: The version of the stack that is applied next. A new lab also provides what that version needs.
+        replace: Stop a running lab and start a new one.
+    """
+    check_platform(stack)
+    with _lifecycle_lock(run, log):
+        if is_running(run) and not replace:
+            log(f"==> {run} is already running")
+            _update(run, stack, log)
+            report_ignored_variables(run, log)
+        else:
+            if reason := crash_reason(run):
+                log(f"==> {run} crashed: {reason}; starting a new one")
+            _create(run, stack, log, snapshot, upcoming)
+        _init_pulumi_stacks(run, stack)
+
+
+def switch(run: Run, stack: StackFile, log: Log) -> None:
+    """Make a lab use another version of its stack. A lab that has been stopped stays stopped."""
+    with _lifecycle_lock(run, log):
+        if is_running(run):
+            _update(run, stack, log)
+            _init_pulumi_stacks(run, stack)
+
+
+def _update(run: Run, stack: StackFile, log: Log) -> None:
+    run.save(root=str(stack.path.parent))
+    _write_environment(run, stack, ensure_tool(PULUMI, log))
+    if run.settings()["kubernetes"]:
+        _ensure_kubernetes(stack, log)  # an upgrade may need another minor version
+    project.add_machines(stack, run)
+
+
+def _lifecycle_lock(run: Run, log: Log) -> AbstractContextManager[None]:
+    """Serialize the commands that start or stop a lab."""
+    return hold(run.lock("world"), lambda: log(f"==> waiting for another command that is starting or stopping {run}"))
+
+
+def _create(run: Run, stack: StackFile, log: Log, snapshot: str, upcoming: StackFile | None) -> None:
+    isolated = network.should_isolate(stack, log)
+    if upcoming and not isolated:
+        network.should_isolate(upcoming, lambda _: None)  # raises if only that version needs an isolated network
+    pulumi, etcd, etcdutl = (ensure_tool(tool, log) for tool in (PULUMI, ETCD, ETCDUTL))
+    kubeadm_config = read_cluster_configuration() if stack.kubeadm else {}
+    kubernetes = _ensure_kubernetes(stack, log) if stack.kubeadm or is_enabled("LAB_KUBERNETES") else None
+    _stop(run)  # a crashed lab, or one that is replaced
+    if not isolated:
+        network.check_ports_free(stack)
+    run.create()
+    run.save(
+        format=FORMAT,
+        stack=run.stack,
+        root=str(stack.path.parent),
+        upcoming=str(upcoming.path.parent) if upcoming else "",
+        sealed=isolated,
+        outer=namespace.namespace_id("self") if isolated else "",
+        etcd=str(etcd),
+        etcdutl=str(etcdutl),
+        object_storage=str(ensure_tool(VERSITYGW, log)) if stack.object_storage else "",
+        kubernetes=str(kubernetes or ""),
+        kubeadm=kubeadm_config,
+        kubeadm_etcd=str(ensure_tool(OLDER_ETCD, log) if runs_older_etcd(kubeadm_config) else etcd),
+        speed=speed(),
+        snapshot=snapshot,
+    )
+    _write_environment(run, stack, pulumi)
+    if stack.kubeadm:
+        log(f"==> starting a kubeadm cluster with {plural(len(stack.kubeadm), 'machine')}")
+    _launch_simulator(run, _KUBEADM_START_TIMEOUT if stack.kubeadm else _START_TIMEOUT)
+    if stack.kubeadm:
+        _prepare_migration(run, stack, log)
+    if run.settings().get("proxmox"):
+        project.write(stack, run, stack.path.parent)  # with the port that the simulator has chosen
+    where = "in an isolated network namespace" if isolated else "on loopback addresses"
+    machines = len(stack.hardware())
+    log(f"==> {run} is running {where}" + (f", with {plural(machines, 'machine')}" if machines else ""))
+
+
+def _prepare_migration(run: Run, stack: StackFile, log: Log) -> None:
+    """Point the stack file copy at the kubeadm cluster's secrets, which exist only now."""
+    project.write(stack, run, stack.path.parent)
+    if not all(node.get("server") for node in stack.kubeadm):
+        log("==> when an update asks you to power off a kubeadm machine, run this in another shell:")
+        log(f"      .venv/bin/talos-stacks-lab power {run.stack} ADDRESS off")
+
+
+def _write_environment(run: Run, stack: StackFile, pulumi: Path) -> None:
+    """Write what commands in the lab use: wrapper scripts, plugins and the copy of the project."""
+    plugins.write(run, pulumi, [layer.path for layer in stack.deploy_order])
+    plugins.link_user_plugins(run)
+    run.save(real_plugins=plugins.uses_real_plugins())
+    project.write(stack, run, stack.path.parent)
+
+
+def report_ignored_variables(run: Run, log: Log) -> None:
+    """Log the LAB_* variables that differ from the settings that the running lab was started with."""
+    settings = run.settings()
+    differs = {
+        "LAB_PLUGINS": is_enabled("LAB_PLUGINS") and not settings.get("real_plugins"),
+        "LAB_NETWORK": is_enabled("LAB_NETWORK") and bool(settings.get("sealed")),
+        "LAB_KUBERNETES": is_enabled("LAB_KUBERNETES") and not settings.get("kubernetes"),
+        KUBEADM_VARIABLE: bool(os.environ.get(KUBEADM_VARIABLE))
+        and read_cluster_configuration() != settings.get("kubeadm"),
+        "LAB_SPEED": bool(os.environ.get("LAB_SPEED")) and speed() != settings.get("speed"),
+    }
+    if ignored := [f"{variable}={os.environ[variable]}" for variable in differs if differs[variable]]:
+        log(
+            f"==> ignoring {' '.join(ignored)}: the lab was started with other settings;"
+            f" stop it first with `make lab-down STACK={run.stack}`"
+        )
+
+
+def _init_pulumi_stacks(run: Run, stack: StackFile) -> None:
+    """Create the empty Pulumi stacks of a stack and its foundation in the lab's backend, unless they exist."""
+    for name in (layer.name for layer in stack.deploy_order):
+        if list((run.folder / "state").rglob(f"stacks/**/{name}.json")):
+            continue
+        command = [str(run.bin / "pulumi"), "stack", "init", name]
+        result = subprocess.run(command, env=run.environment(), capture_output=True, text=True, check=False)
+        if result.returncode:
+            raise LabError(f"`pulumi stack init {name}` failed in the lab:\n{result.stdout}{result.stderr}".rstrip())
+
+
+def _ensure_kubernetes(stack: StackFile, log: Log) -> Path:
+    """Find or build the control plane binaries nearest to the stack's minor version, and return their folder."""
+    requested = read_version(stack.kubernetes)
+    minor = nearest_minor(requested.contract) if requested else MINORS[0]
+    folder = ensure_programs(minor, log, *([KUBEADM] if stack.kubeadm else []))
+    if requested and minor != requested.contract:
+        log(f"==> running Kubernetes {version_in(folder)} instead of {requested}: the lab has {join_names(MINORS)}")
+    return folder
+
+
+def check_platform(stack: StackFile) -> None:
+    """Raise LabError if the stack's platform is not simulated, or if a requested real plugin is missing."""
+    if missing := plugins.missing_real_plugins():
+        raise LabError(
+            f"LAB_PLUGINS=real: cannot find {join_names(missing)} on PATH or in {plugins.user_plugin_folder()}; "
+            "install it, or unset LAB_PLUGINS to use the fake provider"
+        )
+    if stack.platform not in PLATFORMS:
+        platform = f"the platform {stack.platform}" if stack.platform else "this stack's platform"
+        raise LabError(
+            f"{stack.path.name}: the lab cannot simulate {platform}; it supports {join_names(PLATFORMS)}. "
+            f"`make preview STACK={stack.name}` does not need a lab."
+        )
+
+
+def _launch_simulator(run: Run, timeout: float) -> None:
+    """Start the simulator process and wait until it is ready."""
+    with run.log.open("ab") as log_file:
+        process = subprocess.Popen(
+            [sys.executable, "-P", "-m", _MODULE, run.stack],
+            cwd="/",
+            stdin=subprocess.DEVNULL,
+            stdout=log_file,
+            stderr=log_file,
+            start_new_session=True,
+            env=os.environ | {HOME: str(run.home)},
+        )
+    run.save(pid=process.pid)
+    deadline = time.monotonic() + timeout
+    while not run.settings().get("ready"):
+        if process.poll() is not None or time.monotonic() > deadline:
+            tail = run.log.read_text(errors="replace").strip().splitlines()[-8:]
+            _stop(run, keep=True)
+            raise LabError("the simulator did not start:\n  " + "\n  ".join(tail or [f"see {run.log}"]))
+        time.sleep(0.02)
+
+
+def is_simulator(pid: int) -> bool:
+    """Return whether a process is a simulator of any release. The PID alone proves nothing, since PIDs are reused."""
+    command = processes.command_line(pid)
+    return any(f" -m {module} " in command for module in (_MODULE, *_FORMER_MODULES))
+
+
+def _has_simulator(run: Run) -> bool:
+    """Return whether the lab's simulator process exists and is not being stopped."""
+    settings = run.settings()
+    return bool(settings.get("pid")) and not settings.get("ending") and is_simulator(settings["pid"])
+
+
+def is_running(run: Run) -> bool:
+    """Return whether the lab's simulator responds and is not being stopped."""
+    if not _has_simulator(run):
+        return False
+    try:
+        control.status(at=run.socket)
+    except control.ControlError:
+        return False
+    return True
+
+
+def version_error(run: Run) -> str:
+    """Return an error message if an incompatible version started the running lab, and "" otherwise."""
+    if not _has_simulator(run) or run.settings().get("format") == FORMAT:
+        return ""
+    return (
+        f"{run} was started by another version of talos-stacks; stop it with `make lab-down STACK={run.stack}`,"
+        f" then start a new one with `make rehearse STACK={run.stack}`"
+    )
+
+
+def crash_reason(run: Run) -> str:
+    """Return why a lab counts as crashed, or "" if it is running, was stopped or never started."""
+    settings = run.settings()
+    if not settings.get("ready") or settings.get("ending") or is_running(run):
+        return ""
+    pid = settings["pid"]
+    return f"process {pid} does not respond" if is_simulator(pid) else f"process {pid} has exited"
+
+
+def reject_crashed(run: Run) -> None:
+    """Raise LabError for a crashed lab. Silently starting a new one would hide that its cluster is gone."""
+    if reason := crash_reason(run):
+        raise LabError(
+            f"{run} crashed and its machines are lost: {reason}; see {run.log}."
+            f" Start a new lab with `make rehearse STACK={run.stack}`,"
+            f" or clean up with `make lab-down STACK={run.stack}`"
+        )
+
+
+def stop(run: Run, log: Log, keep: bool = False) -> bool:
+    """Stop the simulator and every process in the lab, and return whether the lab existed.
+
+    The lab's folder is deleted unless ``keep`` is set. Labs of earlier releases are stopped too.
+    """
+    shutil.rmtree(run.base, ignore_errors=True)  # left by a killed rehearsal
+    if not run.folder.exists():
+        return False
+    with _lifecycle_lock(run, log):
+        return _stop(run, keep)
+
+
+def _stop(run: Run, keep: bool = False) -> bool:
+    """Stop a lab. The caller holds the lifecycle lock."""
+    settings = run.settings()
+    pid = int(settings.get("pid") or 0)
+    if pid and is_simulator(pid):
+        run.save(ending=True)  # lets a command that is about to be killed see that this is no crash
+        outer = str(settings.get("outer", "")) if settings.get("sealed") else ""
+        processes.terminate(namespace.processes_inside(pid, outer))
+        try:
+            control.shutdown(at=run.socket)
+        except control.ControlError:
+            processes.send_signal([pid], signal.SIGTERM)
+        processes.wait_until(lambda: not is_simulator(pid))
+        processes.send_signal(namespace.processes_inside(pid, outer), signal.SIGKILL)
+        with contextlib.suppress(OSError):  # the process group is already empty
+            os.killpg(pid, signal.SIGKILL)
+        processes.wait_until(lambda: not is_simulator(pid))
+    existed = run.folder.exists()
+    if not keep:
+        run.remove()
+    return existed

@@ -1,0 +1,277 @@
+"""Write the lab's copy of the project: the real program, and stack files with generated secrets.
+
+The user's stack file is never modified. Every encrypted value in it, and every secret that a platform or a patch
+needs, is replaced with a random value encrypted with the lab's own passphrase.
+
+``python -m talos_stacks.simulator.lab.project STACK`` refreshes the copy after a change, and adds new machines.
+"""
+
+import hashlib
+import json
+import re
+import secrets
+import sys
+import uuid
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from ruamel.yaml import YAML
+from ruamel.yaml.error import YAMLError
+
+from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.project import DATA, PROJECT
+from talos_stacks.pulumi_cli.locks import hold
+from talos_stacks.simulator import control
+from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
+from talos_stacks.simulator.errors import LabError
+from talos_stacks.simulator.lab import plugins
+from talos_stacks.simulator.lab.passphrase import Passphrase
+from talos_stacks.simulator.run import Run
+from talos_stacks.simulator.settings import is_enabled
+from talos_stacks.simulator.stackfile import StackError, StackFile, read
+from talos_stacks.simulator.tools.kubernetes import find_programs, version_in
+from talos_stacks.topology.platforms import PLATFORMS
+
+_SECRET_FORMATS = {
+    "proxmoxApiToken": "lab@pve!talos={uuid}",
+    "scalewayClusterAccessKey": "SCW{key}",
+    "scalewayClusterSecretKey": "{uuid}",
+}
+"""Templates for the secrets whose values have a required format."""
+_SECRET_CALL = re.compile(r"""\bsecret\(\s*(?:name\s*=\s*)?["']([A-Za-z][A-Za-z0-9_-]*)["']\s*\)""")
+_NOT_GENERATED = tuple(f"{PROJECT}:{name}" for name in ("snapshotIdentity", "machineSecrets", "bootstrapToken"))
+"""Secrets that cannot be generated here. The copy has them only if they were set inside the lab."""
+ENCRYPTION_KEYS = ("secretsprovider", "encryptedkey", "encryptionsalt")
+
+
+def write(stack: StackFile, run: Run, root: Path = DATA) -> None:
+    """Write Pulumi.yaml, the stack file and its foundation's stack file into the lab's project folder."""
+    project = _load(root / "Pulumi.yaml")
+    project["main"] = str((root / str(project.get("main") or ".")).resolve())
+    runtime = project.get("runtime")
+    options = runtime.get("options", {}) if isinstance(runtime, dict) else {}
+    if "virtualenv" in options:
+        options["virtualenv"] = str(root / options["virtualenv"])
+    project["plugins"] = plugins.plugin_declarations(run)
+    _dump(project, run.project / "Pulumi.yaml")
+    for layer in stack.deploy_order:
+        _copy(layer, run, root)
+
+
+def _copy(stack: StackFile, run: Run, root: Path) -> None:
+    """Write a copy of a stack file with generated secrets."""
+    target = run.project / stack.path.name
+    previous = _load(target) if target.exists() else {}
+    passphrase = Passphrase(run.passphrase.read_text(), previous.get("encryptionsalt"))
+    required = required_secrets(stack, root) | (scaleway_keys(run) if stack.object_storage else {})
+    copy = _load(stack.path)
+    _forget_changed_secrets(previous.get("config") or {}, copy, target.with_suffix(".secrets.json"))
+    lab = LabSecrets(passphrase, previous.get("config") or {}, required)
+    for key in ENCRYPTION_KEYS:
+        copy.pop(key, None)
+    config = copy.setdefault("config", {})
+    for key in _NOT_GENERATED:
+        config.pop(key, None)
+    lab.replace_in(config)
+    config |= {key: value for key in _NOT_GENERATED if (value := (previous.get("config") or {}).get(key))}
+    replace_secrets_import(config)
+    drop_machine_imports(config)
+    import_kubeadm(config, run, passphrase)
+    redirect_proxmox(config, str(run.settings().get("proxmox") or ""))
+    set_etcd_source(config, str(run.settings().get("snapshot") or ""))
+    for name, pattern in required.items():
+        config.setdefault(f"{PROJECT}:{name}", lab.secret((f"{PROJECT}:{name}",), pattern))
+    copy["encryptionsalt"] = passphrase.state
+    _dump(copy, target)
+
+
+def _forget_changed_secrets(generated: dict[str, Any], source: Mapping[str, Any], record: Path) -> None:
+    """Remove the generated values of the secrets that changed in the stack file, so that they change in the lab too.
+
+    ``record`` keeps the digests of the encrypted values. Those of another key or passphrase cannot be compared.
+    """
+    encryption = _digest([source.get(key) for key in ENCRYPTION_KEYS])
+    current = {key: _digest(value) for key, value in (source.get("config") or {}).items() if _is_encrypted(value)}
+    before = json.loads(record.read_text()).get(encryption, {}) if record.exists() else {}
+    for key, value in current.items():
+        if before.get(key, value) != value and key not in _NOT_GENERATED:
+            generated.pop(key, None)
+    temporary = record.with_suffix(".new")
+    temporary.write_text(json.dumps({encryption: current}))
+    temporary.replace(record)
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(json.dumps(value, default=str).encode()).hexdigest()
+
+
+def _is_encrypted(value: object) -> bool:
+    return isinstance(value, dict) and set(value) == {"secure"} and isinstance(value["secure"], str)
+
+
+def replace_secrets_import(config: dict[str, Any]) -> None:
+    """Generate machine secrets instead of importing a real cluster's, unless LAB_IMPORT=yes."""
+    cluster: Any = config.get(f"{PROJECT}:cluster")
+    source = cluster.get("secrets") if isinstance(cluster, dict) else None
+    if isinstance(source, dict) and "importFrom" in source and not is_enabled("LAB_IMPORT"):
+        del source["importFrom"]
+        source["generate"] = True
+
+
+def drop_machine_imports(config: dict[str, Any]) -> None:
+    """Create the machines and volumes that the stack would import, since the lab has none, unless LAB_IMPORT=yes."""
+    cluster: Any = config.get(f"{PROJECT}:cluster")
+    nodes = cluster.get("nodes") if isinstance(cluster, dict) and not is_enabled("LAB_IMPORT") else None
+    for node in nodes if isinstance(nodes, list) else ():
+        if isinstance(node, dict):
+            volumes = node.get("volumes")
+            for part in (node, node.get("ephemeral"), *(volumes.values() if isinstance(volumes, dict) else ())):
+                if isinstance(part, dict):
+                    part.pop("adopt", None)
+
+
+def import_kubeadm(config: dict[str, Any], run: Run, passphrase: Passphrase) -> None:
+    """Import the secrets of the lab's kubeadm cluster, if there is one. The real cluster's would not work there."""
+    cluster: Any = config.get(f"{PROJECT}:cluster")
+    folder = run.folder / "kubeadm"
+    if isinstance(cluster, dict) and folder.exists():
+        cluster["secrets"] = {**(cluster.get("secrets") or {}), "importFrom": str(folder / "pki")}
+        cluster["secrets"].pop("generate", None)
+        token = (folder / "token").read_text().strip()
+        config[f"{PROJECT}:bootstrapToken"] = {"secure": passphrase.encrypt(token)}
+        _waive_version_check(cluster, version_in(Path(run.settings()["kubernetes"])))
+
+
+def _waive_version_check(cluster: dict[str, Any], running: str) -> None:
+    """Waive the preflight's version check if the lab runs another Kubernetes minor version than the stack."""
+    kubeadm, requested = cluster.get("kubeadm"), str((cluster.get("versions") or {}).get("kubernetes"))
+    if isinstance(kubeadm, dict) and requested.rpartition(".")[0] != running.rpartition(".")[0]:
+        waiver = {"check": "kubernetes-version", "object": running, "reason": "the lab runs this version on all nodes"}
+        kubeadm["waivers"] = [*(kubeadm.get("waivers") or ()), waiver]
+
+
+def redirect_proxmox(config: dict[str, Any], endpoint: str) -> None:
+    """Use the lab's own Proxmox VE endpoint, if it has one. Without an isolated network, the real one is in reach."""
+    cluster: Any = config.get(f"{PROJECT}:cluster")
+    platform = cluster.get("platform") if isinstance(cluster, dict) else None
+    if endpoint and isinstance(platform, dict) and str(platform.get("endpoint")).startswith("https://"):
+        platform["endpoint"] = endpoint
+
+
+def set_etcd_source(config: dict[str, Any], snapshot: str) -> None:
+    """Restore etcd from ``snapshot``, or from the stack's own snapshot with LAB_RECOVER=yes. Else start empty."""
+    cluster: Any = config.get(f"{PROJECT}:cluster")
+    if isinstance(cluster, dict) and snapshot:
+        cluster["bootstrap"] = {"recoverFrom": snapshot}
+    elif isinstance(cluster, dict) and "bootstrap" in cluster and not is_enabled("LAB_RECOVER"):
+        del cluster["bootstrap"]
+
+
+class LabSecrets:
+    """Generates values for secrets. A value stays the same until the stack file changes it."""
+
+    def __init__(self, passphrase: Passphrase, previous: Mapping[str, Any], patterns: Mapping[str, str]) -> None:
+        """Reuse the encrypted values in ``previous``, the last copy's config. ``patterns`` has templates by name."""
+        self.passphrase = passphrase
+        self._patterns = {f"{PROJECT}:{name}": pattern for name, pattern in patterns.items()}
+        self._previous = previous
+
+    def replace_in(self, container: Any, path: tuple[str | int, ...] = ()) -> None:
+        """Replace every encrypted value in a mapping or list, recursively."""
+        entries = enumerate(container) if isinstance(container, list) else container.items()
+        for key, value in list(entries):
+            if _is_encrypted(value):
+                container[key] = self.secret((*path, key), self._patterns.get(str(key), "{value}"))
+            elif isinstance(value, dict | list):
+                self.replace_in(value, (*path, key))
+
+    def secret(self, path: tuple[str | int, ...], pattern: str) -> dict[str, str]:
+        """Return the encrypted lab value for the secret at ``path``."""
+        value: Any = self._previous
+        for step in path:
+            try:
+                value = value[step]
+            except (KeyError, IndexError, TypeError):
+                value = None
+                break
+        if isinstance(value, dict) and isinstance(value.get("secure"), str):
+            return {"secure": value["secure"]}
+        fields = {
+            "value": f"lab-{secrets.token_hex(16)}",
+            "uuid": uuid.uuid4(),
+            "key": secrets.token_hex(9)[1:].upper(),
+        }
+        return {"secure": self.passphrase.encrypt(pattern.format(**fields))}
+
+
+def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
+    """Return the secrets that the platform, patches and charts need, with the template for each value."""
+    platform_secrets = PLATFORMS[stack.platform].secrets if stack.platform in PLATFORMS else ()
+    names = {name: _SECRET_FORMATS.get(name, "{value}") for name in platform_secrets}
+    names |= dict.fromkeys(stack.passphrases, "{value}")
+    if not stack.cluster:
+        return names
+    for template in (*Sources(root / "patches").templates, stack.path):  # chart values use secret() too
+        for name in _SECRET_CALL.findall(template.read_text()):
+            names.setdefault(name, _SECRET_FORMATS.get(name, "{value}"))
+    return names
+
+
+def add_machines(stack: StackFile, run: Run) -> list[str]:
+    """Create and power on the machines that are new in the stack file, and return their names."""
+    # Match by address, because a renamed node is still the same machine.
+    machines = control.list_machines(at=run.socket)
+    addresses = {machine["address"] for machine in machines}
+    # A machine that may be configured does not move to another address. The program rejects that change.
+    in_use = {machine["name"] for machine in machines if machine["role"] or machine["stage"] == "off"}
+    new = [entry for entry in stack.hardware() if entry["address"] not in addresses and entry["name"] not in in_use]
+    for hardware in new:
+        control.delete_machine(hardware["name"], at=run.socket)  # an unused one at the node's previous address
+        control.create_machine(hardware, at=run.socket)
+    return [str(hardware["name"]) for hardware in new]
+
+
+def _yaml() -> YAML:
+    """Return a round-trip parser that keeps quotes, because Pulumi may read an unquoted ``off`` as false."""
+    yaml = YAML(typ="rt")
+    yaml.preserve_quotes = True
+    yaml.width = 1 << 30
+    return yaml
+
+
+def _load(path: Path) -> dict[str, Any]:
+    try:
+        document = _yaml().load(path.read_text())
+    except YAMLError as error:
+        raise StackError(f"{path} is not YAML: {error}") from error
+    return document if isinstance(document, dict) else {}
+
+
+def _dump(value: Any, path: Path) -> None:
+    temporary = path.with_suffix(".new")
+    with temporary.open("w") as file:
+        _yaml().dump(value, file)
+    temporary.replace(path)
+
+
+def main(arguments: list[str]) -> int:
+    """Update a running lab from its stack file."""
+    run = Run(arguments[0])
+    try:
+        settings = run.settings()
+        stack = read(run.stack, Path(settings["root"]))
+        if settings["kubernetes"] and not find_programs(stack.kubernetes):
+            # The isolated network has no access to downloads.
+            raise LabError(f"Kubernetes {stack.kubernetes} is not built yet; run `make rehearse STACK={run.stack}`")
+        with hold(run.folder / "project.lock"):  # a command may start two Pulumi processes at once
+            write(stack, run, stack.path.parent)
+            add_machines(stack, run)
+    except (LabError, StackError, control.ControlError) as error:
+        sys.stderr.write(f"{error}\n")
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,186 @@
+"""Create and enter a lab's isolated network: a Linux network namespace in which every address is local.
+
+Its only interface is ``lo``, so nothing inside can reach the outside. A mount namespace replaces the files for name
+resolution, and a user namespace is added if the caller is not root. System calls are made directly, so neither iproute2
+nor util-linux is needed.
+
+``python -m talos_stacks.simulator.networking.namespace PID COMMAND ...`` runs a command in the namespaces of process
+PID. With ``PID:FD``, it enters the network namespace that the process has open as file descriptor FD.
+"""
+
+import ctypes
+import os
+import subprocess
+import sys
+from collections.abc import Mapping, Sequence
+from ipaddress import IPv4Address, IPv6Address, ip_network
+from pathlib import Path
+
+from talos_stacks.simulator.networking import loopback
+
+CLONE_NEWNS, CLONE_NEWUSER, CLONE_NEWNET = 0x00020000, 0x10000000, 0x40000000
+MS_BIND, MS_REC, MS_PRIVATE = 0x1000, 0x4000, 0x40000
+LOOPBACK = ip_network("127.0.0.0/8")
+
+_BLOCKING_SYSCTLS = {
+    "kernel/unprivileged_userns_clone": ("0", "sysctl -w kernel.unprivileged_userns_clone=1"),
+    "kernel/apparmor_restrict_unprivileged_userns": ("1", "sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"),
+    "user/max_user_namespaces": ("0", "sysctl -w user.max_user_namespaces=10000"),
+    "user/max_net_namespaces": ("0", "sysctl -w user.max_net_namespaces=10000"),
+}
+"""Sysctls that forbid namespaces, each with the blocking value and the command that changes it."""
+
+
+class NamespaceError(Exception):
+    """A namespace cannot be created or entered."""
+
+
+def unavailable_reason() -> str | None:
+    """Return why isolated namespaces cannot be created and how to fix that, or None if they can."""
+    if sys.platform != "linux":
+        return "network namespaces need Linux; on macOS and Windows use a Linux virtual machine, a container or WSL 2"
+    probe = subprocess.run(
+        [sys.executable, "-P", "-m", "talos_stacks.simulator.networking.namespace"], capture_output=True, text=True
+    )
+    if probe.returncode == 0:
+        return None
+    fixes = [fix for name, (value, fix) in _BLOCKING_SYSCTLS.items() if _sysctl(name) == value]
+    advice = f"run as root: {'; '.join(fixes)}" if fixes else "start the container with --privileged or SYS_ADMIN"
+    return f"the kernel does not allow a network namespace ({probe.stderr.strip()}); {advice}"
+
+
+def needs_namespace(addresses: Sequence[IPv4Address | IPv6Address]) -> list[IPv4Address | IPv6Address]:
+    """Return the addresses that are only reachable in a namespace: those outside 127.0.0.0/8."""
+    return [address for address in addresses if address not in LOOPBACK]
+
+
+def isolate(files: Mapping[Path, Path]) -> None:
+    """Move this single-threaded process into new isolated namespaces, and bind-mount ``files`` (target: source).
+
+    Raises NamespaceError if the kernel denies it.
+    """
+    try:
+        _unshare()
+        call_libc("mount", b"none", b"/", None, MS_REC | MS_PRIVATE, None)
+        for target, source in files.items():
+            if target.exists():
+                call_libc("mount", os.fsencode(source), os.fsencode(target.resolve()), None, MS_BIND, None)
+        loopback.up()
+        loopback.make_all_addresses_local()
+    except OSError as error:
+        raise NamespaceError(str(error)) from error
+
+
+def enter(pid: int, outside: str = "") -> None:
+    """Move this single-threaded process into the namespaces of process ``pid``, keeping the working directory.
+
+    ``outside`` is that process's file descriptor for another network namespace, to enter instead of its own.
+    """
+    cwd = Path.cwd()
+    paths = {"user": "ns/user", "net": f"fd/{outside}" if outside else "ns/net", "mnt": "ns/mnt"}
+    try:
+        handles = [(kind, os.open(f"/proc/{pid}/{path}", os.O_RDONLY)) for kind, path in paths.items()]
+        for kind, handle in handles:
+            if not os.path.samestat(os.fstat(handle), Path(f"/proc/self/ns/{kind}").stat()):
+                call_libc("setns", handle, 0)
+            os.close(handle)
+    except OSError as error:
+        raise NamespaceError(f"cannot enter the lab's namespace ({error}); is the lab still running?") from error
+    os.chdir(cwd)
+
+
+def namespace_id(process: int | str, kind: str = "mnt") -> str:
+    """Return the id of a process's namespace, such as ``mnt:[4026531841]``. Raises OSError if it has exited.
+
+    The mount namespace identifies a lab, because a lab may have two network namespaces.
+    """
+    return str(Path(f"/proc/{process}/ns/{kind}").readlink())
+
+
+def processes_inside(pid: int, outer: str) -> list[int]:
+    """Return the processes in the lab of simulator ``pid``, except its own process tree, the caller and its ancestors.
+
+    ``outer`` is the id of the namespace that the lab was started from, or "" if the lab is not isolated. A simulator
+    that is still in that namespace shares it with unrelated processes, so none are returned.
+    """
+    if not outer:
+        return []
+    try:
+        lab = namespace_id(pid)
+        # Compare namespaces of the same kind: the first release recorded the network namespace.
+        if namespace_id(pid, outer.partition(":")[0]) == outer:
+            return []
+    except OSError:
+        return []
+    excluded = set(_ancestors(os.getpid()))
+    pids = []
+    for entry in Path("/proc").iterdir():
+        if entry.name.isdigit() and int(entry.name) not in excluded:
+            try:
+                if namespace_id(entry.name) == lab and pid not in _ancestors(int(entry.name)):
+                    pids.append(int(entry.name))
+            except OSError:  # it has exited, or belongs to another user
+                continue
+    return pids
+
+
+def _ancestors(pid: int) -> list[int]:
+    chain = []
+    while pid > 1:
+        chain.append(pid)
+        try:
+            pid = int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
+        except OSError:
+            break
+    return chain
+
+
+def _unshare() -> None:
+    """Create the namespaces. A user namespace is added only if the caller lacks the privilege without one."""
+    if os.geteuid() == 0:
+        try:
+            return call_libc("unshare", CLONE_NEWNET | CLONE_NEWNS)
+        except OSError:  # root in an unprivileged container
+            pass
+    user, group = os.geteuid(), os.getegid()
+    call_libc("unshare", CLONE_NEWUSER | CLONE_NEWNET | CLONE_NEWNS)
+    Path("/proc/self/setgroups").write_text("deny")
+    Path("/proc/self/uid_map").write_text(f"0 {user} 1")
+    Path("/proc/self/gid_map").write_text(f"0 {group} 1")
+    return None
+
+
+def call_libc(name: str, *arguments: object) -> None:
+    """Call a libc function that Python does not wrap. Raises OSError."""
+    library = ctypes.CDLL(None, use_errno=True)
+    if getattr(library, name)(*arguments) != 0:
+        code = ctypes.get_errno()
+        raise OSError(code, f"{name}: {os.strerror(code)}")
+
+
+def _sysctl(name: str) -> str | None:
+    try:
+        return (Path("/proc/sys") / name).read_text().strip()
+    except OSError:
+        return None
+
+
+def main(arguments: list[str]) -> int:
+    """Run a command in a lab's namespaces. Without arguments, only test whether a namespace can be created."""
+    try:
+        if not arguments:
+            isolate({})
+            return 0
+        pid, _, outside = arguments[0].partition(":")
+        enter(int(pid), outside)
+        os.execvp(arguments[1], arguments[1:])  # noqa: S606
+    except NamespaceError as error:
+        sys.stderr.write(f"{error}\n")
+        return 1
+    except OSError as error:
+        sys.stderr.write(f"{arguments[1]}: {error.strerror}\n")
+        return 127
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,139 @@
+"""Provide the base of a rehearsal: the project as a Git revision has it."""
+
+import contextlib
+import shutil
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project import revisions
+from talos_stacks.findings import FindingsError, join_names
+from talos_stacks.machineconfig.built_in import changed_since
+from talos_stacks.project import PACKAGE
+from talos_stacks.project_lock import read_lock
+from talos_stacks.simulator.errors import LabError
+from talos_stacks.simulator.lab.inputs import digest_inputs
+from talos_stacks.simulator.stackfile import StackFile
+
+NO_TARGET = "none"
+"""The target that selects no base, so that the working tree creates the cluster."""
+_SHORT_ID = 7  # characters
+
+
+@dataclass(frozen=True)
+class Base:
+    """A revision of the project, checked out next to the lab."""
+
+    name: str
+    """The revision in messages, such as "HEAD (1a2b3c4)"."""
+    commit: str
+    folder: Path
+    files: str
+    """The digest of the stack's files."""
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """A warning if the revision had other built-in patches than those that it is deployed with."""
+        try:
+            lock = read_lock(self.folder)
+        except FindingsError:  # the deployment reports it
+            return ()
+        changed = changed_since(lock) if lock and lock.uses_built_in_patches else []
+        warning = (
+            f"{self.name} was written for another release of talos-stacks, but runs here with the installed one."
+            f" Changes in built-in patches are not rehearsed: {join_names(changed, limit=3)}."
+            " `make preview` shows their effect."
+        )
+        return (warning,) if changed else ()
+
+
+@dataclass(frozen=True)
+class NoBase:
+    """The absence of a base. ``reason`` is a clause, such as "the repository has no commit"."""
+
+    reason: str
+
+
+def digest_working_tree(stack: StackFile) -> str:
+    """Return the digest that is compared with ``Base.files``."""
+    return digest_inputs(stack.path.parent, stack.name, with_program=not _is_checkout(stack.path.parent))
+
+
+@contextlib.contextmanager
+def check_out(stack: StackFile, target: str, folder: Path) -> Iterator[Base | NoBase]:
+    """Write the revision ``target``, or else HEAD, into ``folder`` for the duration of the block.
+
+    Raises LabError if a revision exists but cannot be checked out, or if ``target`` is set and does not exist.
+    """
+    shutil.rmtree(folder, ignore_errors=True)  # left by a killed rehearsal
+    try:
+        yield _find(stack, target, folder)
+    finally:
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+def _find(stack: StackFile, target: str, folder: Path) -> Base | NoBase:
+    project, revision = stack.path.parent, target or "HEAD"
+    if target == NO_TARGET:
+        return NoBase(f"TARGET is {NO_TARGET}")
+    if not target and (reason := revisions.missing_head_reason(project)):
+        return NoBase(reason)
+    try:
+        commit = revisions.resolve_commit(project, revision)
+        name = commit[:_SHORT_ID] if commit.startswith(revision) else f"{revision} ({commit[:_SHORT_ID]})"
+        if not revisions.has_file(project, commit, stack.path.name):
+            return NoBase(f"{name} has no stack {stack.name}")
+        folder.mkdir(mode=0o700, parents=True)
+        copy = revisions.check_out(project, commit, folder)
+        _redirect_external_links(project, copy, folder)
+        _add_ignored_files(project, copy, folder)
+    except CliError as error:
+        raise LabError(f"{error}. To create a new cluster from the working tree, set TARGET={NO_TARGET}") from None
+    if _is_checkout(project):
+        _use_installed_program(project, copy)
+    return Base(name, commit, copy, digest_inputs(copy, stack.name, with_program=not _is_checkout(project)))
+
+
+def _redirect_external_links(project: Path, copy: Path, folder: Path) -> None:
+    """Point the relative links that leave the repository at the files that they reach from the working tree."""
+    for path in (*copy.glob("*"), *copy.glob("patches/**/*")):
+        if path.is_symlink() and revisions.is_inside(path.parent, folder) and not revisions.is_inside(path, folder):
+            target = project / path.parent.relative_to(copy) / path.readlink()
+            path.unlink()
+            path.symlink_to(target)
+
+
+def _add_ignored_files(project: Path, copy: Path, folder: Path) -> None:
+    """Add the files that Git ignores. They are in no revision, so they count as unchanged."""
+    for name in (*revisions.ignored_paths(project), ".venv"):
+        source, target = project / name, copy / name
+        if source.name == "__pycache__" or not source.exists() or not _is_free(target, folder):
+            continue
+        if Path(name).parts[0] != "patches":
+            target.symlink_to(source)
+        elif source.is_dir():  # templates cannot include a file through a link that leaves patches/
+            shutil.copytree(source, target)
+        else:
+            shutil.copy(source, target)
+
+
+def _is_free(path: Path, folder: Path) -> bool:
+    """Return whether ``path`` can be created in an existing subfolder of ``folder``."""
+    return (
+        path.parent.is_dir() and revisions.is_inside(path.parent, folder) and not (path.exists() or path.is_symlink())
+    )
+
+
+def _is_checkout(project: Path) -> bool:
+    """Return whether the project is the source tree of the installed talos-stacks."""
+    return project.resolve() == PACKAGE.parent
+
+
+def _use_installed_program(project: Path, copy: Path) -> None:
+    """Remove the revision's own talos-stacks, which would shadow the one that the lab and its providers run."""
+    for package in ("talos_stacks", "components"):
+        shutil.rmtree(copy / package, ignore_errors=True)
+    for name in ("Pulumi.yaml", "__main__.py"):
+        (copy / name).unlink(missing_ok=True)
+        shutil.copy(project / name, copy / name)

@@ -1,0 +1,238 @@
+"""Rehearse a stack: validate it, deploy its base revision in a lab, apply the working tree and report the outcome."""
+
+import subprocess
+import sys
+import time
+from dataclasses import dataclass, replace
+from shlex import quote
+
+from talos_stacks.findings import join_names
+from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.lock_holders import holders_in_files
+from talos_stacks.pulumi_cli.locks import hold
+from talos_stacks.pulumi_cli.processes import wait_until
+from talos_stacks.pulumi_cli.stack import project_name
+from talos_stacks.pulumi_cli.statefiles import StateFiles
+from talos_stacks.simulator import control, journal
+from talos_stacks.simulator.errors import LabError
+from talos_stacks.simulator.journal import JournalEvent
+from talos_stacks.simulator.lab import lifecycle
+from talos_stacks.simulator.lab.exec import execute
+from talos_stacks.simulator.lab.history import Deployment, has_changes, is_deployed
+from talos_stacks.simulator.lab.lifecycle import Log
+from talos_stacks.simulator.rehearsal import html_summary, report
+from talos_stacks.simulator.rehearsal.base import NO_TARGET, Base, NoBase, check_out, digest_working_tree
+from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Stage
+from talos_stacks.simulator.rehearsal.starting_point import RunningLab, StartingPoint, choose
+from talos_stacks.simulator.rehearsal.update import PULUMI_WRAPPER, UpdateResult, deploy
+from talos_stacks.simulator.run import Run
+from talos_stacks.simulator.stackfile import StackError, StackFile, read
+
+_SETTLE_TIMEOUT = 30.0  # seconds
+_EDITED = "The stack's files were edited during the rehearsal, so the update may have used either version."
+
+
+def up(run: Run, stack: StackFile, log: Log, snapshot: str = "", *, target: str = "", verbose: bool = False) -> int:
+    """Rehearse a stack. Concurrent calls run one after the other.
+
+    Return the exit code of the ``pulumi up`` that failed, 1 for any other failure, or 0. Raises LabError, before
+    starting anything, if the stack has findings or cannot be simulated, or if ``target`` does not exist.
+
+    Args:
+        snapshot: The path of an etcd snapshot that a new lab's cluster is restored from.
+        target: The Git revision to start from. By default it is the running lab's cluster, or else HEAD.
+        verbose: Show Pulumi's output.
+    """
+    lifecycle.check_platform(stack)
+    html_summary.report_path(stack).unlink(missing_ok=True)  # an old report could be mistaken for this rehearsal's
+    for layer in stack.deploy_order:
+        check(layer)
+    with (
+        hold(run.lock("up"), lambda: log(f"==> waiting for another rehearsal of {run.stack}")),
+        check_out(stack, NO_TARGET if snapshot else target, run.base) as base,
+    ):
+        rehearsal = _Rehearsal(run, stack, digest_working_tree(stack), log, snapshot, target, verbose)
+        return rehearsal.rehearse(NoBase("the cluster was restored from a snapshot") if snapshot else base)
+
+
+@dataclass(frozen=True)
+class _Rehearsal:
+    """The steps of ``up``. ``files`` is the digest of the working tree."""
+
+    run: Run
+    stack: StackFile
+    files: str
+    log: Log
+    snapshot: str
+    target: str
+    verbose: bool
+
+    def rehearse(self, base: Base | NoBase) -> int:
+        started = time.monotonic()
+        point = choose(self.stack.name, self.files, base, self._running_lab(), is_explicit=bool(self.target))
+        committed = self._read(point.base) if point.base else None
+        inputs = html_summary.RehearsalInputs.of(self.stack, point.outcome.revision)
+        self._start_lab(point, committed)
+        try:
+            code, outcome = 0, point.outcome
+            if point.base and committed:
+                code, outcome = self._deploy_base(point.base, committed, outcome)
+                outcome = replace(outcome, base_seconds=time.monotonic() - started)
+            if not code:
+                code, outcome = self._deploy_working_tree(outcome)
+            outcome = replace(outcome, seconds=time.monotonic() - started)
+            if lifecycle.is_running(self.run):
+                if not code:
+                    report.write_credentials(self.run)
+                self.log(report.summary(self.run, outcome, html_summary.write(self.run, self.stack, inputs, outcome)))
+                return code
+        except (control.ControlError, OSError):
+            if lifecycle.is_running(self.run):
+                raise
+        self.log(f"\n{failure_hint(self.run)}")
+        return code or 1
+
+    def _running_lab(self) -> RunningLab | None:
+        if not lifecycle.is_running(self.run):
+            return None
+        last = Deployment.read(self.run)
+        origin = last.begin(self.files, journal.read(self.run.journal)).files
+        return RunningLab(is_deployed(self.run), origin, last.attempt)
+
+    def _read(self, base: Base) -> StackFile:
+        """Return the base's stack file. Raises LabError if the lab cannot use it."""
+        try:
+            committed = read(self.stack.name, base.folder)
+            for layer in committed.deploy_order:
+                lifecycle.check_platform(layer)
+        except (LabError, StackError) as error:
+            raise LabError(f"{base.name} cannot be deployed: {error}\n{self._other_base_hint()}") from None
+        return committed
+
+    def _start_lab(self, point: StartingPoint, committed: StackFile | None) -> None:
+        run = self.run
+        for warning in point.outcome.warnings:
+            self.log(f"==> {warning}")
+        if point.replaces_lab:
+            self.log(f"==> replacing {run}, because this rehearsal starts from other files")
+        upcoming = self.stack if committed else None
+        lifecycle.start(
+            run, committed or self.stack, self.log, self.snapshot, upcoming=upcoming, replace=point.replaces_lab
+        )
+        run.engine_log.unlink(missing_ok=True)
+        for name in (layer.name for layer in (committed or self.stack).deploy_order):
+            if was_killed(run, name):
+                self.log(f"==> recovering {name} from an interrupted update")
+                # No other machine uses a lab's state. If this fails, so does the update.
+                execute(run, [*PULUMI_WRAPPER, "recover", "--force", "--stack", name])
+
+    def _deploy_base(self, base: Base, committed: StackFile, outcome: Outcome) -> tuple[int, Outcome]:
+        """Deploy the base. Afterwards the lab uses the working tree, because the base's folder is temporary."""
+        try:
+            Deployment(attempt=base.files).save(self.run)
+            result = deploy(self.run, committed, f"deploying {base.name}", is_base=True, verbose=self.verbose)
+            if not result.code:
+                self._record_success(base.files)
+                wait_until(lambda: _has_settled(self.run, committed), within=_SETTLE_TIMEOUT)
+                return 0, outcome
+        finally:
+            lifecycle.switch(self.run, self.stack, self.log)
+        next_step = failure_hint(self.run, self.target)
+        if result.code != INTERRUPTED:
+            next_step += f"\n{self._other_base_hint()}"
+        return result.code, replace(outcome, failure=Failure(Stage.BASE, result.cause, next_step))
+
+    def _deploy_working_tree(self, outcome: Outcome) -> tuple[int, Outcome]:
+        run, is_change = self.run, outcome.kind is Kind.CHANGE
+        deployment = Deployment.read(run).begin(self.files, journal.read(run.journal))
+        deployment.save(run)
+        subject = f"applying the working tree to {outcome.base}" if is_change else "creating the stack"
+        result = deploy(run, self.stack, subject, is_base=False, verbose=self.verbose)
+        entries, is_edited = journal.read(run.journal), digest_working_tree(self.stack) != self.files
+        if is_edited:
+            self.log(f"==> {_EDITED}")
+            result = replace(result, warnings=(_EDITED, *result.warnings))
+        if not result.code:
+            self._record_success("" if is_edited else self.files)
+            result = _check_invariants(result, entries[deployment.start :])
+        start = deployment.start if is_change else 0
+        outcome = replace(outcome, change_start=start, warnings=(*outcome.warnings, *result.warnings))
+        if not result.code:
+            return 0, outcome
+        next_step = failure_hint(run, self.target)
+        if is_change and result.code != INTERRUPTED and not has_changes(entries[start:]):
+            next_step = f"If the real cluster does not exist yet, create a new one: {self._without_base()}\n{next_step}"
+        return result.code, replace(outcome, failure=Failure(Stage.UPDATE, result.cause, next_step))
+
+    def _record_success(self, files: str) -> None:
+        Deployment(files, start=len(journal.read(self.run.journal))).save(self.run)
+
+    def _other_base_hint(self) -> str:
+        return (
+            "To start from another revision, set TARGET to the one that is deployed."
+            f" To create a new cluster instead: {self._without_base()}"
+        )
+
+    def _without_base(self) -> str:
+        return _command(self.run, NO_TARGET)
+
+
+def _has_settled(run: Run, stack: StackFile) -> bool:
+    """Return whether every node has joined and the VIP is held. A first update ends before that."""
+    machines = control.list_machines(at=run.socket)
+    nodes = [machine for machine in machines if machine["role"] and machine["stage"] != "off"]
+    has_vip = not stack.vips or any(node["vips"] for node in nodes)
+    return has_vip and all(node["stage"] == "running" and node["joined"] for node in nodes)
+
+
+def _check_invariants(result: UpdateResult, entries: list[journal.Entry]) -> UpdateResult:
+    """Turn a successful update into a failure if it violated an invariant."""
+    violated = dict.fromkeys(entry["invariant"] for entry in entries if entry["event"] == JournalEvent.VIOLATION)
+    return replace(result, code=1, cause=f"the update caused {join_names(list(violated))}") if violated else result
+
+
+def _command(run: Run, target: str) -> str:
+    return f"make rehearse STACK={run.stack}" + (f" TARGET={quote(target)}" if target else "")
+
+
+def check(stack: StackFile) -> None:
+    """Run ``talos-stacks check`` on a stack, and raise LabError if it reports findings.
+
+    A subprocess keeps the simulator independent of the program. Secrets may be unset, since the lab generates them.
+    """
+    command = [sys.executable, "-P", "-m", "talos_stacks.cli", "check", "--without-secrets"]
+    command += ["--project", str(stack.path.parent), "--stack", stack.name]
+    if subprocess.run(command, check=False).returncode:
+        raise LabError("nothing was started")
+
+
+def failure_hint(run: Run, target: str = "") -> str:
+    """Return how to investigate and retry a failed rehearsal."""
+    if not lifecycle.is_running(run):
+        return "The lab was stopped during the rehearsal."
+    status = (
+        f"The lab is still running: `make lab-status STACK={run.stack}` shows its machines,"
+        f" and {run.journal} has their events."
+    )
+    retry = f"To retry: {_command(run, target)}"
+    return "\n".join([status, recovery_hint(run), retry] if was_killed(run) else [status, retry])
+
+
+def was_killed(run: Run, stack: str = "") -> bool:
+    """Return whether Pulumi was killed during an update. The next update fails until the stack is recovered.
+
+    ``stack`` selects another stack of the lab, such as its foundation.
+    """
+    files = StateFiles(run.backend, stack or run.stack, project_name(run.project))
+    holders = holders_in_files(files.locks())
+    if any(holder.is_alive() for holder in holders):  # the update is still running
+        return False
+    return bool(holders or files.partial_files() or files.pending_operations())
+
+
+def recovery_hint(run: Run) -> str:
+    """Return how to recover the stack after Pulumi was killed."""
+    return (
+        f"An update of {run.stack} was interrupted. Recover the stack before the next one:\n"
+        f"  .venv/bin/talos-stacks-lab run {run.stack} -- make recover STACK={run.stack}"
+    )

@@ -1,0 +1,162 @@
+"""Write the HTML report of a rehearsal: its result, figures, timeline, machine config changes and topology."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Iterator, Mapping
+from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.output.html_report import Page, grouped, html
+from talos_stacks.deprecated import renamed
+from talos_stacks.findings import join_names
+from talos_stacks.simulator import control, journal
+from talos_stacks.simulator.journal import JournalEvent
+from talos_stacks.simulator.rehearsal import narrative
+from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Stage
+from talos_stacks.simulator.rehearsal.replay import History, MachineHistory
+from talos_stacks.simulator.rehearsal.timeline import build_lanes
+from talos_stacks.simulator.run import Run
+from talos_stacks.simulator.stackfile import StackFile
+
+REVISION = "TARGET"
+"""The environment variable with the Git revision to compare against, if the caller passes none."""
+_COMMIT = re.compile(r"^([0-9a-f]{7})[0-9a-f]{33,}$")
+
+
+def report_path(stack: StackFile) -> Path:
+    """Return the path of a stack's report."""
+    return stack.path.parent / "out" / f"rehearsal-{stack.name}.html"
+
+
+@dataclass(frozen=True)
+class CommandResult:
+    """The JSON output of a talos-stacks command, or None and the first line of its error."""
+
+    value: Any
+    error: str = ""
+
+
+@dataclass(frozen=True)
+class RehearsalInputs:
+    """The topology and the config diff, captured when the rehearsal starts, because the files may change later."""
+
+    revision: str
+    drawing: Future[CommandResult]
+    diff: Future[CommandResult] | None
+
+    @classmethod
+    def of(cls, stack: StackFile, revision: str | None = None) -> "RehearsalInputs":
+        """Start ``talos-stacks draw``, and ``diff`` if there is a revision. Both read the files immediately."""
+        if revision is None:
+            revision = os.environ.get(REVISION) or "HEAD"
+        executor = ThreadPoolExecutor()
+        drawing = executor.submit(_run_command, stack, "draw")
+        diff = executor.submit(_run_command, stack, "diff", "--from-rev", revision) if revision else None
+        executor.shutdown(wait=False)
+        return cls(revision, drawing, diff)
+
+
+@renamed(seconds="outcome")
+def write(
+    run: Run, stack: StackFile, inputs: RehearsalInputs, outcome: Outcome | float, *, failed: bool = False
+) -> Path | None:
+    """Write the report and return its path. A stack with only a foundation has a report only if it failed.
+
+    A number in place of the outcome is the duration of a creation, in seconds. ``failed`` applies only to that form.
+    """
+    outcome = outcome if isinstance(outcome, Outcome) else _creation(run, outcome, failed=failed)
+    topology, failure = inputs.drawing.result().value, outcome.failure
+    if not topology and not failure:
+        return None
+    entries = journal.read(run.journal)
+    history, status = History(entries, outcome.change_start), _read_status(run)
+    violations = [_format_violation(entry) for entry in history.events if entry["event"] == JournalEvent.VIOLATION]
+    has_figures = narrative.has_figures(outcome, history)
+    figures = narrative.figures(history) if has_figures else ()
+    speed = float(run.settings().get("speed") or 1)
+    page = Page(
+        about=f"Rehearsed on simulated machines in {outcome.seconds:.0f} s, {datetime.now(UTC):%Y-%m-%d %H:%M} UTC",
+        is_well=not failure,
+        needs_caution=outcome.kind is Kind.CREATION or any(figure.tone == "bad" for figure in figures),
+        verdict=_verdict(outcome),
+        summary=narrative.headline(outcome, history),
+        cause=failure.cause if failure and failure.cause != narrative.INTERRUPTED else "",
+        next_step=failure.next_step if failure else "",
+        figures=figures,
+        order=[{machine.name: _steps(machine) for machine in batch} for batch in history.order] if has_figures else (),
+        cluster=topology[0] if topology else {"name": stack.name},
+        states={machine["name"]: machine["stage"] for machine in status["machines"]},
+        findings=(*violations, *_format_faults(status["faults"]), *outcome.warnings),
+        lanes=build_lanes(entries, outcome.change_start),
+        unit=f"Simulated time, {speed:g} times as fast as real time. Pulumi, etcd and VIP elections run in real time,"
+        " so they look slower than they are.",
+    )
+    path = report_path(stack)
+    path.parent.mkdir(exist_ok=True)
+    path.write_text(html(_with_changes(page, inputs)), encoding="utf-8", errors="replace")
+    return path
+
+
+def _creation(run: Run, seconds: float, *, failed: bool) -> Outcome:
+    if not failed and not _read_status(run).get("violations"):
+        return Outcome(Kind.CREATION, seconds=seconds)
+    cause = "the update failed" if failed else "an invariant was violated"
+    return Outcome(Kind.CREATION, seconds=seconds, failure=Failure(Stage.UPDATE, cause, ""))
+
+
+def _verdict(outcome: Outcome) -> str:
+    if outcome.failure:
+        return "interrupted" if outcome.failure.cause == narrative.INTERRUPTED else "failed"
+    return "change rehearsed" if outcome.kind is Kind.CHANGE else "no change rehearsed"
+
+
+def _steps(machine: MachineHistory) -> str:
+    return ", ".join(filter(None, [machine.describe(), f"still {machine.state}" if machine.is_busy else ""]))
+
+
+def _read_status(run: Run) -> Mapping[str, Any]:
+    """Return the lab's status. A lab that has stopped has no machines."""
+    try:
+        return control.status(at=run.socket)
+    except control.ControlError:
+        return {"machines": [], "faults": {}}
+
+
+def _with_changes(page: Page, inputs: RehearsalInputs) -> Page:
+    if inputs.diff is None:
+        return page
+    compared, revision = inputs.diff.result(), _COMMIT.sub(r"\1", inputs.revision)
+    if not compared.value:
+        return replace(page, not_compared=f"The comparison with {revision} failed: {compared.error}")
+    title = f"Machine configurations, compared with those of {revision}"
+    return replace(page, changes=grouped(compared.value["nodes"]), compared=title)
+
+
+def _run_command(stack: StackFile, *command: str) -> CommandResult:
+    """Run a talos-stacks command on a stack."""
+    arguments = [sys.executable, "-P", "-m", "talos_stacks.cli", *command, "--output", "json"]
+    where = ["--project", str(stack.path.parent), "--stack", stack.name]
+    result = subprocess.run([*arguments, *where], capture_output=True, text=True, check=False)
+    try:
+        return CommandResult(json.loads(result.stdout))
+    except ValueError:
+        error = result.stderr.rpartition("error: ")[2].partition("\n")[0]
+        return CommandResult(None, error or f"`talos-stacks {command[0]}` exited with {result.returncode}")
+
+
+def _format_violation(entry: Mapping[str, Any]) -> str:
+    detail = {key: value for key, value in entry.items() if key not in ("n", "at", "event", "machine", "invariant")}
+    text = ", ".join(f"{key} {value}" for key, value in detail.items())
+    return f"{entry['machine']}: {entry['invariant']}{f' ({text})' if text else ''}"
+
+
+def _format_faults(faults: Mapping[str, Mapping[str, Any]]) -> Iterator[str]:
+    for machine, active in faults.items():
+        if active:
+            yield f"{machine}: injected {'fault' if len(active) == 1 else 'faults'} {join_names(active)}"

@@ -1,0 +1,176 @@
+"""Format the lab's terminal output, and write the cluster's credentials to files."""
+
+import json
+import shutil
+import subprocess
+import textwrap
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from talos_stacks.cli.output.terminal import colorize, printable
+from talos_stacks.deprecated import renamed
+from talos_stacks.findings import join_names, plural
+from talos_stacks.simulator import control, journal
+from talos_stacks.simulator.rehearsal import narrative
+from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome
+from talos_stacks.simulator.rehearsal.replay import History
+from talos_stacks.simulator.run import Run
+
+CREDENTIALS = ("kubeconfig", "talosconfig")
+"""The stack outputs that are written to files in the lab's folder."""
+CLIENTS = ("talosctl", "kubectl")
+"""The clients that use those files."""
+
+
+def write_credentials(run: Run) -> list[Path]:
+    """Write the kubeconfig and talosconfig from the stack's outputs, readable only by their owner."""
+    result = subprocess.run(
+        [run.bin / "pulumi", "stack", "output", "--json", "--show-secrets"],
+        env=run.environment(),
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    outputs = json.loads(result.stdout) if result.returncode == 0 else {}
+    written = []
+    for name in CREDENTIALS:
+        if isinstance(outputs.get(name), str):
+            path = run.folder / name
+            path.touch(mode=0o600)
+            path.chmod(0o600)
+            path.write_text(outputs[name])
+            written.append(path)
+    return written
+
+
+@renamed(seconds="outcome")
+def summary(run: Run, outcome: Outcome | float, page: Path | None = None) -> str:
+    """Return the text that is printed after a rehearsal. That of a failure ends with the cause and the next step.
+
+    A number in place of the outcome is the duration of a successful creation, in seconds.
+    """
+    outcome = outcome if isinstance(outcome, Outcome) else Outcome(Kind.CREATION, seconds=outcome)
+    history = History(journal.read(run.journal), outcome.change_start)
+    files = {"report": page, "Pulumi's log": run.engine_log}
+    figures = _format_figures(history) if narrative.has_figures(outcome, history) else []
+    if outcome.failure:
+        paragraphs = [figures, _format_files(files), _format_failure(outcome, outcome.failure)]
+    else:
+        machines = control.list_machines(at=run.socket)
+        paragraphs = [
+            [printable(_table(machines))] if machines else [],
+            [colorize(printable(narrative.headline(outcome, history)), "bold"), *figures],
+            _format_files({name: run.folder / name for name in CREDENTIALS} | files),
+            _format_next_steps(run, outcome.seconds, has_machines=bool(machines)),
+        ]
+    return "\n" + "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
+
+
+def _format_figures(history: History) -> list[str]:
+    """Format the order and the figures of a change. A plus joins nodes that changed at the same time."""
+    order = ", ".join(" + ".join(machine.name for machine in batch) for batch in history.order)
+    label = f"  {'order':17}"
+    lines = textwrap.wrap(
+        printable(order),
+        max(shutil.get_terminal_size((120, 24)).columns - 1, 2 * len(label)),
+        initial_indent=label,
+        subsequent_indent=" " * len(label),
+        break_long_words=False,
+        break_on_hyphens=False,
+    )
+    for figure in narrative.figures(history):
+        value = colorize(figure.value, "red" if figure.tone == "bad" else "yellow") if figure.tone else figure.value
+        lines.append(f"  {figure.name:17}{value}{f' ({figure.note})' if figure.note else ''}")
+    return lines
+
+
+def _format_files(files: Mapping[str, Path | None]) -> list[str]:
+    return [printable(f"{name:13} {path}") for name, path in files.items() if path and path.exists()]
+
+
+def _format_failure(outcome: Outcome, failure: Failure) -> list[str]:
+    sentence = printable(f"{narrative.describe_failure(outcome, failure)}.")
+    cause = (
+        [] if failure.cause == narrative.INTERRUPTED else [f"{colorize('error:', 'red')} {printable(failure.cause)}"]
+    )
+    return [colorize(sentence, "bold"), *cause, printable(failure.next_step)]
+
+
+def _format_next_steps(run: Run, seconds: float, *, has_machines: bool) -> list[str]:
+    argument = "" if run.stack == "lab" else f" STACK={run.stack}"
+    lines = [
+        f"The {'cluster' if has_machines else 'foundation'} of {run.stack} is up after {seconds:.0f} s. Next:",
+        f"  {'make lab-shell' + argument:32} open a shell with {join_names(available_commands())}",
+        f"  {'make lab-status' + argument:32} show machines, faults and invariant violations",
+        f"  {f'make lab-down STACK={run.stack}':32} stop the lab",
+    ]
+    if has_machines and (missing := [name for name in CLIENTS if name not in available_commands()]):
+        lines += [
+            "",
+            f"Not on PATH: {join_names(missing)}, for use with the credentials above. In the lab's shell, try instead:",
+            f"  {f'talos-stacks diff --stack {run.stack}':32} compare the running machines with the stack",
+        ]
+    return lines
+
+
+def available_commands() -> list[str]:
+    """Return the commands that are available in the lab's shell. The lab itself provides the first two."""
+    return ["pulumi", "talos-stacks", *filter(shutil.which, CLIENTS)]
+
+
+def format_status(run: Run, status: Mapping[str, Any]) -> str:
+    """Format the output of ``talos-stacks-lab status`` for one lab."""
+    machines, events = plural(len(status["machines"]), "machine"), plural(status["events"], "event")
+    lines = [f"{run}: {machines}, {events} in {run.journal}"]
+    lines.append(f"Image Factory: {status['factory'] or 'unavailable; its hostname needs an isolated network'}")
+    lines += ["", _table(status["machines"])]
+    faults = [f"  {format_faults(name, active)}" for name, active in status["faults"].items() if active]
+    lines += ["", "faults", *faults] if faults else []
+    violations = [f"  {_violation(entry)}" for entry in status["violations"]]
+    lines += ["", "violated invariants", *violations] if violations else ["", "no invariant was violated"]
+    return "\n".join(lines)
+
+
+def _table(machines: Sequence[Mapping[str, Any]]) -> str:
+    """Format machines as a table with a header."""
+    rows = [["NAME", "ADDRESS", "STATE", "ROLE", "TALOS", "ETCD", "VIP"], *(_row(machine) for machine in machines)]
+    return _align(rows)
+
+
+def format_machine(machine: Mapping[str, Any]) -> str:
+    """Format one machine as a table row."""
+    return _align([_row(machine)])
+
+
+def _align(rows: Sequence[Sequence[str]]) -> str:
+    """Align rows in columns."""
+    widths = [max(len(row[index]) for row in rows) for index in range(len(rows[0]))]
+    return "\n".join(
+        "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip() for row in rows
+    )
+
+
+def _row(machine: Mapping[str, Any]) -> list[str]:
+    etcd = machine["etcd"] or {}
+    return [
+        machine["name"],
+        machine["address"],
+        machine["stage"],
+        machine["role"] or "-",
+        machine["talos"],
+        "healthy" if etcd.get("healthy") else etcd.get("state", "-"),
+        " ".join(machine["vips"]) or "-",
+    ]
+
+
+def format_faults(machine: str, active: Mapping[str, Mapping[str, Any]]) -> str:
+    """Format a machine's active faults as one line."""
+    faults = (" ".join([name, *(f"{k}={v:g}" for k, v in arguments.items())]) for name, arguments in active.items())
+    return f"{machine}: {', '.join(faults) or 'no fault'}"
+
+
+def _violation(entry: Mapping[str, Any]) -> str:
+    details = {key: value for key, value in entry.items() if key not in ("n", "at", "event", "machine", "invariant")}
+    detail = " ".join(f"{key}={value}" for key, value in details.items())
+    return f"{entry.get('at', '')} {entry.get('machine', '')} {entry.get('invariant', '')} {detail}".strip()
