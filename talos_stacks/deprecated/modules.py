@@ -30,7 +30,7 @@ class _Alias(ModuleType):
         vars(self).update(__path__=[], _target=import_module(_successor(name)))
 
     def __getattr__(self, name: str) -> Any:
-        if (path := f"{self.__name__}.{name}") in NAMES or path in MODULES:
+        if (path := f"{self.__name__}.{name}") in NAMES or path in MODULES or path in _CHANGED:
             return _resolve(path)
         if name == "__all__":  # for `from module import *`
             return [public for public in dir(self) if not public.startswith("_")]

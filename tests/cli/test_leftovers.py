@@ -24,7 +24,7 @@ VOLUMES = [{"spec": {"csi": CSI, "claimRef": {"namespace": "shop", "name": "data
 def confirmation(monkeypatch, capsys):
     def run(stack, *responses):
         monkeypatch.setattr(destroy, "selected_stack", lambda _: stackfile.read(stack, ROOT))
-        for name in ("machines_by_node", "_require_deletable", "backend.resources", "state.read"):
+        for name in ("StateIndex", "_require_deletable", "backend.resources", "state.read"):
             monkeypatch.setattr(f"talos_stacks.cli.commands.destroy.{name}", Mock())
         monkeypatch.setattr(kubernetes, "Identity", Mock())
         monkeypatch.setattr(kubernetes, "get", AsyncMock(side_effect=responses))

@@ -17,13 +17,11 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import KeyPair
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node
 from tests.cli.states import exported, secret
 
 APPLIED = {"type": "talos:machine/configurationApply:ConfigurationApply", "urn": "a::cp", "inputs": {}}
-
-
-"""The fixture with the fake Pulumi."""
 
 
 def as_dict(pair: KeyPair) -> dict[str, str]:
@@ -42,8 +40,11 @@ def state_of(bundle: Bundle, *, generated: int, done: int) -> tuple[dict[str, An
     export = exported(bundle, client_certificate(bundle.os))
     export["deployment"]["resources"] += [
         APPLIED,
-        {"type": state._ROTATED, "outputs": {**counts, **{name: secret(value) for name, value in rotated.items()}}},
-        {"type": state._ROTATION, "outputs": {"talos": done, "kubernetes": 0, "token": 1}},
+        {
+            "type": tokens.ROTATED_SECRETS,
+            "outputs": {**counts, **{name: secret(value) for name, value in rotated.items()}},
+        },
+        {"type": tokens.ROTATION, "outputs": {"talos": done, "kubernetes": 0, "token": 1}},
     ]
     return export, rotated
 

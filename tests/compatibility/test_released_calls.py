@@ -12,7 +12,7 @@ from talos_stacks.cli.import_ import rendered
 from talos_stacks.machineconfig.checks.configuration import build_final_config
 
 from components.nodes import bare_metal
-from talos_stacks.cli import backend, state
+from talos_stacks.cli import state
 from talos_stacks.findings import FindingsError
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
@@ -86,7 +86,7 @@ def test_replacement_urns_takes_a_stack_or_its_resources(monkeypatch):
     urn = f"urn:pulumi:a::talos-stacks::{MEMBERSHIP_TYPE}::cp-1"
     resources = [{"urn": urn, "type": MEMBERSHIP_TYPE}]
     assert state.replacement_urns(resources) == state.replacement_urns(resources=resources) == {"cp-1": [urn]}
-    monkeypatch.setattr(backend, "resources", lambda _: resources)
+    monkeypatch.setattr("talos_stacks.cli.deployed.backend.resources", lambda _: resources)
     assert state.replacement_urns(Mock()) == {"cp-1": [urn]}
 
 

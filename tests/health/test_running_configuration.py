@@ -188,7 +188,7 @@ async def test_vip_stays_with_a_failed_api_server_unless_it_is_handed_off(cluste
 
 async def test_simulated_kubelet_polls_no_sooner_than_the_recorded_one():
     recorded = json.loads(
-        (Path(__file__).parents[2] / "contract/recorded/v1.13/timeline-apiserver-bad-flag.json").read_text()
+        (Path(__file__).parents[1] / "contract/recorded/v1.13/timeline-apiserver-bad-flag.json").read_text()
     )
     applied = ["03:22:28", "03:22:29", "03:22:30"]
     assert all(time in recorded["what"] for time in applied)

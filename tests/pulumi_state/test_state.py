@@ -3,15 +3,14 @@
 import ast
 import re
 from dataclasses import FrozenInstanceError
-from pathlib import Path
 
 import pytest
 from talos_stacks.components.nodes.proxmox.deployed import deployed_vms
 
 from talos_stacks.cli.commands.doctor.platforms.base import Access
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, deprecated, tokens
+from tests.checkout import ROOT
 
-ROOT = Path(__file__).parent.parent
 VM = "proxmoxve:index/vmLegacy:VmLegacy"
 ENTRY_KEYS = {
     *("urn", "inputs", "outputs", "delete", "pendingReplacement", "protect", "taint", "initErrors"),
