@@ -176,9 +176,6 @@ class _Machine(MachineServiceBase):
             raise GRPCError(Status.UNAVAILABLE, "etcd stopped")
 
 
-_Machine.__abstractmethods__ = frozenset()  # the other calls are unimplemented on purpose
-
-
 class _State(StateBase):
     def __init__(self, machine: FakeMachine) -> None:
         self._machine = machine
@@ -211,9 +208,6 @@ class _State(StateBase):
             metadata = cosi_pb2.Metadata(id=_API_SERVER, version="1")
             spec = cosi_pb2.Spec(proto_spec=specs[kind].SerializeToString())
             await stream.send_message(cosi_pb2.ListResponse(resource=cosi_pb2.Resource(metadata=metadata, spec=spec)))
-
-
-_State.__abstractmethods__ = frozenset()
 
 
 class _Watched:
@@ -272,7 +266,7 @@ async def cluster(size: int = 3, *, network: str = "127.7.0") -> AsyncIterator[F
 
 @asynccontextmanager
 async def serve_talos(machine: FakeMachine, context: ssl.SSLContext, port: int = 0) -> AsyncIterator[int]:
-    services = [_Machine(machine), _State(machine)]  # type: ignore[abstract]  # see above
+    services = [_Machine(machine), _State(machine)]
     server = Server([_Watched(machine, service) for service in services], status_details_codec=NoDetails())
     await server.start(machine.address, port, ssl=context)
     try:

@@ -82,14 +82,10 @@ class StorageService(StorageServiceBase):
         await stream.send_message(storage_pb2.DisksResponse(messages=[storage_pb2.Disks()]))
 
 
-MachineService.__abstractmethods__ = frozenset()  # the provider calls no other method
-StorageService.__abstractmethods__ = frozenset()
-
-
 @asynccontextmanager
 async def running(machine: Machine, configured: bool) -> AsyncIterator[Machine]:
     authority = machine.authority if configured else None
-    machine_service, storage = MachineService(machine), StorageService(machine)  # type: ignore[abstract]
+    machine_service, storage = MachineService(machine), StorageService(machine)
     server = Server([machine_service, storage], status_details_codec=NoDetails())
     pair = machine.authority.server("127.0.0.1") if configured else Authority("maintenance").server("127.0.0.1")
     await server.start("127.0.0.1", 0, ssl=server_context(authority, pair))

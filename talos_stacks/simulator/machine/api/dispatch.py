@@ -19,6 +19,7 @@ from talos_stacks.clients.talos.gen import (
     machine_grpc,
     storage_grpc,
 )
+from talos_stacks.clients.talos.services import declared_methods
 from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.api.maintenance import check_maintenance_call, has_maintenance_service
@@ -38,28 +39,12 @@ class Call:
 
 
 RpcHandler = Callable[[Call], Awaitable[Message]] | Callable[[Call], AsyncIterator[Message]]
-_BASES = (
-    *(machine_grpc.MachineServiceBase, storage_grpc.StorageServiceBase, cluster_grpc.ClusterServiceBase),
-    *(image_grpc.ImageServiceBase, lifecycle_grpc.LifecycleServiceBase, cosi_grpc.StateBase),
-)
 _LIFECYCLE_SERVICES = ("/machine.LifecycleService/", "/machine.ImageService/")
-
-
-class _PlaceholderService:
-    """A placeholder service, used to read the method signatures from the generated base classes."""
-
-    def __getattr__(self, name: str) -> None:
-        return None
-
-
-def _declared_methods() -> dict[str, Handler]:
-    methods: dict[str, Handler] = {}
-    for base in _BASES:
-        methods.update(base.__mapping__(_PlaceholderService()))  # type: ignore[arg-type]
-    return methods
-
-
-METHODS: Mapping[str, Handler] = _declared_methods()
+METHODS: Mapping[str, Handler] = {
+    path: handler
+    for module in (machine_grpc, storage_grpc, cluster_grpc, image_grpc, lifecycle_grpc, cosi_grpc)
+    for path, handler in declared_methods(module.SERVICE).items()
+}
 
 
 def serve(session: BootSession, implementations: Mapping[str, RpcHandler]) -> dict[str, Handler]:
