@@ -37,7 +37,20 @@ def generate() -> str:
     for name in names:
         references = re.findall(r'"#/\$defs/(\w+)"', json.dumps(definitions[name]))
         names += [reference for reference in dict.fromkeys(references) if reference not in names]
-    return "\n\n".join([_HEADER, *(_class(name, definitions[name]) for name in sorted(names))])
+    nodes = [kind.node.__name__ for kind in PLATFORMS.values()]
+    common = _extract_common_keys([definitions[name] for name in nodes])
+    base = _class("_NodeArgs", {**common, "description": "The keys of a node on every platform."})
+    classes = (_class(f"{name}Args" + "(_NodeArgs)" * (name in nodes), definitions[name]) for name in sorted(names))
+    return "\n\n".join([_HEADER, base, *classes])
+
+
+def _extract_common_keys(schemas: list[Schema]) -> Schema:
+    """Remove the keys that all schemas define alike, and return a schema with those."""
+    first, *others = (schema["properties"] for schema in schemas)
+    common = {key: value for key, value in first.items() if all(other.get(key) == value for other in others)}
+    for schema in schemas:
+        schema["properties"] = {key: value for key, value in schema["properties"].items() if key not in common}
+    return {"properties": common, "required": schemas[0]["required"]}
 
 
 def _topology_schema(platforms: list[Schema]) -> Schema:
@@ -57,7 +70,7 @@ def _topology_schema(platforms: list[Schema]) -> Schema:
 
 
 def _class(name: str, schema: Schema) -> str:
-    lines = ["@dataclass(frozen=True, kw_only=True)", f"class {name}Args:", _docstring(schema), ""]
+    lines = ["@dataclass(frozen=True, kw_only=True)", f"class {name}:", _docstring(schema), ""]
     for key, value in schema["properties"].items():
         if not value.get("deprecated"):
             lines.extend(_field(key, value, is_required=key in schema.get("required", ())))

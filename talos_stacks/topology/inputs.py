@@ -12,6 +12,45 @@ from typing import Any, Literal
 
 
 @dataclass(frozen=True, kw_only=True)
+class _NodeArgs:
+    """The keys of a node on every platform."""
+
+    name: str
+    """The node's hostname, which is also its identity: a different name is a different node."""
+    role: str | None = None
+    """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
+    address: str | Sequence[str] | None = None
+    """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config.
+    The node is reached at the first one."""
+    zone: str | None = None
+    """The node's zone, which must be a key of `zones`. Required if the stack has zones."""
+    image: str | None = None
+    """The image that the node boots and installs, which must be a key of `images`."""
+    interface: str | None = None
+    """The name of the node's primary network interface. Defaults to `network.interface`, then to the platform's."""
+    other_links: Mapping[str, OtherLinkArgs] | None = field(default=None, metadata={"key": "otherLinks"})
+    """Additional links by name, such as a storage network or more VLANs on the primary link."""
+    custom_links: bool | None = field(default=None, metadata={"key": "customLinks"})
+    """Your patches configure the node's links instead of the built-in ones, as after an import. They must use the
+    stack file's interface, gateway and VIP."""
+    retire: bool | None = None
+    """Remove the node from the cluster: it is drained, leaves etcd and is reset. Delete its entry after that
+    update."""
+    replaces: str | None = None
+    """The name of the machine in `kubeadm.nodes` that this node replaces. That machine is removed once this node has
+    joined."""
+    disk_encryption: DiskEncryptionArgs | None = field(default=None, metadata={"key": "diskEncryption"})
+    """Encrypt the node's disks with these keys. Set this before the node is installed."""
+    data: Mapping[str, Any] | None = None
+    """Free-form values for this node's patch templates."""
+    count: int | None = None
+    """Expand this entry to this many nodes, named NAME-01, NAME-02 and so on. Addresses and VM IDs count up with the
+    number."""
+    from_: int | None = field(default=None, metadata={"key": "from"})
+    """The number of the first node in a range. Defaults to 1."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class ApiServerArgs:
     """kube-apiserver settings."""
 
@@ -44,37 +83,9 @@ class BackupArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
-class BareMetalNodeArgs:
+class BareMetalNodeArgs(_NodeArgs):
     """A bare-metal node."""
 
-    name: str
-    """The node's hostname, which is also its identity: a different name is a different node."""
-    role: str | None = None
-    """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
-    address: str | Sequence[str] | None = None
-    """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config.
-    The node is reached at the first one."""
-    zone: str | None = None
-    """The node's zone, which must be a key of `zones`. Required if the stack has zones."""
-    image: str | None = None
-    """The image that the node boots and installs, which must be a key of `images`."""
-    interface: str | None = None
-    """The name of the node's primary network interface. Defaults to `network.interface`, then to the platform's."""
-    other_links: Mapping[str, OtherLinkArgs] | None = field(default=None, metadata={"key": "otherLinks"})
-    """Additional links by name, such as a storage network or more VLANs on the primary link."""
-    custom_links: bool | None = field(default=None, metadata={"key": "customLinks"})
-    """Your patches configure the node's links instead of the built-in ones, as after an import. They must use the
-    stack file's interface, gateway and VIP."""
-    retire: bool | None = None
-    """Remove the node from the cluster: it is drained, leaves etcd and is reset. Delete its entry after that
-    update."""
-    replaces: str | None = None
-    """The name of the machine in `kubeadm.nodes` that this node replaces. That machine is removed once this node has
-    joined."""
-    disk_encryption: DiskEncryptionArgs | None = field(default=None, metadata={"key": "diskEncryption"})
-    """Encrypt the node's disks with these keys. Set this before the node is installed."""
-    data: Mapping[str, Any] | None = None
-    """Free-form values for this node's patch templates."""
     link: LinkArgs | None = None
     """The node's primary link. Defaults to `platform.link`."""
     disks: Mapping[str, DiskArgs] | None = None
@@ -82,11 +93,6 @@ class BareMetalNodeArgs:
     install_disk: str | DiskArgs | None = field(default=None, metadata={"key": "installDisk"})
     """The disk that Talos erases and installs to: a name from `disks`, a path under /dev/disk, or a disk
     selector."""
-    count: int | None = None
-    """Expand this entry to this many nodes, named NAME-01, NAME-02 and so on. Addresses and VM IDs count up with the
-    number."""
-    from_: int | None = field(default=None, metadata={"key": "from"})
-    """The number of the first node in a range. Defaults to 1."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -557,37 +563,9 @@ class OidcArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
-class OpenStackNodeArgs:
+class OpenStackNodeArgs(_NodeArgs):
     """An OpenStack server."""
 
-    name: str
-    """The node's hostname, which is also its identity: a different name is a different node."""
-    role: str | None = None
-    """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
-    address: str | Sequence[str] | None = None
-    """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config.
-    The node is reached at the first one."""
-    zone: str | None = None
-    """The node's zone, which must be a key of `zones`. Required if the stack has zones."""
-    image: str | None = None
-    """The image that the node boots and installs, which must be a key of `images`."""
-    interface: str | None = None
-    """The name of the node's primary network interface. Defaults to `network.interface`, then to the platform's."""
-    other_links: Mapping[str, OtherLinkArgs] | None = field(default=None, metadata={"key": "otherLinks"})
-    """Additional links by name, such as a storage network or more VLANs on the primary link."""
-    custom_links: bool | None = field(default=None, metadata={"key": "customLinks"})
-    """Your patches configure the node's links instead of the built-in ones, as after an import. They must use the
-    stack file's interface, gateway and VIP."""
-    retire: bool | None = None
-    """Remove the node from the cluster: it is drained, leaves etcd and is reset. Delete its entry after that
-    update."""
-    replaces: str | None = None
-    """The name of the machine in `kubeadm.nodes` that this node replaces. That machine is removed once this node has
-    joined."""
-    disk_encryption: DiskEncryptionArgs | None = field(default=None, metadata={"key": "diskEncryption"})
-    """Encrypt the node's disks with these keys. Set this before the node is installed."""
-    data: Mapping[str, Any] | None = None
-    """Free-form values for this node's patch templates."""
     flavor: str | None = None
     """The flavor name. Talos needs 2 vCPUs and 2 GiB of memory on a control plane node, and 1 GiB on a worker."""
     availability_zone: str | None = field(default=None, metadata={"key": "availabilityZone"})
@@ -602,11 +580,6 @@ class OpenStackNodeArgs:
     port: str | None = None
     """The ID of an existing port with the node's address, such as a previous server's. By default, one is
     created."""
-    count: int | None = None
-    """Expand this entry to this many nodes, named NAME-01, NAME-02 and so on. Addresses and VM IDs count up with the
-    number."""
-    from_: int | None = field(default=None, metadata={"key": "from"})
-    """The number of the first node in a range. Defaults to 1."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -781,37 +754,9 @@ class PreflightWaiverArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
-class ProxmoxNodeArgs:
+class ProxmoxNodeArgs(_NodeArgs):
     """A Proxmox VE virtual machine."""
 
-    name: str
-    """The node's hostname, which is also its identity: a different name is a different node."""
-    role: str | None = None
-    """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
-    address: str | Sequence[str] | None = None
-    """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config.
-    The node is reached at the first one."""
-    zone: str | None = None
-    """The node's zone, which must be a key of `zones`. Required if the stack has zones."""
-    image: str | None = None
-    """The image that the node boots and installs, which must be a key of `images`."""
-    interface: str | None = None
-    """The name of the node's primary network interface. Defaults to `network.interface`, then to the platform's."""
-    other_links: Mapping[str, OtherLinkArgs] | None = field(default=None, metadata={"key": "otherLinks"})
-    """Additional links by name, such as a storage network or more VLANs on the primary link."""
-    custom_links: bool | None = field(default=None, metadata={"key": "customLinks"})
-    """Your patches configure the node's links instead of the built-in ones, as after an import. They must use the
-    stack file's interface, gateway and VIP."""
-    retire: bool | None = None
-    """Remove the node from the cluster: it is drained, leaves etcd and is reset. Delete its entry after that
-    update."""
-    replaces: str | None = None
-    """The name of the machine in `kubeadm.nodes` that this node replaces. That machine is removed once this node has
-    joined."""
-    disk_encryption: DiskEncryptionArgs | None = field(default=None, metadata={"key": "diskEncryption"})
-    """Encrypt the node's disks with these keys. Set this before the node is installed."""
-    data: Mapping[str, Any] | None = None
-    """Free-form values for this node's patch templates."""
     cores: int | None = None
     """The number of CPU cores. Talos needs at least 2 on a control plane node."""
     memory: int | None = None
@@ -840,11 +785,6 @@ class ProxmoxNodeArgs:
     """Import the existing VM with this `vmId` into the stack unchanged. Remove this key after the import."""
     tpm: bool | None = None
     """Add a TPM 2.0, which can seal a disk encryption key. Set this before the VM is created."""
-    count: int | None = None
-    """Expand this entry to this many nodes, named NAME-01, NAME-02 and so on. Addresses and VM IDs count up with the
-    number."""
-    from_: int | None = field(default=None, metadata={"key": "from"})
-    """The number of the first node in a range. Defaults to 1."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -970,37 +910,9 @@ class RouteArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
-class ScalewayNodeArgs:
+class ScalewayNodeArgs(_NodeArgs):
     """A Scaleway Instance without a public address."""
 
-    name: str
-    """The node's hostname, which is also its identity: a different name is a different node."""
-    role: str | None = None
-    """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
-    address: str | Sequence[str] | None = None
-    """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config.
-    The node is reached at the first one."""
-    zone: str | None = None
-    """The node's zone, which must be a key of `zones`. Required if the stack has zones."""
-    image: str | None = None
-    """The image that the node boots and installs, which must be a key of `images`."""
-    interface: str | None = None
-    """The name of the node's primary network interface. Defaults to `network.interface`, then to the platform's."""
-    other_links: Mapping[str, OtherLinkArgs] | None = field(default=None, metadata={"key": "otherLinks"})
-    """Additional links by name, such as a storage network or more VLANs on the primary link."""
-    custom_links: bool | None = field(default=None, metadata={"key": "customLinks"})
-    """Your patches configure the node's links instead of the built-in ones, as after an import. They must use the
-    stack file's interface, gateway and VIP."""
-    retire: bool | None = None
-    """Remove the node from the cluster: it is drained, leaves etcd and is reset. Delete its entry after that
-    update."""
-    replaces: str | None = None
-    """The name of the machine in `kubeadm.nodes` that this node replaces. That machine is removed once this node has
-    joined."""
-    disk_encryption: DiskEncryptionArgs | None = field(default=None, metadata={"key": "diskEncryption"})
-    """Encrypt the node's disks with these keys. Set this before the node is installed."""
-    data: Mapping[str, Any] | None = None
-    """Free-form values for this node's patch templates."""
     type: str | None = None
     """The Instance type. Talos needs 2 vCPUs and 2 GB of memory on a control plane node, and 1 GB on a worker."""
     root_volume: RootVolumeArgs | None = field(default=None, metadata={"key": "rootVolume"})
@@ -1012,11 +924,6 @@ class ScalewayNodeArgs:
     """A worker's data volumes by name. They are kept when the Instance is replaced, and deleted with their entry."""
     adopt: InstanceArgs | None = None
     """An existing Instance to import into the stack unchanged. Remove this key after the import."""
-    count: int | None = None
-    """Expand this entry to this many nodes, named NAME-01, NAME-02 and so on. Addresses and VM IDs count up with the
-    number."""
-    from_: int | None = field(default=None, metadata={"key": "from"})
-    """The number of the first node in a range. Defaults to 1."""
 
 
 @dataclass(frozen=True, kw_only=True)
