@@ -8,11 +8,10 @@ stages: [validate, preview, plan, apply, drift]
       - STACK: [prod] # the stacks to preview, apply and check for drift
 
 .job:
-  image: golang:1.26-trixie
+  image: python:3.13-trixie # includes git and make
   variables:
     GIT_DEPTH: 0
-  before_script:
-    - apt-get update --quiet && apt-get install --quiet --yes make python3-venv
+    TALOS_STACKS_GO_FALLBACK: "off" # run the official Pulumi and etcd
 
 # Jobs that run a merge request's code. They get no secrets.
 .open:

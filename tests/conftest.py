@@ -73,6 +73,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     allow_loopback_only()
+    os.environ["TALOS_STACKS_DOWNLOADS"] = "off"  # for child processes too; tests of downloads name a local server
     config.addinivalue_line("markers", "exhaustive: too slow for CI; only `make test-exhaustive` runs it")
     # Trade memory for time: collect garbage less often, here and in every Go program that a test starts.
     gc.set_threshold(50_000)

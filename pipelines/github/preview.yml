@@ -30,10 +30,6 @@ jobs:
           ref: refs/heads/main
           fetch-depth: 0 # all branches, including the pull request's
           persist-credentials: false
-      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with:
-          go-version: "1.26"
-          cache: false
       - run: pipelines/run request "$REQUEST" "$STACK"
         env:
           REQUEST: ${{ github.event.pull_request.head.sha }}

@@ -37,10 +37,6 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with:
-          go-version: "1.26"
-          cache: false
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: ~/.cache/talos-stacks
@@ -51,6 +47,7 @@ jobs:
       - run: make rehearse STACK="$STACK"
         env:
           STACK: ${{ matrix.stack }}
+          TALOS_STACKS_GO_FALLBACK: "off" # run the official Pulumi and etcd
           TALOS_STACKS_TRUST_PLATFORM: ${{ vars.TALOS_STACKS_TRUST_PLATFORM }}
           TARGET: origin/${{ github.base_ref }}
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0

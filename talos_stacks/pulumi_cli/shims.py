@@ -10,6 +10,7 @@ from shlex import join
 from talos_stacks.project import find_project
 
 _LANGUAGE_HOST = "pulumi-language-python"
+_FALLBACK_HOST = [sys.executable, "-P", str(Path(__file__).with_name("language_host.py"))]
 
 
 def write_script(path: Path, command: list[str], before: str = ":") -> None:
@@ -21,25 +22,32 @@ def write_script(path: Path, command: list[str], before: str = ":") -> None:
     temporary.replace(path)
 
 
+def find_language_host(pulumi: Path | None, path: str | None = None) -> Path | None:
+    """Return the real language host: the one that was released with ``pulumi``, or else the one on ``path``."""
+    beside = shutil.which(pulumi.resolve().with_name(_LANGUAGE_HOST)) if pulumi else None
+    host = beside or shutil.which(_LANGUAGE_HOST, path=path)
+    return Path(host).absolute() if host else None
+
+
 def with_language_host(environment: Mapping[str, str], pulumi: Path | None = None) -> dict[str, str]:
     """Return an environment in which Pulumi finds a language host: the real one, or the fallback at the end of PATH.
 
     It also exempts Pulumi's address from any proxy, because gRPC for Python has no exception for loopback.
     """
-    folder = find_project() / ".engine"
-    write_language_host(folder, pulumi)
+    path = environment.get("PATH", os.defpath)
+    host, on_path = find_language_host(pulumi, path), find_language_host(None, path)
+    if host is None:
+        folder = find_project() / ".engine"
+        write_script(folder / _LANGUAGE_HOST, _FALLBACK_HOST)
+        path = os.pathsep.join([path, str(folder)])
+    elif on_path and not on_path.samefile(host):  # Pulumi prefers the host on PATH, even one of another release
+        path = os.pathsep.join([str(host.parent), path])
     exceptions = environment.get("no_grpc_proxy", environment.get("no_proxy"))
-    return {
-        **environment,
-        "PATH": os.pathsep.join([environment.get("PATH", os.defpath), str(folder)]),
-        "no_grpc_proxy": ",".join(filter(None, ["127.0.0.1", exceptions])),
-    }
+    return {**environment, "PATH": path, "no_grpc_proxy": ",".join(filter(None, ["127.0.0.1", exceptions]))}
 
 
 def write_language_host(folder: Path, pulumi: Path | None = None) -> None:
-    """Keep the fallback language host in ``folder``, unless there is a real one on PATH or beside ``pulumi``."""
-    fallback = folder / _LANGUAGE_HOST
-    if pulumi and shutil.which(pulumi.resolve().with_name(_LANGUAGE_HOST)):
-        fallback.unlink(missing_ok=True)  # Pulumi prefers a host on PATH to its own
-    elif not shutil.which(_LANGUAGE_HOST):
-        write_script(fallback, [sys.executable, "-P", str(Path(__file__).with_name("language_host.py"))])
+    """Write a script into ``folder`` that starts the real language host, or the fallback if there is none."""
+    (folder / _LANGUAGE_HOST).unlink(missing_ok=True)  # the folder may be on PATH
+    host = find_language_host(pulumi)
+    write_script(folder / _LANGUAGE_HOST, [str(host)] if host else _FALLBACK_HOST)

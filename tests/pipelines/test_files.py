@@ -92,3 +92,14 @@ def test_operator_refreshes_authenticates_and_polls_at_its_default_interval() ->
     *_, stack = yaml.safe_load_all((ROOT / "pipelines/operator.yaml").read_text())
     assert stack["spec"]["refresh"] is True and "resyncFrequencySeconds" not in stack["spec"]
     assert stack["spec"]["gitAuth"]["accessToken"]["type"] == "Secret"
+
+
+def test_no_pipeline_compiles_pulumi() -> None:
+    """GitHub's runners have Go even without a step that installs it."""
+    assert "\nexport TALOS_STACKS_GO_FALLBACK=off" in (ROOT / "pipelines/run").read_text()
+    assert {job["variables"]["TALOS_STACKS_GO_FALLBACK"] for job in JOBS.values()} == {"off"}
+    workflows = [yaml.safe_load(path.read_text()) for path in (ROOT / "pipelines/github").glob("*.yml")]
+    for step in (step for workflow in workflows for job in workflow["jobs"].values() for step in job["steps"]):
+        assert "setup-go" not in step.get("uses", "")
+        if "run" in step and not step["run"].startswith(("pipelines/run ", "sudo sysctl ")):
+            assert step["env"]["TALOS_STACKS_GO_FALLBACK"] == "off"

@@ -56,8 +56,9 @@ def test_old_pulumi_without_go_is_reported_with_a_fix(home: Path) -> None:
     with pytest.raises(ToolError) as caught:
         ensure_tool(PULUMI, lambda _: None)
     assert str(caught.value) == (
-        f"{other} is pulumi 3.100.0, but 3.274.1 or a newer 3.x release is required, and Go is not available to build"
-        " pulumi; install Go (1.26.6 or newer, https://go.dev/dl), or a supported pulumi"
+        f"{other} is pulumi 3.100.0, but 3.274.1 or a newer 3.x release is required, its download is not possible"
+        " (TALOS_STACKS_DOWNLOADS is off), and Go is not available to build pulumi; install Go (1.26.6 or newer,"
+        " https://go.dev/dl), or a supported pulumi from https://github.com/pulumi/pulumi/releases/tag/v3.274.1"
     )
 
 
@@ -75,7 +76,7 @@ def test_version_falls_back_to_go_build_info(home: Path) -> None:
 
 def test_missing_go_error_names_the_required_version(home: Path) -> None:
     with pytest.raises(
-        ToolError, match=r"etcd is not on PATH, and Go is not available .*; install Go \(1\.26\.6 or newer, "
+        ToolError, match=r"etcd is not on PATH, .*, and Go is not available .*; install Go \(1\.26\.6 or newer, "
     ):
         ensure_tool(ETCD)
 

@@ -1,6 +1,6 @@
 """Build an archive for air-gapped installation: ``python -m tools.release.bundle WHEELS ARCHIVE``.
 
-It contains the wheels, the tools that would otherwise be built, the provider plugins that are installed on this
+It contains the wheels, Pulumi and the lab's tools, the provider plugins that are installed on this
 machine, and the script ``install``, which installs all of them for one user.
 """
 
@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from talos_stacks.cli.deployed.plugins import PACKAGES, find, package_version
+from talos_stacks.pulumi_cli.shims import find_language_host
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, VERSITYGW
 
@@ -27,9 +28,9 @@ def populate(root: Path, wheels: Path) -> Iterator[str]:
         if program := find_tool(tool):
             _copy(program, root / "tools" / f"{tool.name}-{tool.version}" / tool.name)
         else:
-            yield f"{tool.name}: run `make tools` to build it"
-    if host := shutil.which("pulumi-language-python"):
-        for program in Path(host).parent.glob("pulumi-language-python*"):
+            yield f"{tool.name}: run `make tools` to install it"
+    if host := find_language_host(find_tool(PULUMI)):
+        for program in host.resolve().parent.glob("pulumi-language-python*"):
             _copy(program, root / "programs" / program.name)
     for name in PACKAGES:
         version = package_version(name)

@@ -1,8 +1,8 @@
-"""Find ``pulumi`` and ``helm``, or build them once from pinned Go modules. The lab adds tools of its own.
+"""Find ``pulumi`` and ``helm``, or download or build them once. The lab adds tools of its own.
 
 Each tool has a folder with a go.mod and go.sum that pin it and its dependencies. The search order is: a compatible
-version on PATH, a release that ``.ci/install`` put in the user's cache, an earlier build in that cache, a new build.
-Nothing else is downloaded.
+version on PATH, a release in the user's cache, an earlier build in that cache, a download of the official release of
+the pinned version, a new build.
 """
 
 import mmap
@@ -15,10 +15,19 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.pulumi_cli.tools.build import BuildPlan, ToolError, build
+from talos_stacks.pulumi_cli.tools.release import PINNED_CHECKSUMS, Release, current_platform, parse_checksums
+from talos_stacks.pulumi_cli.tools.settings import (
+    DOWNLOADS_VARIABLE,
+    FALLBACK_VARIABLE,
+    download_host,
+    is_fallback_allowed,
+)
 
 __all__ = ["HELM", "PULUMI", "Tool", "ToolError", "ensure_tool"]
 
 Version = tuple[int, int, int]
+_TIMEOUT_BEFORE_BUILD, _TIMEOUT_BEFORE_ERROR = 5.0, 30.0
+"""How many seconds a download may stall, depending on what follows if it fails."""
 
 
 @dataclass(frozen=True)
@@ -40,6 +49,10 @@ class Tool:
     """How many version components must equal those of ``oldest``: 1 for the major, 2 for major and minor."""
     build_time: str = "a minute"
     """How long a first build takes on two cores."""
+    release: Release | None = None
+    """The official releases, if they are downloaded."""
+    released_with: "Tool | None" = None
+    """The tool whose release contains this one too."""
 
     @property
     def version(self) -> str:
@@ -48,6 +61,11 @@ class Tool:
         if not match:
             raise ToolError(f"{self.folder / 'go.mod'} does not pin {self.module}")
         return match.group(1)
+
+    def pinned_checksums(self) -> dict[str, str]:
+        """Return the SHA-256 of each pinned archive."""
+        path = self.folder / PINNED_CHECKSUMS
+        return parse_checksums(path.read_text()) if path.exists() else {}
 
 
 PULUMI = Tool(
@@ -59,6 +77,13 @@ PULUMI = Tool(
     folder=Path(__file__).parent / "pulumi",
     linker_flags="-X github.com/pulumi/pulumi/sdk/v3/go/common/version.Version=v{version}",
     build_time="four minutes",
+    release=Release(  # from .goreleaser.yml and .github/workflows/sign.yml
+        "pulumi/pulumi",
+        "pulumi-v{version}-{platform}.tar.gz",
+        ("linux-x64", "linux-arm64", "darwin-x64", "darwin-arm64"),
+        "pulumi-{version}-checksums.txt",
+        programs=("pulumi", "pulumi-*-python*"),
+    ),
 )
 HELM = Tool(
     name="helm",
@@ -73,9 +98,9 @@ HELM = Tool(
 
 
 def ensure_tool(tool: Tool, report: Callable[[str], None] = print) -> Path:
-    """Return the path of a tool, and build it first if necessary. ``report`` receives the progress lines.
+    """Return the path of a tool, and download or build it first if necessary. ``report`` receives the progress lines.
 
-    Raises ToolError if the tool is missing and cannot be built.
+    Raises ToolError if the tool is missing and cannot be provided, or if a download has the wrong checksum.
     """
     on_path = shutil.which(tool.name)
     problem = version_problem(tool, Path(on_path)) if on_path else f"{tool.name} is not on PATH"
@@ -85,14 +110,58 @@ def ensure_tool(tool: Tool, report: Callable[[str], None] = print) -> Path:
     program = release or _build_path(tool)
     if on_path:
         report(f"==> {problem}; using {release or f'{tool.name} {tool.version}'} instead")
-    if not program.exists():
-        linker = tool.linker_flags.format(version=tool.version)
-        build(BuildPlan(tool.folder, tool.package, program, linker, tool.build_time, problem), report)
-    return program
+    return program if program.exists() else _install(tool, problem, report)
+
+
+def _install(tool: Tool, problem: str, report: Callable[[str], None]) -> Path:
+    """Download a tool, or else build it. ``problem`` says why the one on PATH cannot be used."""
+    source, page = tool.released_with or tool, ""
+    if source.release:
+        from talos_stacks.pulumi_cli.tools.transfer import UnavailableError  # httpx is slow to import
+
+        page = source.release.page(source.version)
+        try:
+            return _download(tool, source.release, report)
+        except UnavailableError as error:
+            problem = f"{problem}, its download is not possible ({error})"
+            if not is_fallback_allowed():
+                raise ToolError(
+                    f"{problem}, and {FALLBACK_VARIABLE} is off; install {tool.name} from {page}, or set"
+                    f" {DOWNLOADS_VARIABLE} to a mirror"
+                ) from None
+            if download_host():
+                report(f"==> cannot download {tool.name}: {error}")
+    linker = tool.linker_flags.format(version=tool.version)
+    build(BuildPlan(tool.folder, tool.package, _build_path(tool), linker, tool.build_time, problem, page), report)
+    return _build_path(tool)
+
+
+def _download(tool: Tool, release: Release, report: Callable[[str], None]) -> Path:
+    """Put the release with a tool into the cache, and return the tool's path. Raises UnavailableError or ToolError."""
+    from talos_stacks.pulumi_cli.tools.download import DownloadPlan, download
+    from talos_stacks.pulumi_cli.tools.transfer import UnavailableError
+
+    source = tool.released_with or tool
+    if not (host := download_host()):
+        raise UnavailableError(f"{DOWNLOADS_VARIABLE} is off")
+    if not (archive := release.archives(source.version).get(current_platform())):
+        raise UnavailableError(f"there is none for {current_platform()}")
+    plan = DownloadPlan(
+        release,
+        source.version,
+        archive,
+        checksum=source.pinned_checksums().get(archive),
+        host=host,
+        timeout=_TIMEOUT_BEFORE_BUILD if is_fallback_allowed() and shutil.which("go") else _TIMEOUT_BEFORE_ERROR,
+        program=cache_folder() / "released" / f"{source.name}-{source.version}" / "bin" / tool.name,
+        is_usable=lambda program: not version_problem(tool, program),
+    )
+    download(plan, report)
+    return plan.program
 
 
 def find_tool(tool: Tool) -> Path | None:
-    """Return the path that ``ensure_tool`` would return, or None if it would have to build the tool."""
+    """Return the path that ``ensure_tool`` would return, or None if it would have to download or build the tool."""
     on_path = shutil.which(tool.name)
     if on_path and not version_problem(tool, Path(on_path)):
         return Path(on_path).resolve()

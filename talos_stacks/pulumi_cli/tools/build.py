@@ -18,7 +18,7 @@ _PROGRESS_INTERVAL = 100
 
 
 class ToolError(Exception):
-    """A tool is missing and cannot be built. The message includes the fix."""
+    """A tool is missing and cannot be provided. The message includes the fix."""
 
 
 @dataclass(frozen=True)
@@ -36,6 +36,8 @@ class BuildPlan:
     """The approximate build time on two cores, as text."""
     reason: str
     """Why the program on PATH cannot be used."""
+    release_page: str = ""
+    """Where users can get the program instead."""
 
 
 def build(plan: BuildPlan, report: Callable[[str], None]) -> None:
@@ -50,6 +52,7 @@ def build(plan: BuildPlan, report: Callable[[str], None]) -> None:
             raise ToolError(
                 f"{plan.reason}, and Go is not available to build {program.name}; install Go"
                 f" ({GO_VERSION} or newer, https://go.dev/dl), or a supported {program.name}"
+                + (f" from {plan.release_page}" if plan.release_page else "")
             )
         report(f"==> building {program.parent.name}, once, about {plan.build_time} on two cores")
         temporary = program.with_name(f".{program.name}.{os.getpid()}")

@@ -1,4 +1,4 @@
-"""``python -m talos_stacks.simulator.tools [NAME ...]``: find or build the lab's programs and print their paths."""
+"""``python -m talos_stacks.simulator.tools [NAME ...]``: find or install the lab's programs and print their paths."""
 
 import sys
 

@@ -16,14 +16,6 @@ from tests.cli.hosts import TOKEN, Api, serving
 from tests.pipelines import gitlab
 from tests.pipelines.npm import gitlab_ci_local
 
-APT = """#!/bin/sh
-# The packages that a job installs are already present.
-case "$*" in
-"update --quiet" | "install --quiet --yes make python3-venv") ;;
-*) echo "apt-get $*: not here" >&2 && exit 100 ;;
-esac
-"""
-
 
 def main() -> int:
     """Return the exit code of the command or job."""
@@ -46,13 +38,10 @@ def run_gitlab_job(api: Api, folder: Path, *arguments: str) -> "subprocess.Compl
     token = {"type": "variable", "values": {"preview/*": TOKEN}}
     (folder / ".gitlab-ci-local").mkdir(exist_ok=True)
     (folder / ".gitlab-ci-local/variables.yml").write_text(yaml.safe_dump({"global": {"GITLAB_TOKEN": token}}))
-    (folder / "bin").mkdir(exist_ok=True)
-    (folder / "bin/apt-get").write_text(APT)
-    (folder / "bin/apt-get").chmod(0o755)
     *assignments, job = arguments
     variables = {**api.gitlab(), **gitlab.REQUEST, **dict(assignment.split("=", 1) for assignment in assignments)}
     del variables["GITLAB_TOKEN"]
-    path = os.pathsep.join([str(folder / "bin"), str(gitlab_ci_local()), os.environ["PATH"]])
+    path = os.pathsep.join([str(gitlab_ci_local()), os.environ["PATH"]])
     command = gitlab.command("--force-shell-executor", f"--home={folder}", job, **variables, **gitlab.LOCAL_ORIGIN)
     return subprocess.run(command, env=os.environ | {"PATH": path}, check=False)
 

@@ -20,7 +20,7 @@ WHEELS = ROOT / "dist/wheels"
 DISK = "/dev/disk/by-path/pci-0000:00:17.0-ata-1"
 ANSWERS = {"controlplanes": "10.41.0.111", "network.vip": "10.41.0.5", "nodes.installDisk": DISK}
 SET_OPTIONS = [f"--set={key}={value}" for key, value in ANSWERS.items()]
-OFFLINE = ["unshare", "--user", "--map-root-user", "--net"]
+OFFLINE = ["unshare", "--user", "--map-root-user", "--net", "env", "TALOS_STACKS_DOWNLOADS=off"]
 
 
 @pytest.fixture

@@ -10,12 +10,14 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.cli.deployed.plugins import find, package_version
-from talos_stacks.pulumi_cli.tools import PULUMI, find_tool, format_version, version_of, version_problem
+from talos_stacks.pulumi_cli.shims import find_language_host
+from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, find_tool, format_version, version_of, version_problem
+from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE, download_host, is_fallback_allowed
 from talos_stacks.topology.platforms import PROVIDERS
 
 
 def check_pulumi(_: CheckTarget) -> Iterator[Diagnosis]:
-    """Check that a supported Pulumi is on PATH, is cached, or can be built."""
+    """Check that a supported Pulumi is on PATH, is cached, or can be downloaded or built."""
     executable, problem = find_tool(PULUMI), "pulumi is not on PATH"
     if path := shutil.which(PULUMI.name):
         problem = version_problem(PULUMI, Path(path))
@@ -24,21 +26,33 @@ def check_pulumi(_: CheckTarget) -> Iterator[Diagnosis]:
         yield Diagnosis("engine", "good", f"pulumi {format_version(numbers or ())}, {executable}")
         if path and problem:
             yield Diagnosis(
-                "pulumi on PATH", "notice", problem, "update it, or use `make up` and `talos-stacks-pulumi` instead"
+                "pulumi on PATH", "notice", problem, "update it, or use `talos-stacks up` instead of plain `pulumi up`"
             )
-    elif shutil.which("go"):
-        yield Diagnosis("engine", "notice", f"{problem}; the first run will build it, which takes {PULUMI.build_time}")
     else:
-        yield Diagnosis("engine", "bad", f"{problem}, and Go is not available to build it", "install pulumi or Go")
+        yield _diagnose_missing_pulumi(problem)
+
+
+def _diagnose_missing_pulumi(problem: str) -> Diagnosis:
+    try:
+        can_download, can_build = download_host(), is_fallback_allowed() and shutil.which("go")
+    except ToolError as error:
+        return Diagnosis("engine", "bad", str(error))
+    if can_download:
+        return Diagnosis("engine", "notice", f"{problem}; the first run will download pulumi {PULUMI.version}")
+    if can_build:
+        return Diagnosis("engine", "notice", f"{problem}; the first run will build it, which takes {PULUMI.build_time}")
+    hint = f"install pulumi, or unset {DOWNLOADS_VARIABLE}"
+    return Diagnosis("engine", "bad", f"{problem}, downloads are off, and Go is not available to build it", hint)
 
 
 def check_language_host(_: CheckTarget) -> Iterator[Diagnosis]:
     """Check for the Python language host, which is part of Pulumi's official releases."""
-    if executable := shutil.which("pulumi-language-python"):
-        yield Diagnosis("language host", "good", executable)
-    else:
-        hint = "`make up` uses a built-in fallback; to run plain `pulumi up`, install an official Pulumi release"
-        yield Diagnosis("language host", "notice", "pulumi-language-python is not on PATH", hint)
+    pulumi = find_tool(PULUMI)
+    if executable := find_language_host(pulumi):
+        yield Diagnosis("language host", "good", str(executable))
+    elif pulumi:
+        hint = "`talos-stacks up` uses a built-in fallback; for plain `pulumi up`, install an official Pulumi release"
+        yield Diagnosis("language host", "notice", "pulumi-language-python is neither beside pulumi nor on PATH", hint)
 
 
 def check_virtualenv(subject: CheckTarget) -> Iterator[Diagnosis]:

@@ -1,0 +1,127 @@
+"""Download an official release, verify its checksum, and unpack its programs into the user's cache."""
+
+import hashlib
+import os
+import shutil
+import tarfile
+import time
+import zipfile
+import zlib
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from pathlib import Path, PurePosixPath
+from typing import IO
+
+from talos_stacks.pulumi_cli.locks import hold
+from talos_stacks.pulumi_cli.tools.build import ToolError
+from talos_stacks.pulumi_cli.tools.release import Release, parse_checksums
+from talos_stacks.pulumi_cli.tools.settings import DOWNLOADS_VARIABLE
+from talos_stacks.pulumi_cli.tools.transfer import UnavailableError, read_chunks
+
+_MIB = 1024 * 1024
+_PROGRESS_INTERVAL = 5.0  # seconds
+
+
+@dataclass(frozen=True)
+class DownloadPlan:
+    """One archive to download."""
+
+    release: Release
+    version: str
+    archive: str
+    """The archive's file name."""
+    checksum: str | None
+    """The pinned SHA-256. Without one, the release's own checksum file is used."""
+    host: str
+    """The URL of GitHub or of a mirror."""
+    timeout: float
+    """How many seconds the server may stall."""
+    program: Path
+    """The path of the required program. Its folder receives the release's other programs too."""
+    is_usable: Callable[[Path], bool]
+    """Returns whether a copy of the program runs on this machine and has an accepted version."""
+
+
+def download(plan: DownloadPlan, report: Callable[[str], None]) -> None:
+    """Install a release. Its folder appears atomically, even if several processes need it at the same time.
+
+    Raises UnavailableError if a build may take its place, and ToolError if the download is not what was released.
+    """
+    folder, parent = plan.program.parent, plan.program.parent.parent
+    parent.mkdir(parents=True, exist_ok=True)
+    with hold(parent / ".lock", lambda: report(f"==> waiting: another process is downloading {parent.name}")):
+        if plan.is_usable(plan.program):
+            return
+        staging = parent / ".partial"
+        shutil.rmtree(staging, ignore_errors=True)  # left by a killed process
+        unpacked = staging / folder.name
+        unpacked.mkdir(parents=True)
+        try:
+            report(f"==> downloading {plan.archive}, once")
+            _fetch_verified(plan, staging / plan.archive, report)
+            _unpack(staging / plan.archive, plan.release.programs, unpacked)
+            if not plan.is_usable(unpacked / plan.program.name):
+                raise UnavailableError(f"{plan.archive} has no {plan.program.name} that runs on this machine")
+            if folder.exists():  # damaged, or from another platform
+                folder.rename(staging / "replaced")
+            unpacked.rename(folder)
+        finally:
+            shutil.rmtree(staging, ignore_errors=True)
+    report(f"==> {plan.program}")
+
+
+def published_checksums(release: Release, version: str, host: str, timeout: float) -> dict[str, str]:
+    """Return the SHA-256 of each archive from the release's checksum file. Raises UnavailableError."""
+    url = release.url(host, version, release.checksums_name)
+    content = b"".join(read_chunks(url, timeout=timeout, limit=_MIB, secure_only=True))
+    return parse_checksums(content.decode(errors="replace"))
+
+
+def _fetch_verified(plan: DownloadPlan, path: Path, report: Callable[[str], None]) -> None:
+    """Save the archive at ``path``. Raises ToolError if its checksum is wrong or unknown."""
+    fix = f"nothing was installed. Check your proxy and the mirror in {DOWNLOADS_VARIABLE}, or set it to off"
+    source = "talos-stacks" if plan.checksum else plan.release.checksums_name.format(version=plan.version)
+    expected = plan.checksum or published_checksums(plan.release, plan.version, plan.host, plan.timeout).get(path.name)
+    if not expected:
+        raise ToolError(f"{source} has no checksum for {plan.archive}; {fix}")
+    url = plan.release.url(plan.host, plan.version, plan.archive)
+    digest, reported = hashlib.sha256(), time.monotonic()
+    with path.open("wb") as file:
+        for chunk in read_chunks(url, timeout=plan.timeout, limit=1024 * _MIB):
+            file.write(chunk)
+            digest.update(chunk)
+            if time.monotonic() - reported > _PROGRESS_INTERVAL:
+                report(f"  {file.tell() // _MIB:5} MiB")
+                reported = time.monotonic()
+    if digest.hexdigest() != expected:
+        raise ToolError(
+            f"{plan.archive} has the wrong checksum: its SHA-256 is {digest.hexdigest()}, but {source} expects"
+            f" {expected}; {fix}"
+        )
+
+
+def _unpack(archive: Path, patterns: tuple[str, ...], folder: Path) -> None:
+    """Copy the matching files from an archive's top folder. The archive decides no path, link or permission."""
+    try:
+        for name, content in _regular_files(archive):
+            parts = PurePosixPath(name).parts
+            if len(parts) == 2 and any(fnmatchcase(parts[1], pattern) for pattern in patterns):
+                with (folder / parts[1]).open("wb") as file:
+                    shutil.copyfileobj(content, file)
+                    file.flush()
+                    os.fsync(file.fileno())
+                (folder / parts[1]).chmod(0o755)
+    except (tarfile.TarError, zipfile.BadZipFile, zlib.error, EOFError):
+        raise ToolError(f"{archive.name} is not a valid archive; check the mirror in {DOWNLOADS_VARIABLE}") from None
+
+
+def _regular_files(archive: Path) -> Iterator[tuple[str, IO[bytes]]]:
+    if archive.suffix == ".zip":
+        with zipfile.ZipFile(archive) as zipped:
+            yield from ((entry.filename, zipped.open(entry)) for entry in zipped.infolist() if not entry.is_dir())
+        return
+    with tarfile.open(archive, "r|gz") as tar:
+        for member in tar:
+            if member.isfile() and (content := tar.extractfile(member)):
+                yield member.name, content
