@@ -19,10 +19,11 @@ from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
 
 from .cluster_args import TopologyInput, load_topology
+from .memory_file import share
 from .plan import default_config, read_secrets_source, validation_error
 
-IN_MEMORY = hasattr(os, "memfd_create")
-"""Whether the system has anonymous in-memory files. Secrets are never written to any other file."""
+IN_MEMORY = hasattr(os, "mkfifo")
+"""Whether the provider can read secrets from memory, which fails on Windows. They are never written to a disk."""
 
 
 @dataclass(frozen=True)
@@ -101,8 +102,8 @@ def check_importable(source: SecretsSource) -> list[str]:
     """Return the errors that prevent a new cluster from importing this source on this operating system."""
     if source.text and not IN_MEMORY:
         return [
-            f"secrets.importFrom: {source.path.name} must be converted to the Talos secrets format, which works only on"
-            " Linux; run the first `pulumi up` on Linux"
+            f"secrets.importFrom: {source.path.name} must be converted to the Talos secrets format, which does not"
+            " work on Windows; run the first `pulumi up` on Linux or macOS"
         ]
     return [str(finding) for finding in source.missing]
 
@@ -111,10 +112,7 @@ def _import_path(source: SecretsSource) -> str:
     """Return the path that the provider imports: the original file, or an in-memory file with converted secrets."""
     if not (source.text and IN_MEMORY):
         return str(source.path)
-    descriptor = os.memfd_create(source.path.name)
-    with os.fdopen(descriptor, "w", closefd=False) as memory:
-        memory.write(source.text)
-    return f"/proc/{os.getpid()}/fd/{descriptor}"
+    return share("secrets.yaml", source.text.encode())
 
 
 def _migrate_import_id(import_from: str | None, args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:

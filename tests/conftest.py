@@ -17,6 +17,7 @@ from xdist.scheduler import LoadFileScheduling
 from tests.network import allow_loopback_only
 from tests.refused_modules import REASON
 from tests.suites import KUBEADM, LONGEST, REAL_KUBERNETES, suite_of, suites_in
+from tests.without_lab import without_lab
 
 if TYPE_CHECKING:
     from tests.simulator.machine.lab import Lab
@@ -69,6 +70,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--suite", choices=("fast", "integration"), help="run one of the suites in tests/suites.py")
+    parser.addoption("--without-lab", action="store_true", help="run only the tests that need no lab, as on macOS")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -101,6 +103,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         items[:] = [item for item in items if suite_of(item.nodeid) == config.option.suite]
     if not _is_exhaustive(config):
         items[:] = [item for item in items if not item.get_closest_marker("exhaustive")]
+    if config.option.without_lab:
+        items[:] = without_lab(items)
     items.sort(key=_priority)
 
 

@@ -44,3 +44,21 @@ jobs:
         with:
           name: test-results
           path: out/test*.xml
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: make setup
+      - name: Download the official Pulumi
+        run: .venv/bin/python -m talos_stacks.simulator.tools pulumi
+        env:
+          TALOS_STACKS_GO_FALLBACK: "off"
+      - run: .venv/bin/python -m pytest -n 3 --suite fast --without-lab
+        env:
+          WITHOUT_SHARED: "yes"

@@ -30,13 +30,15 @@ def current_user() -> User:
 
 def command_line(pid: int) -> str:
     """Return a process's command line, or "" if it has exited."""
-    if Path("/proc/self").exists():
-        try:
-            return Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
-        except OSError:
-            return ""
-    command = ["ps", "-o", "command=", "-p", str(pid)]
-    return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+    import psutil  # slow to import
+
+    try:
+        process = psutil.Process(pid)
+        with contextlib.suppress(psutil.AccessDenied):  # macOS shows only the name of another user's process
+            return " ".join(process.cmdline())
+        return process.name()
+    except (psutil.Error, ValueError, TypeError):  # the PID may come from a damaged file
+        return ""
 
 
 def terminate(processes: Iterable[int]) -> None:
@@ -58,9 +60,11 @@ def send_signal(processes: Iterable[int], number: signal.Signals) -> None:
 
 def is_running(pid: int) -> bool:
     """Return whether a process is running. A zombie is not."""
+    import psutil  # slow to import
+
     try:
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
-    except OSError:
+        return psutil.Process(pid).status() != psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
         return False
 
 

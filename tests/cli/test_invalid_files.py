@@ -15,6 +15,8 @@ def dangling_link(path: Path) -> None:
 
 def unreadable(path: Path) -> None:
     """Create a file that even root cannot read, unlike one with mode 000."""
+    if not Path("/proc/self/mem").exists():
+        pytest.skip("there is no /proc")
     path.symlink_to("/proc/self/mem")
 
 

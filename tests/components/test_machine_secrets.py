@@ -1,5 +1,6 @@
 """The path from which the provider imports machine secrets, for each kind of source."""
 
+import os
 from pathlib import Path
 from typing import Any
 
@@ -20,17 +21,30 @@ def import_id(source: str, **secrets: str) -> str:
     return requests(topology, secrets=secrets)["Secrets", "machine-secrets"].importId
 
 
+def is_in_memory(path: str) -> bool:
+    return path.startswith("/proc/") if hasattr(os, "memfd_create") else Path(path).is_fifo()
+
+
 def test_kubeadm_pki_is_imported_from_memory(tmp_path: Path) -> None:
     write(files := pki(), tmp_path)
     path = import_id(str(tmp_path), bootstrapToken=TOKEN)
     bundle = read_secrets_yaml(Path(path).read_text())
-    assert path.startswith("/proc/") and (bundle.k8s.key, bundle.bootstrap_token) == (files["ca.key"], TOKEN)
+    assert is_in_memory(path) and (bundle.k8s.key, bundle.bootstrap_token) == (files["ca.key"], TOKEN)
 
 
 def test_config_secret_is_imported_from_memory() -> None:
     bundle = generate_secrets("v1.6")
     path = import_id("machineSecrets", machineSecrets=write_secrets_yaml(bundle))
-    assert path.startswith("/proc/") and read_secrets_yaml(Path(path).read_text()) == bundle
+    assert is_in_memory(path) and read_secrets_yaml(Path(path).read_text()) == bundle
+
+
+def test_without_memfd_every_reader_gets_the_secrets_from_a_private_pipe(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delattr(os, "memfd_create", raising=False)
+    bundle = generate_secrets("v1.6")
+    path = Path(import_id("machineSecrets", machineSecrets=write_secrets_yaml(bundle)))
+    (text,) = {path.read_text() for _ in range(200)}
+    assert read_secrets_yaml(text) == bundle
+    assert path.is_fifo() and path.parent.stat().st_mode & 0o077 == 0
 
 
 def test_talosctl_secrets_file_is_imported_directly(tmp_path: Path) -> None:
@@ -60,5 +74,5 @@ def test_missing_source_is_rejected_for_new_cluster(tmp_path: Path, source: str,
 def test_conversion_is_rejected_without_in_memory_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(machine_secrets, "IN_MEMORY", False)
     write(pki(), tmp_path)
-    with pytest.raises(pulumi.RunError, match="works only on Linux; run the first `pulumi up` on Linux"):
+    with pytest.raises(pulumi.RunError, match="does not work on Windows; run the first `pulumi up` on Linux or macOS"):
         import_id(str(tmp_path), bootstrapToken=TOKEN)
