@@ -314,7 +314,9 @@ def test_invalid_setting_is_rejected_without_its_secrets(monkeypatch, value):
 
 @pytest.mark.parametrize("tool", [tool for tool in (*TOOLS.values(), OLDER_ETCD) if tool.pinned_checksums()])
 def test_pinned_checksums_cover_the_pinned_version(tool):
-    assert list(tool.pinned_checksums()) == list(tool.release.archives(tool.version).values()), "run `make checksums`"
+    assert list(tool.pinned_checksums()) == list(tool.release.archives(tool.version).values()), (
+        "run `python -m tools.release.checksums`"
+    )
 
 
 def test_pinning_copies_published_checksums_and_rejects_missing_or_changed_ones(mirror, pulumi):

@@ -1,4 +1,4 @@
-"""Pin the SHA-256 of every archive that talos-stacks downloads: ``make checksums``."""
+"""Pin the SHA-256 of every archive that talos-stacks downloads: ``python -m tools.release.checksums``."""
 
 import sys
 from collections.abc import Iterable

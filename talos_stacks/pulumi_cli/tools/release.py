@@ -9,7 +9,7 @@ GITHUB = "https://github.com"
 PLATFORMS = ("linux-amd64", "linux-arm64", "darwin-amd64", "darwin-arm64")
 """The platforms that have downloads, as Go names them."""
 PINNED_CHECKSUMS = "SHA256SUMS"
-"""The file beside a tool's go.mod that pins its archives. ``make checksums`` writes it."""
+"""The file beside a tool's go.mod that pins its archives. ``python -m tools.release.checksums`` writes it."""
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
