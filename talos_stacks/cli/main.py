@@ -16,6 +16,7 @@ from talos_stacks.pulumi_cli.entrypoint import describe_internal_error
 
 COMMAND_GROUPS = {
     "Project": ("new", "update", "doctor", "check", "manifests", "take", "comment", "schema", "completion"),
+    "Deploy": ("up", "recover"),
     "Inspect": ("render", "explain", "diff", "preview", "status", "draw", "cost"),
     "Operate": ("access", "login", "etcd", "reset", "replace", "wipe", "rotate-ca", "rotate-token", "destroy"),
     "Migrate": ("import", "export", "kubeadm"),
@@ -105,7 +106,11 @@ def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     if position and arguments[0].startswith("--") and arguments[0] not in ("--help", "--version"):
         corrected = shlex.join([root.prog, arguments[position], *arguments[:position], *arguments[position + 1 :]])
         root.error(f"options must follow the command: `{corrected}`")
-    return root.parse_args(arguments)
+    options, unknown = root.parse_known_args(arguments)
+    if "pulumi_options" not in options:
+        return root.parse_args(arguments) if unknown else options
+    options.pulumi_options = unknown
+    return options
 
 
 def parser(commands: Sequence[str] = COMMANDS) -> argparse.ArgumentParser:

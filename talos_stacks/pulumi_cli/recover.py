@@ -17,7 +17,7 @@ from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, token
 if TYPE_CHECKING:
     from talos_stacks.pulumi_cli.state_backups import StateBackup
 
-_ABOUT = """Make a stack usable again after an interrupted update.
+ABOUT = """Make a stack usable again after an interrupted update.
 
 Removes the stale lock, clears pending operations and closes gateway ports that were left open. No resource is dropped
 from the state. A VM that the update created but did not record is deleted. Aborts if the lock is, or may be,
@@ -213,7 +213,7 @@ def _handle_orphan(stack: PulumiStack, entry: Resource) -> str:
 def parser(default_stack: str | None) -> argparse.ArgumentParser:
     """Build the argument parser. Without a default, --stack is required."""
     command = argparse.ArgumentParser(
-        prog="talos-stacks-pulumi recover", description=_ABOUT, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="talos-stacks-pulumi recover", description=ABOUT, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     command.add_argument(
         "--stack",
@@ -221,6 +221,12 @@ def parser(default_stack: str | None) -> argparse.ArgumentParser:
         required=default_stack is None,
         help="the stack to recover (default: $PULUMI_STACK)",
     )
+    add_options(command)
+    return command
+
+
+def add_options(command: argparse.ArgumentParser) -> None:
+    """Add --force and --restore."""
     command.add_argument(
         "--force", action="store_true", help="assume that a lock holder is dead if this host cannot check"
     )
@@ -230,15 +236,18 @@ def parser(default_stack: str | None) -> argparse.ArgumentParser:
         metavar="TIME",
         help="restore the backup with this timestamp; `yes` restores the newest if the state is unreadable",
     )
-    return command
 
 
 def main(executable: Path, arguments: Sequence[str]) -> int:
-    """Return 0 if the stack is ready for the next update, and 1 otherwise."""
+    """Run ``talos-stacks-pulumi recover`` and return its exit code."""
     options = parser(os.environ.get("PULUMI_STACK")).parse_args(arguments)
-    stack = PulumiStack(executable, options.stack)
+    return run(PulumiStack(executable, options.stack), options.force, options.restore)
+
+
+def run(stack: PulumiStack, force: bool, restore: str) -> int:
+    """Recover a stack and print the actions. Return 0 if it is ready for the next update, and 1 otherwise."""
     try:
-        actions = recover(stack, options.force, options.restore)
+        actions = recover(stack, force, restore)
     except PulumiError as error:
         sys.stderr.write(f"{explain_error(str(error), stack.name) or error}\n")
         return 1

@@ -24,6 +24,7 @@ def test_help_lists_the_commands_by_group(run: Run) -> None:
     assert all(f"    {name} " in out for name in COMMANDS) and "exit codes:" in out
     assert re.findall(r"^  (\w+):\n    (\S+)", out, re.M) == [
         ("Project", "new"),
+        ("Deploy", "up"),
         ("Inspect", "render"),
         ("Operate", "access"),
         ("Migrate", "import"),
