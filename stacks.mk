@@ -14,14 +14,15 @@ as-variable:
 
 # The lab. `make lab LAB_PLUGINS=real` uses the provider plugins on PATH instead of the fake providers.
 LAB := $(BIN)/talos-stacks-lab
+DEFAULT_STACK = $(if $(filter 1,$(words $(STACKS))),$(STACKS),lab)
 
 .PHONY: rehearse
 rehearse: as-variable setup ## apply your changes to the committed stack on simulated machines: make rehearse STACK=homelab [TARGET=main] [SNAPSHOT=…] [VERBOSE=yes]
-	@$(LAB) $(if $(SNAPSHOT),restore,up) "$(or $(STACK),lab)"$(if $(SNAPSHOT), "$(SNAPSHOT)")$(if $(IDENTITY), --identity "$(IDENTITY)")$(if $(filter-out no 0,$(VERBOSE)), --verbose)
+	@$(LAB) $(if $(SNAPSHOT),restore,up) "$(or $(STACK),$(DEFAULT_STACK))"$(if $(SNAPSHOT), "$(SNAPSHOT)")$(if $(IDENTITY), --identity "$(IDENTITY)")$(if $(filter-out no 0,$(VERBOSE)), --verbose)
 
 .PHONY: lab-shell
-lab-shell: as-variable setup ## open a shell inside the lab [STACK=lab]
-	@$(LAB) shell "$(or $(STACK),lab)"
+lab-shell: as-variable setup ## open a shell inside the lab [STACK=…: by default the only stack, or lab]
+	@$(LAB) shell "$(or $(STACK),$(DEFAULT_STACK))"
 
 .PHONY: lab-status
 lab-status: as-variable setup ## show the machines, faults and violated invariants of every running lab [STACK=…: one lab]

@@ -94,7 +94,9 @@ def test_entry_scripts_import_only_the_program():
 
 def test_code_for_real_stacks_never_starts_the_simulator():
     real = set(files("components", "talos_stacks")) - set(files("talos_stacks.simulator"))
-    entry_points = {ROOT / "talos_stacks/__init__.py", ROOT / "talos_stacks/deprecated/names.py"}
+    entry_points = {
+        ROOT / "talos_stacks" / name for name in ("__init__.py", "cli/commands/lab.py", "deprecated/names.py")
+    }
     assert set(filter(mentions_simulator, real)) == entry_points
 
 

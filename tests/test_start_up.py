@@ -29,3 +29,9 @@ def test_entry_point_imports_no_other_slow_library(code: str, expected: set[str]
     command = [sys.executable, "-c", f"{code}; import sys; print(*sys.modules)"]
     modules = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout.split()
     assert SLOW.intersection(modules) == expected
+
+
+def test_building_every_parser_does_not_import_the_simulator() -> None:
+    code = "from talos_stacks.cli.main import parser; parser(); import sys; print(*sys.modules)"
+    modules = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True).stdout
+    assert "talos_stacks.cli.commands.rehearse" in modules and "talos_stacks.simulator" not in modules

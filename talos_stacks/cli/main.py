@@ -2,8 +2,10 @@
 
 import argparse
 import importlib
+import re
 import shlex
 import sys
+import textwrap
 from collections.abc import Sequence
 from keyword import iskeyword
 from types import ModuleType
@@ -11,26 +13,40 @@ from typing import Any, NoReturn
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import colorize, print_result
-from talos_stacks.findings import FindingsError
+from talos_stacks.findings import FindingsError, nearest
 from talos_stacks.pulumi_cli.entrypoint import describe_internal_error
 
 COMMAND_GROUPS = {
-    "Project": ("new", "update", "doctor", "check", "manifests", "take", "comment", "schema", "completion"),
-    "Deploy": ("up", "recover"),
-    "Inspect": ("render", "explain", "diff", "preview", "status", "draw", "cost"),
+    "Deploy": ("new", "check", "rehearse", "preview", "up", "status", "recover", "lab"),
+    "Inspect": ("doctor", "render", "explain", "diff", "draw", "cost"),
     "Operate": ("access", "login", "etcd", "reset", "replace", "wipe", "rotate-ca", "rotate-token", "destroy"),
     "Migrate": ("import", "export", "kubeadm"),
+    "Project": ("update", "manifests", "pulumi", "schema", "completion"),
+    "Pipeline": ("take", "comment"),
 }
-"""The commands, under their headings in `--help`.
+"""The commands, under their headings in `--help`, which describes only those of the first group.
 
 Each names a module whose `add(parsers)` registers a parser with `run(options) -> int` as a default."""
 COMMANDS = tuple(name for names in COMMAND_GROUPS.values() for name in names)
-_ABOUT = "Validate, inspect and operate Talos Linux clusters defined in Pulumi stack files."
+_SYNONYMS = {
+    **dict.fromkeys(("apply", "deploy", "upgrade"), "up"),
+    **dict.fromkeys(("create", "init"), "new"),
+    **dict.fromkeys(("lint", "validate"), "check"),
+    **{name: f"lab {name}" for name in ("shell", "fault", "power")},
+    **{f"lab-{name}": f"lab {name}" for name in ("shell", "status", "down")},
+    **{name: f"pulumi {name}" for name in ("config", "refresh", "stack", "state")},
+    **{name: f"--{name}" for name in ("help", "version")},
+    "plan": "preview",
+    "snapshot": "etcd snapshot",
+    "restore": "etcd restore",
+}
+"""Words that users guess from other tools, and the commands that they mean."""
+_LAB_SYNONYMS = {"up": "talos-stacks rehearse", "restore": "talos-stacks rehearse --snapshot FILE"}
+_ABOUT = "Build and operate Talos Linux Kubernetes clusters, one stack file each."
 _EPILOG = """examples:
-  talos-stacks check
-  talos-stacks render --stack lab
-  talos-stacks explain lab-worker-01 machine.install.disk
-  talos-stacks diff --stack lab
+  talos-stacks new homelab
+  talos-stacks rehearse
+  talos-stacks up --stack homelab
 
 exit codes:
   0  success
@@ -38,6 +54,10 @@ exit codes:
   2  the command found differences or findings
 
 Run `talos-stacks COMMAND --help` for details. Set NO_COLOR to disable colored output."""
+_FOOTER = """exit codes: 0 success, 1 error, 2 differences or findings
+More: `talos-stacks COMMAND --help`, `talos-stacks --help-all` and `--version`."""
+_WIDTH = 80
+_POSITIONAL_STACK = re.compile(r"(?:STACK=)?(\w[\w.-]*)")
 
 
 class _HelpFormatter(argparse.RawDescriptionHelpFormatter):
@@ -55,6 +75,24 @@ class _HelpFormatter(argparse.RawDescriptionHelpFormatter):
         )
 
 
+class _PrintOverview(argparse.Action):
+    """Prints help that fits on one screen."""
+
+    def __call__(self, parser: argparse.ArgumentParser, *_: Any, **__: Any) -> NoReturn:
+        (commands,) = (action for action in parser._actions if isinstance(action, argparse._SubParsersAction))
+        summaries = {choice.dest: choice.help for choice in commands._choices_actions}
+        (first, described), *others = COMMAND_GROUPS.items()
+        lines = [f"usage: {parser.prog} COMMAND [--stack NAME] [OPTIONS]", _ABOUT, "", f"{first}:"]
+        lines += [*(f"  {name:10}{summaries[name]}" for name in described), ""]
+        for heading, names in others:
+            label = f"{f'{heading}:':12}"
+            lines += textwrap.wrap(
+                ", ".join(names), _WIDTH, initial_indent=label, subsequent_indent=" " * 12, break_on_hyphens=False
+            )
+        print_result("\n".join([*lines, "", _FOOTER]))
+        parser.exit()
+
+
 class _PrintVersion(argparse.Action):
     """Like argparse's version action, but only reads the package metadata, which is slow, when it is used."""
 
@@ -70,6 +108,18 @@ class _Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         self.exit(1, f"{self.prog}: {message}; see `{self.prog} --help`\n")
+
+    def _check_value(self, action: argparse.Action, value: Any) -> None:
+        """Suggest a command for an unknown one, instead of listing them all."""
+        if isinstance(action, argparse._SubParsersAction) and value not in action.choices:
+            meant = {name: f"{self.prog} {name}" for name in action.choices}
+            if action.dest == "command":
+                meant |= {word: f"{self.prog} {command}" for word, command in _SYNONYMS.items()}
+            elif action.dest == "lab":
+                meant |= {**_LAB_SYNONYMS, "stop": meant["down"]}
+            guess = meant.get(nearest(value, meant))
+            self.error(f"unknown command {value!r}" + (f" (did you mean `{guess}`?)" if guess else ""))
+        super()._check_value(action, value)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -103,10 +153,12 @@ def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     """Parse the arguments. If options precede the command, the error shows the corrected command line."""
     root = parser(import_commands(arguments))
     position = next((index for index, word in enumerate(arguments) if word in COMMANDS), 0)
-    if position and arguments[0].startswith("--") and arguments[0] not in ("--help", "--version"):
+    if position and arguments[0].startswith("--") and arguments[0] not in ("--help", "--help-all", "--version"):
         corrected = shlex.join([root.prog, arguments[position], *arguments[:position], *arguments[position + 1 :]])
         root.error(f"options must follow the command: `{corrected}`")
     options, unknown = root.parse_known_args(arguments)
+    if getattr(options, "stack", "") is None and unknown and (named := _POSITIONAL_STACK.fullmatch(unknown[0])):
+        root.error(f"unexpected argument {unknown[0]!r}; to name a stack, use --stack {named[1]}")
     if "pulumi_options" not in options:
         return root.parse_args(arguments) if unknown else options
     options.pulumi_options = unknown
@@ -121,7 +173,10 @@ def parser(commands: Sequence[str] = COMMANDS) -> argparse.ArgumentParser:
         epilog=_EPILOG,
         formatter_class=_HelpFormatter,
         allow_abbrev=False,
+        add_help=False,
     )
+    root.add_argument("-h", "--help", action=_PrintOverview, nargs=0, help="list the commands and exit")
+    root.add_argument("--help-all", action="help", help="describe every command and exit")
     root.add_argument("--version", action=_PrintVersion, nargs=0, help="show the version and exit")
     parsers = root.add_subparsers(title="commands", metavar="COMMAND", dest="command", required=True)
     for name in commands:

@@ -114,12 +114,13 @@ def resolve_project(options: argparse.Namespace) -> Path:
     """
     from talos_stacks.cli.project import projectfile
 
-    folder = _project_folder(options)
+    folder = project_folder(options)
     projectfile.check(folder)
     return folder.resolve()
 
 
-def _project_folder(options: argparse.Namespace) -> Path:
+def project_folder(options: argparse.Namespace) -> Path:
+    """Return the project folder like ``resolve_project``, without reading its Pulumi.yaml."""
     if options.project is not None and not is_project(options.project):
         raise CliError(f"{options.project} is not a talos-stacks project: it needs a Pulumi.yaml named talos-stacks")
     folder = options.project or _nearest_project()
@@ -160,7 +161,7 @@ def selected_stack_ref(options: argparse.Namespace) -> StackRef:
 
     Raises CliError if --yes or --rotate would change a real stack that nobody has named or confirmed.
     """
-    folder = _project_folder(options).resolve()
+    folder = project_folder(options).resolve()
     named = options.stack or os.environ.get("PULUMI_STACK")
     name = named or default_stack(folder)
     flag = next((flag for flag in ("yes", "rotate") if getattr(options, flag, False)), "")

@@ -2,10 +2,11 @@
 
 import sys
 
+from talos_stacks.cli.errors import NO_LAB_ON_WINDOWS
 from talos_stacks.pulumi_cli import entrypoint
 
 if sys.platform == "win32":
-    sys.exit("the lab needs Linux or macOS; on Windows, use WSL 2. Real stacks do not need the lab.")
+    sys.exit(NO_LAB_ON_WINDOWS)
 
 
 def _load() -> entrypoint.Command:

@@ -41,9 +41,9 @@ def speed() -> float:
     raise LabError(f"LAB_SPEED is {text!r}; it must be a positive number of simulated seconds per real second")
 
 
-def home() -> Path:
-    """Return the folder that contains all labs. Raises LabError for an unusable LAB_HOME."""
-    text = os.environ.get(HOME) or str(find_project() / ".lab")
+def home(project: Path | None = None) -> Path:
+    """Return the folder that contains all labs of a project. Raises LabError for an unusable LAB_HOME."""
+    text = os.environ.get(HOME) or str((project or find_project()) / ".lab")
     try:
         folder = Path(text).resolve()
         ancestor = next(path for path in (folder, *folder.parents) if path.exists())

@@ -14,6 +14,9 @@ from tests.cli.support import ROOT, Run
     [
         (["talos-stacks", "rotate-t"], ["rotate-token"]),
         (["talos-stacks", "check", "--stack", "l"], ["lab"]),
+        (["talos-stacks", "reh"], ["rehearse"]),
+        (["talos-stacks", "lab", "sh"], ["shell"]),
+        (["talos-stacks", "lab", "down", "--stack", "l"], ["lab"]),
         (["talos-stacks", "check", "--without"], ["--without-secrets"]),
     ],
 )

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.main import COMMANDS, parser
+from talos_stacks.cli.main import COMMAND_GROUPS, COMMANDS, parser
 from tests.cli.support import ROOT, Run
 
 
@@ -19,16 +19,49 @@ def test_every_command_has_help_with_examples_and_exit_codes(name: str, run: Run
 
 
 def test_help_lists_the_commands_by_group(run: Run) -> None:
-    code, out, _ = run("--help")
+    code, out, _ = run("--help-all")
     assert code == 0
     assert all(f"    {name} " in out for name in COMMANDS) and "exit codes:" in out
     assert re.findall(r"^  (\w+):\n    (\S+)", out, re.M) == [
-        ("Project", "new"),
-        ("Deploy", "up"),
-        ("Inspect", "render"),
+        ("Deploy", "new"),
+        ("Inspect", "doctor"),
         ("Operate", "access"),
         ("Migrate", "import"),
+        ("Project", "update"),
+        ("Pipeline", "take"),
     ]
+
+
+def test_help_names_every_command_and_fits_on_one_screen(run: Run) -> None:
+    code, out, _ = run("--help")
+    lines = out.splitlines()
+    assert code == 0 and len(lines) < 24 and max(map(len, lines)) <= 80
+    assert set(COMMANDS) <= set(re.split(r"[\s,]+", out))
+    assert re.findall(r"^([A-Z]\w+):", out, re.M) == [*COMMAND_GROUPS, "More"]
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("rehearsal", "rehearse"),
+        ("stauts", "status"),
+        ("apply", "up"),
+        ("lab-down", "lab down"),
+        ("help", "--help"),
+        ("lab up", "rehearse"),
+        ("lab stop", "lab down"),
+        ("etcd snapshots", "etcd snapshot"),
+    ],
+)
+def test_mistyped_command_gets_a_suggestion(typed: str, meant: str, run: Run) -> None:
+    code, out, err = run(*typed.split())
+    assert (code, out) == (1, "") and f"(did you mean `talos-stacks {meant}`?)" in err
+
+
+@pytest.mark.parametrize("typed", ["up prod", "rehearse STACK=prod", "lab down prod", "status prod"])
+def test_stack_without_its_option_is_corrected(typed: str, run: Run) -> None:
+    code, out, err = run(*typed.split())
+    assert (code, out) == (1, "") and "to name a stack, use --stack prod;" in err
 
 
 def test_version_prints_the_installed_version(run: Run) -> None:

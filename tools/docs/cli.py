@@ -7,7 +7,6 @@ from pathlib import Path
 
 from talos_stacks.cli import main
 from talos_stacks.pulumi_cli import plans, recover
-from talos_stacks.simulator import cli as lab
 from tools import ROOT
 from tools.docs.formatting import link_to, sentence, table
 from tools.docs.help_text import help_blocks, subcommands
@@ -16,22 +15,22 @@ PROJECT_MAKEFILES = (ROOT / "talos_stacks/cli/commands/new/project/Makefile", RO
 CHECKOUT_MAKEFILE = ROOT / "Makefile"
 _INTRODUCTION = """# Commands
 
-| Program | Purpose |
-| --- | --- |
-| [`make`](#make-targets) | Previews, deploys and rehearses stacks |
-| [`talos-stacks`](#talos-stacks) | Creates projects, and validates, inspects and operates clusters |
-| [`talos-stacks-lab`](#talos-stacks-lab) | Controls the [lab](lab.md) |
-| [`talos-stacks-pulumi`](#talos-stacks-pulumi) | Runs Pulumi |
-
-The programs are also in a project's `.venv/bin`. Every command has `--help`. `--project DIR` selects the project; by
+[`talos-stacks`](#talos-stacks) does everything; the [make targets](#make-targets) and two other programs are
+[aliases](#aliases). Every command has `--help`. `--project DIR` selects the project; by
 default, it is the nearest one from the current directory upward, or else the checkout that talos-stacks is installed
 from."""
-_CHANGING_COMMANDS = """Of the following commands, only these change a cluster: `etcd restore`, `reset`, `replace`,
-`wipe`, `rotate-ca`, `rotate-token` and `destroy`, which ask for confirmation unless you pass `--yes`;
-`etcd defragment`; and `kubeadm finish --yes`."""
-_PULUMI = """Run `pulumi` from `PATH`, or build it once if it is missing. The backend, credentials and provider plugins
-are your own. It also opens [Scaleway gateway ports](../how-to/scaleway.md#reach-the-nodes) for the duration of an
-update. All arguments go to Pulumi, except for the following commands."""
+_CHANGING_COMMANDS = """Of the following commands, only these change a cluster: `up`, `etcd restore`, `reset`,
+`replace`, `wipe`, `rotate-ca`, `rotate-token` and `destroy`, which ask for confirmation unless you pass `--yes`;
+`etcd defragment`; `kubeadm finish --yes`; and what you run with `pulumi`."""
+_ALIASES = """| Alias | Runs |
+| --- | --- |
+| `talos-stacks-lab up STACK` | `talos-stacks rehearse --stack STACK`. `--from-rev` defaults to `$TARGET`. |
+| `talos-stacks-lab restore STACK FILE` | `talos-stacks rehearse --stack STACK --snapshot FILE` |
+| `talos-stacks-lab status`, `talos-stacks-lab down` | `talos-stacks lab status --all`, `talos-stacks lab down --all` |
+| `talos-stacks-lab shell STACK` | `talos-stacks lab shell --stack STACK`, and likewise the other commands |
+| `talos-stacks-pulumi ARGUMENTS` | `talos-stacks pulumi ARGUMENTS` |"""
+_PULUMI = """`talos-stacks pulumi` opens [Scaleway gateway ports](../how-to/scaleway.md#reach-the-nodes) for the
+duration of an update. All arguments go to Pulumi, except for the following commands."""
 
 
 def pulumi_parsers() -> dict[str, argparse.ArgumentParser]:
@@ -48,16 +47,17 @@ def make_targets(*makefiles: Path) -> dict[str, str]:
 def blocks() -> Iterator[str]:
     """Yield the blocks of the page."""
     yield _INTRODUCTION
+    yield from _program_blocks(main.parser(), _CHANGING_COMMANDS)
+    yield "## Commands added to Pulumi"
+    yield _PULUMI
+    yield from _command_blocks(pulumi_parsers().values(), level=3)
+    yield "## Aliases"
+    yield _ALIASES
     yield "## Make targets"
     yield "A project has these targets:"
     yield _target_table(*PROJECT_MAKEFILES)
     yield "A checkout of talos-stacks has the same targets for stacks, and these for development:"
     yield _target_table(CHECKOUT_MAKEFILE)
-    yield from _program_blocks(main.parser(), _CHANGING_COMMANDS)
-    yield from _program_blocks(lab.parser())
-    yield "## talos-stacks-pulumi"
-    yield _PULUMI
-    yield from _command_blocks(pulumi_parsers().values(), level=3)
 
 
 def _target_table(*makefiles: Path) -> str:

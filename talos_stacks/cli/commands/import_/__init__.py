@@ -9,11 +9,11 @@ _ABOUT = """Create a stack from an existing Talos cluster: a stack file, patches
 it, and encrypted secrets. The new stack is then rendered and compared with the nodes' machine configs,
 and every difference is listed. Nothing is written without --out. No node is changed."""
 _EPILOG = f"""examples:
-  talos-stacks import cluster 10.0.0.11 --talosconfig talosconfig --name prod --out .
-  talos-stacks import talosctl configs/ --name prod --out .
-  talos-stacks import talhelper talconfig.yaml --name prod --out .
-  talos-stacks import topf . --name prod --out ../talos-stacks
-  tofu state pull | talos-stacks import tofu - --name prod --out .
+  talos-stacks import cluster 10.0.0.11 --talosconfig talosconfig --stack prod --out .
+  talos-stacks import talosctl configs/ --stack prod --out .
+  talos-stacks import talhelper talconfig.yaml --stack prod --out .
+  talos-stacks import topf . --stack prod --out ../talos-stacks
+  tofu state pull | talos-stacks import tofu - --stack prod --out .
   talos-stacks import cluster --help
 
 {EXIT_CODES}"""

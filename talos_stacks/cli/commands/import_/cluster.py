@@ -22,8 +22,8 @@ from talos_stacks.versions import read_version
 _ABOUT = """Get the list of nodes from a control plane, then read each node's machine config, system disk, Talos
 version and schematic. This needs a talosconfig with the role os:admin, because machine configs contain secrets."""
 _EPILOG = f"""examples:
-  talos-stacks import cluster 10.0.0.11 --talosconfig talosconfig --name prod
-  talos-stacks import cluster 10.0.0.11 --talosconfig talosconfig --name prod --out .
+  talos-stacks import cluster 10.0.0.11 --talosconfig talosconfig --stack prod
+  talos-stacks import cluster 10.0.0.11 --talosconfig talosconfig --stack prod --out .
 
 {EXIT_CODES}"""
 

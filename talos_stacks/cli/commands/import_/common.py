@@ -36,7 +36,13 @@ EXIT_CODES = """exit codes:
 def add_import_options(parser: argparse.ArgumentParser, *, with_machines: bool = True) -> None:
     """Add the shared options. ``with_machines`` adds those for nodes that the input does not fully describe."""
     parser.add_argument(
-        "--name", type=parse_stack_name, required=True, metavar="NAME", help="the name of the new stack"
+        "--stack",
+        "--name",
+        dest="name",
+        type=parse_stack_name,
+        required=True,
+        metavar="NAME",
+        help="the name of the new stack",
     )
     if with_machines:
         for option, machine_type in (("--control-plane", "controlplane"), ("--worker", "worker")):

@@ -29,8 +29,8 @@ _ABOUT = """Run talhelper to render the machine configs of a talconfig.yaml, wit
 it, and create a stack from them. Values from SOPS files become secrets of the stack. So do other
 variables, unless they hold a setting such as a version, a name or an address."""
 _EPILOG = f"""examples:
-  talos-stacks import talhelper talconfig.yaml --name prod
-  talos-stacks import talhelper ../home-ops/talos/talconfig.yaml --name prod --out .
+  talos-stacks import talhelper talconfig.yaml --stack prod
+  talos-stacks import talhelper ../home-ops/talos/talconfig.yaml --stack prod --out .
 
 {EXIT_CODES}"""
 _TALHELPER = Program("talhelper", "render the machine configs", "go install github.com/budimanjojo/talhelper/v3@latest")

@@ -16,8 +16,8 @@ file is a patch for the node whose hostname it sets, or whose name the file has.
 
 If the files do not name every node and its address, add them with --control-plane and --worker."""
 _EPILOG = f"""examples:
-  talos-stacks import talosctl clusterconfig/ --name prod --out .
-  talos-stacks import talosctl configs/ --name prod --control-plane cp-01=10.0.0.11 --worker worker-01=10.0.0.21
+  talos-stacks import talosctl clusterconfig/ --stack prod --out .
+  talos-stacks import talosctl configs/ --stack prod --control-plane cp-01=10.0.0.11 --worker worker-01=10.0.0.21
 
 {EXIT_CODES}"""
 

@@ -24,9 +24,9 @@ _ABOUT = f"""Read an OpenTofu or Terraform state, as `tofu state pull` prints it
 With --adopt, the stack also takes over the OpenStack, Proxmox VE or Scaleway VMs in the state, by their
 ids. Other resources are not imported."""
 _EPILOG = f"""examples:
-  tofu state pull | talos-stacks import tofu - --name prod
-  tofu state pull > state.json && talos-stacks import tofu state.json --name prod --out .
-  talos-stacks import tofu state.json --name prod --out . --adopt
+  tofu state pull | talos-stacks import tofu - --stack prod
+  tofu state pull > state.json && talos-stacks import tofu state.json --stack prod --out .
+  talos-stacks import tofu state.json --stack prod --out . --adopt
 
 {EXIT_CODES}"""
 

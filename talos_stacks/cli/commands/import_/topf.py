@@ -26,8 +26,8 @@ from talos_stacks.migration.talos import images_in
 _ABOUT = """Run topf to render the machine configs of a directory with a topf.yaml, and create a stack from them.
 Values from SOPS files, vals references and the environment become secrets of the stack."""
 _EPILOG = f"""examples:
-  talos-stacks import topf clusters/prod --name prod
-  talos-stacks import topf . --name prod --out ../talos-stacks
+  talos-stacks import topf clusters/prod --stack prod
+  talos-stacks import topf . --stack prod --out ../talos-stacks
 
 {EXIT_CODES}"""
 _TOPF = Program(

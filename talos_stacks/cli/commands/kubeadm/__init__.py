@@ -6,7 +6,7 @@ from talos_stacks.cli.options import Parsers, add_command_group
 _COMMANDS = (transcribe, preflight, importing, finish)
 _ABOUT = "Migrate a running kubeadm cluster to Talos, one node at a time."
 _EPILOG = """examples:
-  talos-stacks kubeadm transcribe --kubeconfig admin.conf --name prod
+  talos-stacks kubeadm transcribe --kubeconfig admin.conf --stack prod
   talos-stacks kubeadm preflight --kubeconfig admin.conf
   talos-stacks kubeadm import pki --token token.txt --stack prod
   talos-stacks kubeadm finish --stack prod

@@ -56,7 +56,7 @@ migrate the first node while there are blockers or unknowns.
 
 To accept a finding, waive its check with a reason: ID=REASON, or ID@OBJECT=REASON for one object.
 
---write generates manifests that fix findings: an identity for health probes, Cilium values for the mixed
+--out generates manifests that fix findings: an identity for health probes, Cilium values for the mixed
 cluster and, with --token, the bootstrap token's Secret, valid for 30 days. Nothing is applied.
 
 Clocks, open ports and etcd v2 data can only be checked on the machines. Save this script as evidence.sh,
@@ -71,7 +71,7 @@ _EPILOG = """examples:
   talos-stacks kubeadm preflight --kubeconfig admin.conf evidence/
   talos-stacks kubeadm preflight kubeadm.yaml manifests/ addons/ apiserver.crt
   talos-stacks kubeadm preflight --kubeconfig admin.conf --waive 'endpoint-health=HAProxy checks TCP'
-  talos-stacks kubeadm preflight --kubeconfig admin.conf --token token.txt --write fixes
+  talos-stacks kubeadm preflight --kubeconfig admin.conf --token token.txt --out fixes
   talos-stacks kubeadm preflight --list
 
 exit codes:
@@ -93,7 +93,14 @@ def add(parsers: Parsers) -> None:
     parser.add_argument(
         "--token", metavar="FILE", help=f"a file with the stack's bootstrap token, or {STDIN} for standard input"
     )
-    parser.add_argument("--write", type=Path, metavar="DIR", help="write manifests that fix findings to this directory")
+    parser.add_argument(
+        "--out",
+        "--write",
+        dest="write",
+        type=Path,
+        metavar="DIR",
+        help="write manifests that fix findings to this directory",
+    )
     parser.add_argument("--list", action="store_true", help="list the checks and their ids, for use with --waive")
     add_output_option(parser)
 

@@ -38,10 +38,10 @@ while anything is unsupported. An item that ends with a name in brackets can be 
 Values that you must provide are marked `fill in` in the stack file, and `check` lists them. Even with
 --force, a stack file that contains more than the cluster, such as secrets, is never overwritten."""
 _EPILOG = """examples:
-  talos-stacks kubeadm transcribe --kubeconfig admin.conf --name prod
-  talos-stacks kubeadm transcribe --kubeconfig admin.conf audit-policy.yaml --name prod --out .
-  talos-stacks kubeadm transcribe kubeadm.yaml manifests/ --name prod --platform bare-metal --out .
-  talos-stacks kubeadm transcribe kubeadm.yaml --name prod --waive 'etcd.extraEnvs.GOGC=not needed'
+  talos-stacks kubeadm transcribe --kubeconfig admin.conf --stack prod
+  talos-stacks kubeadm transcribe --kubeconfig admin.conf audit-policy.yaml --stack prod --out .
+  talos-stacks kubeadm transcribe kubeadm.yaml manifests/ --stack prod --platform bare-metal --out .
+  talos-stacks kubeadm transcribe kubeadm.yaml --stack prod --waive 'etcd.extraEnvs.GOGC=not needed'
 
 exit codes:
   0  everything is carried over or waived
@@ -54,7 +54,13 @@ def add(parsers: Parsers) -> None:
     summary = "convert the configuration to a stack file and patches"
     parser = add_command(parsers, "transcribe", run, summary=summary, about=_ABOUT, epilog=_EPILOG, with_project=False)
     parser.add_argument(
-        "--name", type=parse_stack_name, required=True, metavar="NAME", help="the name of the new stack"
+        "--stack",
+        "--name",
+        dest="name",
+        type=parse_stack_name,
+        required=True,
+        metavar="NAME",
+        help="the name of the new stack",
     )
     parser.add_argument(
         "--platform",

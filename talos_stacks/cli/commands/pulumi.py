@@ -1,0 +1,37 @@
+"""`talos-stacks pulumi`: run the Pulumi that talos-stacks uses."""
+
+import argparse
+
+from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.pulumi_cli import command
+
+_ABOUT = """Run Pulumi with your own backend and credentials, also if it is not on PATH. Use this for what
+talos-stacks has no command for, such as logging in to a backend or setting a secret.
+
+All arguments go to Pulumi, which also selects the stack. Two commands are added for pipelines: `plan` saves a
+reviewed preview, and `apply` runs only that plan. For Pulumi's own help, run `talos-stacks pulumi help`."""
+_EPILOG = """examples:
+  talos-stacks pulumi login --local
+  talos-stacks pulumi config set --secret proxmoxApiToken --stack prod
+  talos-stacks pulumi stack output kubeconfig --show-secrets --stack prod
+
+exit codes:
+  0  success
+  1  error; if Pulumi ran, its own exit code"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    summary = "run Pulumi, for example to log in or to set a secret"
+    parser = add_command(parsers, "pulumi", run, summary=summary, about=_ABOUT, epilog=_EPILOG, with_project=False)
+    parser.add_argument(
+        "words",
+        nargs=argparse.REMAINDER,
+        metavar="ARGUMENT",
+        help="Pulumi's arguments; a leading option needs -- first",
+    )
+
+
+def run(options: argparse.Namespace) -> int:
+    """Replace this process with Pulumi, or return an exit code."""
+    return command.main(options.words[1:] if options.words[:1] == ["--"] else options.words)
