@@ -12,6 +12,7 @@ from tests.checkout import ROOT
 from tools.docs.formatting import anchor
 
 _FENCE = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
+_TESTED_WITH = re.compile(r"<!-- tested with stack ([\w-]+) -->\n\n\Z")
 _CODE_SPAN = re.compile(r"`([^`]+)`")
 _LINK = re.compile(r"\]\(([^)\s]+)\)|^\[[^]]+\]: (\S+)", re.MULTILINE)
 
@@ -24,6 +25,8 @@ class Block:
     line: int
     language: str
     text: str
+    stack: str | None
+    """The stack that a comment before the block names."""
 
     def __str__(self) -> str:
         return f"{self.page}:{self.line}"
@@ -41,11 +44,14 @@ PAGES = [name for name in repository_files() if name.endswith(".md")]
 
 def blocks(page: str, *languages: str) -> list[Block]:
     text = (ROOT / page).read_text()
-    return [
-        Block(page, text.count("\n", 0, match.start()) + 1, match[2], textwrap.dedent(match[3]))
-        for match in _FENCE.finditer(text)
-        if match[2] in languages
-    ]
+    result = []
+    for match in _FENCE.finditer(text):
+        if match[2] in languages:
+            before = text[: match.start()]
+            comment = _TESTED_WITH.search(before)
+            stack = comment[1] if comment else None
+            result.append(Block(page, before.count("\n") + 1, match[2], textwrap.dedent(match[3]), stack))
+    return result
 
 
 def _without_blocks(path: Path) -> str:

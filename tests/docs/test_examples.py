@@ -33,6 +33,7 @@ def stack_files(page: str) -> dict[str, str]:
 def apply_excerpt(block: Block) -> tuple[str, str]:
     """Return the name of the stack that an excerpt extends, and its stack file with the excerpt merged into it."""
     key, stack = EXCERPT.match(block.text).group("key", "stack")
+    stack = stack or block.stack
     base = yaml.safe_load(stack_files(block.page)[stack])
     return stack, yaml.safe_dump(merge(base, {"config": {key: yaml.safe_load(block.text)}}), sort_keys=False)
 
