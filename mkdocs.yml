@@ -72,3 +72,6 @@ nav:
       - explanation/rollouts.md
       - explanation/security.md
       - explanation/decisions/index.md
+  - Releases:
+      - reference/changelog.md
+      - reference/upgrade-notes.md

@@ -6,6 +6,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Callable
+from importlib.metadata import version
 from pathlib import Path
 
 import pytest
@@ -24,6 +25,7 @@ from tests.projects import copied_checkout, old_project, read_files, released_fi
 
 TIME, DISCOVERY = "patches/all/26-time.yaml.j2", "patches/all/35-discovery.yaml.j2"
 GUARD = "patches/requires-newer-talos-stacks.txt"
+VERSION = version("talos-stacks")
 Update = Callable[..., tuple[int, str, str]]
 
 
@@ -71,7 +73,17 @@ def test_unmodified_project_becomes_a_new_one(project: Path, update: Update, run
     assert updated.items() <= new.items()
     assert all(name.startswith("docs/") for name in new.keys() - updated.keys()), "the fixture has deleted these"
     assert (project / ".venv").resolve() == Path(sys.prefix).resolve()
-    assert update() == (0, f"{project} is up to date with talos-stacks 0.1.0\n", "")
+    assert update() == (0, f"{project} is up to date with talos-stacks {VERSION}\n", "")
+
+
+def test_update_from_another_version_names_the_changelog(update: Update, run: Run, tmp_path: Path) -> None:
+    run("new", str(tmp_path / "project"), "--empty")
+    lock = tmp_path / "project/talos-stacks.json"
+    lock.write_text(json.dumps({**json.loads(lock.read_text()), "version": "0.0.9"}))
+    code, out, _ = update("--yes")
+    assert code == 0 and json.loads(lock.read_text())["version"] == VERSION
+    changelog = Path(out.partition(f"what changed from 0.0.9 to {VERSION}: ")[2].splitlines()[0])
+    assert changelog.read_text().startswith("# Changelog")
 
 
 def test_dry_run_shows_the_diff_and_writes_nothing(project: Path, update: Update) -> None:
@@ -260,8 +272,8 @@ def test_requirements_merge_keeps_user_lines_and_replaces_pins() -> None:
     assert merge_requirements(text, ProjectLock())[0] == text
 
 
-@pytest.mark.parametrize(("locked_version", "is_kept"), [("0.1.0", True), ("0.0.9", False)])
+@pytest.mark.parametrize(("locked_version", "is_kept"), [(VERSION, True), ("0.0.9", False)])
 def test_published_url_of_the_same_release_wins_over_a_local_path(locked_version: str, is_kept: bool) -> None:
     assert LOCAL_NOTE in release_lines()
-    line = "talos-stacks @ https://example.net/talos_stacks-0.1.0-py3-none-any.whl"
+    line = f"talos-stacks @ https://example.net/talos_stacks-{VERSION}-py3-none-any.whl"
     assert (line in merge_requirements(line, ProjectLock(locked_version))[0]) is is_kept

@@ -3,10 +3,11 @@
 from collections.abc import Callable, Iterator, Mapping
 
 from tools import ROOT
-from tools.docs import checks, cli, example_stacks, python_api, stack_file
+from tools.docs import changelog, checks, cli, example_stacks, python_api, stack_file
 
 FOLDER = ROOT / "docs/reference"
 PAGES: Mapping[str, Callable[[], Iterator[str]]] = {
+    "changelog.md": changelog.blocks,
     "checks.md": checks.blocks,
     "cli.md": cli.blocks,
     "example-stacks.md": example_stacks.blocks,

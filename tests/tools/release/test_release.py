@@ -7,6 +7,7 @@ import shlex
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -38,7 +39,7 @@ def copy(tmp_path: Path) -> Path:
 
 def test_release_has_wheel_sbom_and_signed_checksums(copy: Path, tmp_path: Path) -> None:
     changelog = (copy / "CHANGELOG.md").read_text()
-    (copy / "CHANGELOG.md").write_text(changelog.replace("## Unreleased", "## 0.1.0 - 2027-01-01", 1) + "\n## 0.0.9\n")
+    (copy / "CHANGELOG.md").write_text(changelog + "\n## 0.0.9\n")
     key = tmp_path / "key"
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
     subprocess.run([copy / "tools/release/build", key], check=True, capture_output=True)
@@ -57,8 +58,10 @@ def test_release_has_wheel_sbom_and_signed_checksums(copy: Path, tmp_path: Path)
 
 
 def test_release_requires_changelog_section(copy: Path) -> None:
+    (copy / "CHANGELOG.md").write_text("# Changelog\n\n## Unreleased\n")
+    version = tomllib.loads((copy / "pyproject.toml").read_text())["project"]["version"]
     result = subprocess.run([copy / "tools/release/build"], capture_output=True, text=True)
-    assert (result.returncode, result.stderr) == (1, "CHANGELOG.md has no section '## 0.1.0'\n")
+    assert (result.returncode, result.stderr) == (1, f"CHANGELOG.md has no section '## {version}'\n")
     assert not (copy / "dist").exists()
 
 

@@ -14,7 +14,7 @@ from talos_stacks.cli.commands.update.patch_copies import plan_patch_copies
 from talos_stacks.machineconfig.built_in import DISABLED, changed_since
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.sources import Sources
-from talos_stacks.project import LOCK_FILE
+from talos_stacks.project import DATA, LOCK_FILE
 from talos_stacks.project_lock import ProjectLock, digest, read_lock
 
 
@@ -53,7 +53,7 @@ def plan_update(project: Path) -> UpdatePlan:
     if conflicts:
         lock = converting = replace(lock, uses_built_in_patches=before.inherits)
         patches, impact = Changes(), assess(project, before, Sources(root, lock=lock), changed_built_ins)
-    notes = [*_downgrade_notes(old_lock, lock), *managed.notes, *patches.notes]
+    notes = [*_version_notes(old_lock, lock), *managed.notes, *patches.notes]
     files = _in_safe_order(project, [*managed.files, *patches.files], converting, lock)
     environment = plan_environment(project, requirements_change=any(file.name == requirements.FILE for file in files))
     return UpdatePlan(lock.version, files, environment, notes, impact, conflicts)
@@ -82,9 +82,11 @@ def _in_safe_order(
     return [*early, *first, *filter(must_follow_lock, changes), *second]
 
 
-def _downgrade_notes(old: ProjectLock | None, new: ProjectLock) -> list[str]:
-    if old is None or _numbers(old.version) <= _numbers(new.version):
+def _version_notes(old: ProjectLock | None, new: ProjectLock) -> list[str]:
+    if old is None or old.version == new.version:
         return []
+    if _numbers(old.version) <= _numbers(new.version):
+        return [f"read what changed from {old.version} to {new.version}: {DATA / 'docs/reference/changelog.md'}"]
     return [f"this is a downgrade: the project is at {old.version}, and {new.version} is installed"]
 
 
