@@ -55,9 +55,22 @@ nav:
       - how-to/test-on-real-machines.md
       - how-to/troubleshooting.md
   - Reference:
-      - reference/stack-file.md
+      - Stack file:
+          - reference/stack-file.md
+          - reference/stack-file-bare-metal.md
+          - reference/stack-file-proxmox.md
+          - reference/stack-file-openstack.md
+          - reference/stack-file-scaleway.md
+          - reference/stack-file-foundation.md
       - reference/example-stacks.md
-      - reference/cli.md
+      - Commands:
+          - reference/cli.md
+          - reference/cli-deploy.md
+          - reference/cli-inspect.md
+          - reference/cli-operate.md
+          - reference/cli-migrate.md
+          - reference/cli-project.md
+          - reference/cli-pipeline.md
       - reference/python-api.md
       - reference/checks.md
       - reference/changes.md

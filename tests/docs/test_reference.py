@@ -9,8 +9,13 @@ from talos_stacks.migration.kubeadm import preflight
 from talos_stacks.topology.schema import stack_schema
 from tests.compatibility.surface import commands
 from tests.docs.pages import anchors
+from tools.docs.cli import PROJECT_MAKEFILES, make_targets
 from tools.docs.formatting import prose, table
 from tools.docs.pages import FOLDER, PAGES, page_text
+
+
+def pages_text(prefix: str) -> str:
+    return "".join(page_text(name) for name in PAGES if name.startswith(prefix))
 
 
 @pytest.mark.parametrize("name", PAGES)
@@ -24,7 +29,7 @@ def test_headings_have_unique_anchors(name: str):
 
 
 def test_stack_file_page_describes_every_key():
-    rows = re.findall(r"^\| `(\w+)` \|.*\| (.*) \|$", page_text("stack-file.md"), re.MULTILINE)
+    rows = re.findall(r"^\| `(\w+)` \|.*\| (.*) \|$", pages_text("stack-file"), re.MULTILINE)
     definitions = (schema for name, schema in stack_schema()["$defs"].items() if name != "cluster")
     keys = {(key, value["description"]) for schema in definitions for key, value in schema["properties"].items()}
     missing = [
@@ -34,10 +39,16 @@ def test_stack_file_page_describes_every_key():
 
 
 def test_command_page_has_every_command_and_option():
-    sections = dict(re.findall(r"^#+ (talos-stacks.*)\n((?:(?!#).*\n)*)", page_text("cli.md"), re.MULTILINE))
+    sections = dict(re.findall(r"^#+ (talos-stacks.*)\n((?:(?!#).*\n)*)", pages_text("cli"), re.MULTILINE))
+    sections["talos-stacks"] = page_text("cli.md")
     for usage in commands():
         command, _, option = usage.partition(" --")
         assert all(word in sections[command] for word in option.split()), usage
+
+
+def test_command_overview_has_every_project_target():
+    aliases = page_text("cli.md").partition("## Aliases")[2]
+    assert {name for name in make_targets(*PROJECT_MAKEFILES) if f"`make {name}" not in aliases} == {"help", "setup"}
 
 
 def test_checks_page_has_every_id_once():

@@ -1,4 +1,4 @@
-"""The reference of the commands, from their parsers, and of the make targets."""
+"""The reference of the commands, from their parsers: an overview, and one page for each group of `--help`."""
 
 import argparse
 import re
@@ -7,35 +7,24 @@ from pathlib import Path
 
 from talos_stacks.cli import main
 from talos_stacks.pulumi_cli import plans, recover
+from talos_stacks.pulumi_cli.tools import PULUMI
 from tools import ROOT
 from tools.docs.formatting import link_to, sentence, table
 from tools.docs.help_text import help_blocks, subcommands
 
 PROJECT_MAKEFILES = (ROOT / "talos_stacks/cli/commands/new/project/Makefile", ROOT / "stacks.mk")
 CHECKOUT_MAKEFILE = ROOT / "Makefile"
-_INTRODUCTION = """# Commands
-
-[`talos-stacks`](#talos-stacks) does everything; the [make targets](#make-targets) and two other programs are
-[aliases](#aliases). Every command has `--help`. `--project DIR` selects the project; by
-default, it is the nearest one from the current directory upward, or else the checkout that talos-stacks is installed
-from."""
-_CHANGING_COMMANDS = """Of the following commands, only these change a cluster: `up`, `etcd restore`, `reset`,
-`replace`, `wipe`, `rotate-ca`, `rotate-token` and `destroy`, which ask for confirmation unless you pass `--yes`;
-`etcd defragment`; `kubeadm finish --yes`; and what you run with `pulumi`."""
-_ALIASES = """| Alias | Runs |
-| --- | --- |
-| `talos-stacks-lab up STACK` | `talos-stacks rehearse --stack STACK`. `--from-rev` defaults to `$TARGET`. |
-| `talos-stacks-lab restore STACK FILE` | `talos-stacks rehearse --stack STACK --snapshot FILE` |
-| `talos-stacks-lab status`, `talos-stacks-lab down` | `talos-stacks lab status --all`, `talos-stacks lab down --all` |
-| `talos-stacks-lab shell STACK` | `talos-stacks lab shell --stack STACK`, and likewise the other commands |
-| `talos-stacks-pulumi ARGUMENTS` | `talos-stacks pulumi ARGUMENTS` |"""
-_PULUMI = """`talos-stacks pulumi` opens [Scaleway gateway ports](../how-to/scaleway.md#reach-the-nodes) for the
-duration of an update. All arguments go to Pulumi, except for the following commands."""
+GROUP_PAGES = {group: f"cli-{group.lower()}.md" for group in main.COMMAND_GROUPS}
+_OVERVIEW = Path(__file__).with_name("cli.md.template")
+_SEE_OVERVIEW = "[Commands](cli.md) describes the common options and exit codes."
 
 
 def pulumi_parsers() -> dict[str, argparse.ArgumentParser]:
-    """Return the parsers of the commands that ``talos-stacks-pulumi`` adds to Pulumi's."""
-    return {"plan": plans.parser("plan"), "apply": plans.parser("apply"), "recover": recover.parser(None)}
+    """Return the parsers of the commands that ``talos-stacks pulumi`` adds to Pulumi's."""
+    parsers = {"plan": plans.parser("plan"), "apply": plans.parser("apply"), "recover": recover.parser(None)}
+    for name, parser in parsers.items():
+        parser.prog = f"talos-stacks pulumi {name}"
+    return parsers
 
 
 def make_targets(*makefiles: Path) -> dict[str, str]:
@@ -45,52 +34,38 @@ def make_targets(*makefiles: Path) -> dict[str, str]:
 
 
 def blocks() -> Iterator[str]:
-    """Yield the blocks of the page."""
-    yield _INTRODUCTION
-    yield from _program_blocks(main.parser(), _CHANGING_COMMANDS)
-    yield "## Commands added to Pulumi"
-    yield _PULUMI
-    yield from _command_blocks(pulumi_parsers().values(), level=3)
-    yield "## Aliases"
-    yield _ALIASES
-    yield "## Make targets"
-    yield "A project has these targets:"
-    yield _target_table(*PROJECT_MAKEFILES)
-    yield "A checkout of talos-stacks has the same targets for stacks, and these for development:"
-    yield _target_table(CHECKOUT_MAKEFILE)
-
-
-def _target_table(*makefiles: Path) -> str:
-    return table(
-        ("Target", "Description"),
-        ((f"`{name}`", _describe_target(text)) for name, text in make_targets(*makefiles).items()),
+    """Yield the overview."""
+    commands = subcommands(main.parser())
+    rows = (
+        row
+        for group, names in main.COMMAND_GROUPS.items()
+        for row in _summary_rows((commands[name] for name in names), GROUP_PAGES[group])
     )
+    index = table(("Command", "Description"), rows)
+    yield _OVERVIEW.read_text(encoding="utf-8").rstrip().format(commands=index, pulumi=PULUMI.version)
 
 
-def _describe_target(text: str) -> str:
-    """Format the example that may follow a target's description as code."""
-    description, separator, example = text.partition(": make ")
-    return f"{sentence(description).removesuffix('.')}: `make {example}`" if separator else sentence(text)
+def group_blocks(group: str) -> Iterator[str]:
+    """Yield the page of one group of commands."""
+    commands = subcommands(main.parser())
+    yield f"# Commands: {group}"
+    yield _SEE_OVERVIEW
+    for name in main.COMMAND_GROUPS[group]:
+        yield from _command_blocks(commands[name][1], level=2)
+        if name == "pulumi":
+            for added in ("plan", "apply"):
+                yield from _command_blocks(pulumi_parsers()[added], level=3)
 
 
-def _program_blocks(parser: argparse.ArgumentParser, *notes: str) -> Iterator[str]:
-    yield f"## {parser.prog}"
+def _command_blocks(parser: argparse.ArgumentParser, level: int) -> Iterator[str]:
+    yield f"{'#' * level} {parser.prog}"
     yield from help_blocks(parser)
-    yield from notes
-    yield from _subcommand_blocks(parser, level=3)
+    if commands := subcommands(parser).values():
+        yield table(("Command", "Description"), _summary_rows(commands))
+        for _, command in commands:
+            yield from _command_blocks(command, level + 1)
 
 
-def _command_blocks(parsers: Iterable[argparse.ArgumentParser], level: int) -> Iterator[str]:
-    for parser in parsers:
-        yield f"{'#' * level} {parser.prog}"
-        yield from help_blocks(parser)
-        yield from _subcommand_blocks(parser, level + 1)
-
-
-def _subcommand_blocks(parser: argparse.ArgumentParser, level: int) -> Iterator[str]:
-    if commands := subcommands(parser):
-        rows = (
-            (link_to(command.prog, f"`{name}`"), sentence(summary)) for name, (summary, command) in commands.items()
-        )
-        yield table(("Command", "Description"), rows)
-        yield from _command_blocks((command for _, command in commands.values()), level)
+def _summary_rows(commands: Iterable[tuple[str, argparse.ArgumentParser]], page: str = "") -> Iterator[tuple[str, str]]:
+    for summary, command in commands:
+        yield link_to(command.prog, f"`{command.prog.split()[-1]}`", page), sentence(summary)

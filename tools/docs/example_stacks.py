@@ -11,7 +11,7 @@ _INTRODUCTION = """# Example stacks
 
 The talos-stacks repository has these example clusters, each in a file `Pulumi.NAME.yaml`. In a checkout,
 `make rehearse STACK=NAME` deploys one in the [lab](lab.md). To draw your own stacks, run
-[`talos-stacks draw`](cli.md#talos-stacks-draw)."""
+[`talos-stacks draw`](cli-inspect.md#talos-stacks-draw)."""
 
 
 def blocks() -> Iterator[str]:

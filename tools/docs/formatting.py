@@ -43,6 +43,6 @@ def anchor(heading: str) -> str:
     return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
 
 
-def link_to(heading: str, text: str) -> str:
-    """Return a link to a heading on the same page."""
-    return f"[{text}](#{anchor(heading)})"
+def link_to(heading: str, text: str, page: str = "") -> str:
+    """Return a link to a heading, by default on the same page."""
+    return f"[{text}]({page}#{anchor(heading)})"

@@ -5,13 +5,14 @@ import itertools
 import re
 import textwrap
 from collections.abc import Iterator
+from functools import cache
 
+from talos_stacks.cli import options
+from talos_stacks.cli.output.confirm import add_yes_option
 from tools.docs.formatting import code_block, prose, sentence, table
 
 _LIST_ITEM = re.compile(r"^(?=- |\d\. )", re.MULTILINE)
 _UNBREAKABLE = "\N{NO-BREAK SPACE}"
-_OBVIOUS = ("help", "project")
-"""The options that many commands share, and that the page describes once."""
 
 
 def subcommands(parser: argparse.ArgumentParser) -> dict[str, tuple[str, argparse.ArgumentParser]]:
@@ -25,10 +26,10 @@ def subcommands(parser: argparse.ArgumentParser) -> dict[str, tuple[str, argpars
 
 
 def help_blocks(parser: argparse.ArgumentParser) -> Iterator[str]:
-    """Yield a command's synopsis, description, arguments, examples and exit codes."""
+    """Yield a command's synopsis, description, arguments, examples and exit codes, except for the common ones."""
     yield code_block("text", _synopsis(parser))
     yield from _text_blocks(parser.description or "")
-    arguments = [action for action in parser._actions if action.help and action.dest not in _OBVIOUS]
+    arguments = [action for action in parser._actions if action.help and not _is_common(action)]
     if arguments:
         yield table(("Argument", "Description"), ((f"`{_usage(item)}`", _describe(item)) for item in arguments))
     for section in filter(None, (parser.epilog or "").split("\n\n")):
@@ -36,10 +37,29 @@ def help_blocks(parser: argparse.ArgumentParser) -> Iterator[str]:
         if title == "examples:":
             yield code_block("console", textwrap.dedent(body))
         elif title == "exit codes:":
-            codes = re.findall(r"^  (\d)  (.*(?:\n   .*)*)", body, re.MULTILINE)
-            yield table(("Exit code", "Meaning"), ((code, sentence(meaning)) for code, meaning in codes))
+            codes = [code for code in _exit_codes(body) if code not in _exit_codes(options.EXIT_CODES)]
+            if codes:
+                yield table(("Exit code", "Meaning"), ((code, sentence(meaning)) for code, meaning in codes))
         else:
-            yield prose(section)
+            yield from _text_blocks(section)
+
+
+def _exit_codes(text: str) -> list[tuple[str, str]]:
+    return re.findall(r"^  (\d+) +(.*(?:\n   .*)*)", text, re.MULTILINE)
+
+
+def _is_common(action: argparse.Action) -> bool:
+    """Return whether the overview describes the option."""
+    return action.dest in ("help", "project") or action.help in _common_help()
+
+
+@cache
+def _common_help() -> set[str | None]:
+    parser = argparse.ArgumentParser()
+    options.add_stack_option(parser, options.SINGLE_STACK)
+    for add in (options.add_node_option, options.add_talosconfig_option, options.add_output_option, add_yes_option):
+        add(parser)
+    return {action.help for action in parser._actions}
 
 
 def _synopsis(parser: argparse.ArgumentParser) -> str:
@@ -60,6 +80,8 @@ def _is_required(action: argparse.Action) -> bool:
 
 def _usage(action: argparse.Action) -> str:
     value = "" if action.nargs == 0 else str(action.metavar or action.dest.upper())
+    if action.dest == "output" and action.choices:
+        value = "|".join(action.choices)
     if action.nargs in (argparse.ZERO_OR_MORE, argparse.ONE_OR_MORE, argparse.REMAINDER):
         value += "..."
     return f"{', '.join(action.option_strings)} {value}".strip()
@@ -68,7 +90,7 @@ def _usage(action: argparse.Action) -> str:
 def _describe(action: argparse.Action) -> str:
     text = sentence((action.help or "") % vars(action))
     choices = [str(choice) for choice in action.choices or ()]
-    if all(choice in text for choice in choices):
+    if all(choice.lower() in text.lower() for choice in choices):
         return text
     return f"{text} One of {', '.join(f'`{choice}`' for choice in choices)}."
 

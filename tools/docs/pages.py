@@ -1,6 +1,7 @@
 """The table of generated pages."""
 
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 
 from tools import ROOT
 from tools.docs import changelog, checks, cli, example_stacks, python_api, stack_file
@@ -10,9 +11,10 @@ PAGES: Mapping[str, Callable[[], Iterator[str]]] = {
     "changelog.md": changelog.blocks,
     "checks.md": checks.blocks,
     "cli.md": cli.blocks,
+    **{page: partial(cli.group_blocks, group) for group, page in cli.GROUP_PAGES.items()},
     "example-stacks.md": example_stacks.blocks,
     "python-api.md": python_api.blocks,
-    "stack-file.md": stack_file.blocks,
+    **{page: partial(stack_file.blocks, scope) for scope, page in stack_file.SCOPE_PAGES.items()},
 }
 """By file name, the function that yields a page's Markdown blocks."""
 _NOTICE = "<!-- Generated from the talos-stacks source by `make reference`. Do not edit. -->"

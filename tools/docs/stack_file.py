@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator, Mapping
+from functools import cache
 from typing import Any
 
 from talos_stacks.topology.platforms import PLATFORMS
@@ -13,7 +14,7 @@ Schema = dict[str, Any]
 _INTRODUCTION = """# Stack file
 
 `Pulumi.NAME.yaml` describes one stack. Its `config` has a [cluster](#cluster) under `talos-stacks:cluster`, a Scaleway
-[foundation](#foundation) under `talos-stacks:foundation`, or both. Other keys of `config` are
+[foundation](stack-file-foundation.md) under `talos-stacks:foundation`, or both. Other keys of `config` are
 [stack secrets](../how-to/secrets.md#use-a-secret-in-a-patch).
 
 `platform`, and some node keys, depend on the platform: {platforms}.
@@ -24,11 +25,21 @@ section is. A node can also get required keys [from its role or zone](../how-to/
 
 For completion and validation in an editor, keep `# yaml-language-server: $schema=docs/stack.schema.json` as the first
 line of the file."""
+_PLATFORM_INTRODUCTION = "These keys add to those of [every stack file](stack-file.md)."
 _MAPPING = "mapping"
+_MAX_VALUES = 8
+SCOPE_PAGES = {"": "stack-file.md", **{scope: f"stack-file-{scope}.md" for scope in (*PLATFORMS, "foundation")}}
+"""The page of each scope: the keys of all clusters, those of a platform, and those of a foundation."""
 
 
-def blocks() -> Iterator[str]:
-    """Yield the blocks of the page."""
+def blocks(scope: str) -> Iterator[str]:
+    """Yield the blocks of one scope's page."""
+    yield from _pages()[scope]
+
+
+@cache
+def _pages() -> dict[str, list[str]]:
+    """Return the blocks by scope. They are written together, because later pages link to sections of earlier ones."""
     definitions = stack_schema()["$defs"]
     nodes = {kind: _node_schema(definitions, kind) for kind in PLATFORMS}
     shared = _shared_keys(list(nodes.values()))
@@ -36,23 +47,25 @@ def blocks() -> Iterator[str]:
     cluster = definitions[first]
     # The platforms' schemas differ only in `platform` and in the node model.
     platform = definitions["cluster"]["properties"]["platform"]
-    definitions["Platform"] = {**platform, "description": "Each kind has more keys; see its section below."}
+    definitions["Platform"] = {**platform, "description": "Each kind has more keys, which its own page lists."}
     definitions["Node"] = {**nodes[first], "properties": shared, "description": "The node keys of all platforms."}
     keys = cluster["properties"]
     keys["platform"] = {**keys["platform"], "$ref": "Platform"}
     keys["nodes"] = {**keys["nodes"], "items": {"$ref": "Node"}}
 
     sections = _Sections(definitions)
-    yield _INTRODUCTION.format(platforms=", ".join(link_to(kind, kind) for kind in PLATFORMS))
-    yield "## Cluster"
-    yield from sections.blocks(cluster, "", "")
+    introduction = _INTRODUCTION.format(platforms=", ".join(f"[{kind}]({SCOPE_PAGES[kind]})" for kind in PLATFORMS))
+    pages = {"": [introduction, "## Cluster", *sections.blocks(cluster, "", "")]}
     for kind, node in nodes.items():
-        yield f"## {kind}"
-        yield from sections.section(definitions[PLATFORMS[kind].settings.__name__], "platform", kind)
         own_keys = {key: value for key, value in node["properties"].items() if key not in shared}
-        yield from sections.section({**node, "properties": own_keys}, "nodes[]", kind)
-    yield "## Foundation"
-    yield from sections.blocks(definitions["foundation"], "", "foundation")
+        pages[kind] = [
+            f"# Stack file: {kind}",
+            _PLATFORM_INTRODUCTION,
+            *sections.section(definitions[PLATFORMS[kind].settings.__name__], "platform", kind),
+            *sections.section({**node, "properties": own_keys}, "nodes[]", kind),
+        ]
+    pages["foundation"] = ["# Stack file: foundation", *sections.blocks(definitions["foundation"], "", "foundation")]
+    return pages
 
 
 def _node_schema(definitions: Schema, kind: str) -> Schema:
@@ -71,11 +84,11 @@ class _Sections:
 
     def __init__(self, definitions: Mapping[str, Schema]) -> None:
         self._definitions = definitions
-        self._headings: dict[str, str] = {}
+        self._links: dict[str, str] = {}
 
     def section(self, schema: Schema, path: str, scope: str) -> Iterator[str]:
         """Yield the heading and the blocks for a path. ``scope`` is a platform, ``foundation`` or empty."""
-        yield f"### {_heading(path, scope)}"
+        yield f"## `{path}`"
         yield from self.blocks(schema, path, scope)
 
     def blocks(self, schema: Schema, path: str, scope: str) -> Iterator[str]:
@@ -83,9 +96,9 @@ class _Sections:
         nested = {}
         for key, value in schema["properties"].items():
             for name, suffix in _references(value):
-                if name not in self._headings:
+                if name not in self._links:
                     nested[name] = f"{path}.{key}{suffix}".lstrip(".")
-                    self._headings[name] = _heading(nested[name], scope)
+                    self._links[name] = link_to(nested[name], _MAPPING, SCOPE_PAGES[scope])
         yield from map(prose, filter(None, schema.get("description", "").split("\n\n")))
         required = (*schema.get("required", ()), *schema.get("oneOf", [{}])[0].get("required", ()))
         rows = (
@@ -98,7 +111,7 @@ class _Sections:
 
     def _type(self, schema: Schema) -> str:
         if "$ref" in schema:
-            return link_to(self._headings[_name(schema)], _MAPPING)
+            return self._links[_name(schema)]
         if "type" not in schema and "anyOf" in schema:
             return " or ".join(self._type(option) for option in schema["anyOf"] if option.get("type") != "null")
         if "items" in schema:
@@ -107,10 +120,6 @@ class _Sections:
             (value,) = schema["patternProperties"].values()
             return f"{self._type(value)} by name"
         return _plain_type(schema)
-
-
-def _heading(path: str, scope: str) -> str:
-    return f"`{path}` ({scope})" if scope else f"`{path}`"
 
 
 def _name(reference: Schema) -> str:
@@ -151,8 +160,10 @@ def _describe(schema: Schema) -> str:
     if "const" in schema:
         return f"{text} Must be {_code(schema['const'])}."
     if values := list(_enum_values(schema)):
-        return f"{text} Values: {', '.join(map(_code, values))}."
-    if "examples" in schema and not _default(schema):
+        omitted = len(values) - _MAX_VALUES
+        more = f", and {omitted} more in the [schema](../stack.schema.json)" if omitted > 0 else ""
+        return f"{text} Values: {', '.join(map(_code, values[:_MAX_VALUES]))}{more}."
+    if "examples" in schema and not _default(schema) and f"such as {schema['examples'][0]}" not in text:
         return f"{text} Example: {_code(schema['examples'][0])}."
     return text
 
