@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -26,7 +26,8 @@ from talos_stacks.migration.secrets_source import (
     secrets_source,
 )
 from talos_stacks.project import PROJECT as NAMESPACE
-from talos_stacks.topology import Node, Topology
+from talos_stacks.topology import Node, Topology, stackfile
+from talos_stacks.topology.misplaced_keys import WRONG_DEPTH
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
 from talos_stacks.validation import validate_stack
 
@@ -114,6 +115,7 @@ def prepare(
         topology: The topology in stack file form. By default it is read from the config key ``cluster``.
         opts: The cluster's resource options, which may hold the platform's provider.
     """
+    read_stack_file()
     raw = read_config_object(config, "cluster") if topology is None else topology
     validation = validate_stack(raw, PROJECT, _import_secrets(config))
     rendered, errors = (
@@ -192,9 +194,27 @@ def check_changes(edits: StackChange, other_errors: Iterable[Finding]) -> None:
 
 def validation_error(faults: Iterable[Finding | str]) -> pulumi.RunError:
     """Return the exception that ends an update with a list of errors, before anything has changed."""
-    lines = tuple(dict.fromkeys(map(str, faults)))
+    lines = tuple(dict.fromkeys(str(_with_line(fault)) for fault in faults))
     summary = f"{plural(len(lines), 'error')}; nothing was changed"
     return pulumi.RunError("\n".join([summary, *(f"  {line}" for line in lines)]))
+
+
+def read_stack_file() -> stackfile.StackFileContents | None:
+    """Return the stack's file, if the project has it. Raises ``pulumi.RunError`` for keys that Pulumi would drop."""
+    try:
+        return stackfile.read(pulumi.get_stack(), PROJECT)
+    except stackfile.MisplacedKeysError as error:
+        raise validation_error(error.lines) from None
+    except (stackfile.NoStackError, stackfile.StackFileError):  # Pulumi got the config from elsewhere
+        return None
+
+
+def _with_line(error: Finding | str) -> Finding | str:
+    """Add the line to the error for a misplaced key, whose path is not the one that the user meant."""
+    if isinstance(error, str) or error.message != WRONG_DEPTH or not (file := read_stack_file()):
+        return error
+    line = file.lines.get(error.location.path)
+    return replace(error, location=replace(error.location, file=file.path.name, line=line)) if line else error
 
 
 def check_environment(expected: Mapping[str, str | None], environment: Mapping[str, str]) -> list[str]:

@@ -11,7 +11,7 @@ from talos_stacks.topology.state_check import ONLY_STATE
 
 from .cluster import Cluster, state_check_result
 from .cluster_args import ClusterArgs
-from .plan import default_config, read_config_object, validation_error
+from .plan import default_config, read_config_object, read_stack_file, validation_error
 from .providers import check_lifecycle_plugin
 from .sdk_patches import require_pulumi_version, run_blocking
 
@@ -34,6 +34,7 @@ def load_stack(config: pulumi.Config | None = None) -> StackConfig:
 
     Raises one ``pulumi.RunError`` with all errors.
     """
+    read_stack_file()
     config = config or default_config()
     has_foundation, has_cluster = (read_config_object(config, key) is not None for key in ("foundation", "cluster"))
     foundation, errors = _foundation_module().load_settings(config) if has_foundation else (None, [])

@@ -5,10 +5,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.findings import Finding
+from talos_stacks.key_readers import reads_data_key
 from talos_stacks.lifecycle.snapshots.settings import check_recipients
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.migration.kubeadm.preflight_inputs import missing_argument_warnings, preflight_errors
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
+from talos_stacks.topology.loader import cluster_keys
+from talos_stacks.topology.misplaced_keys import Misplaced, find_misplaced, with_misplaced
 
 
 @dataclass(frozen=True)
@@ -27,17 +30,29 @@ def validate_stack(raw_cluster: object, project: Path, secrets: Mapping[str, str
 
     ``secrets`` holds the stack's secrets by key. A value is None if it is set but unreadable without the passphrase.
     """
+    certain, doubtful = _misplaced_in_data(raw_cluster, project)
     try:
         plan, errors = make_plan(raw_cluster, patches=project / "patches"), list[Finding]()
     except PlanError as error:
         if error.plan is None:
-            return Validation(None, error.findings)
+            return Validation(None, with_misplaced([*certain, *doubtful], error.findings))
         plan, errors = error.plan, list(error.findings)
     topology = plan.topology
-    warnings = [*topology.warnings, *plan.warned]
+    warnings = [*topology.warnings, *plan.warned, *(key.finding for key in doubtful)]
     if source := secrets_source(topology, project, secrets):
         errors += source.errors
         warnings += source.warnings
     errors += (*check_recipients(topology.backup), *preflight_errors(topology, project))
     warnings += missing_argument_warnings(plan, project)
-    return Validation(plan, tuple(errors), tuple(warnings), source)
+    return Validation(plan, with_misplaced(certain, errors), tuple(warnings), source)
+
+
+def _misplaced_in_data(raw_cluster: object, project: Path) -> tuple[list[Misplaced], list[Misplaced]]:
+    """Return the stack file keys in ``data`` that no template reads: the errors, and those that may be intended.
+
+    A plain word with a text or a number, such as ``zone: a``, may be a note or a value for a later patch.
+    """
+    found = find_misplaced(raw_cluster, cluster_keys(raw_cluster))
+    unread = [key for key in found if key.in_data and not reads_data_key(project, str(key.path[-1]))]
+    doubtful = [key for key in unread if str(key.path[-1]).islower() and type(key.value) in (str, int)]
+    return [key for key in unread if key not in doubtful], doubtful

@@ -1,6 +1,7 @@
 """Projects as earlier releases created them, from the archives in tests/compatibility/releases."""
 
 import re
+import subprocess
 from pathlib import Path
 from zipfile import ZipFile
 
@@ -40,3 +41,11 @@ def copied_checkout(folder: Path, release: str, stack: str = "homelab") -> Path:
 def old_project(folder: Path) -> Path:
     """Write what `talos-stacks new` wrote when it copied the patches, but with only one page of the docs."""
     return write_files(copied_checkout(folder, FORMAT_2), _archive(f"{FORMAT_2}-new"))
+
+
+def files_added_by_git(folder: Path) -> set[str]:
+    """Run `git add -A` in a folder, which becomes a repository, and return the staged files except ignore rules."""
+    for arguments in (["init", "-q"], ["add", "-A"]):
+        subprocess.run(["git", *arguments], cwd=folder, check=True)
+    listed = subprocess.run(["git", "ls-files", "-z"], cwd=folder, check=True, capture_output=True, text=True).stdout
+    return {name for name in listed.split("\0") if name and not name.endswith(".gitignore")}

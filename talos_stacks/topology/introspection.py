@@ -53,12 +53,12 @@ def field_at(root: type[BaseModel], loc: Path) -> FieldInfo | None:
     annotation: Any = root
     field: FieldInfo | None = None
     for part in loc:
-        model = _model(annotation)
+        model = model_of(annotation)
         if model is not None:
-            field = _fields(model).get(part) if isinstance(part, str) else None
+            field = fields_of(model).get(part) if isinstance(part, str) else None
             annotation = field.annotation if field else None
         else:
-            field, annotation = None, _entry_type(annotation)
+            field, annotation = None, entry_type(annotation)
     return field
 
 
@@ -66,8 +66,8 @@ def keys_at(root: type[BaseModel], loc: Path, exclude: Collection[str] = ()) -> 
     """Return the valid keys of the mapping at a path, except those in ``exclude``."""
     field = field_at(root, loc)
     annotation = field.annotation if field else _annotation_at(root, loc)
-    model = _model(annotation)
-    return tuple(key for key in _fields(model) if key not in exclude) if model else ()
+    model = model_of(annotation)
+    return tuple(key for key in fields_of(model) if key not in exclude) if model else ()
 
 
 def example_of(field: FieldInfo, *, first: bool = False) -> object:
@@ -77,10 +77,10 @@ def example_of(field: FieldInfo, *, first: bool = False) -> object:
     """
     if field.examples:
         return field.examples[0 if first else -1]
-    model, entry = _model(field.annotation), _model(_entry_type(field.annotation))
+    model, entry = model_of(field.annotation), model_of(entry_type(field.annotation))
     required = {
         key: example_of(child, first=first)
-        for key, child in _fields(model or entry or Model).items()
+        for key, child in fields_of(model or entry or Model).items()
         if child.is_required()
     }
     return [required] if entry else required if model else None
@@ -90,14 +90,15 @@ def _annotation_at(root: type[BaseModel], loc: Path) -> Any:
     if not loc:
         return root
     field = field_at(root, loc)
-    return field.annotation if field else _entry_type(_annotation_at(root, loc[:-1]))
+    return field.annotation if field else entry_type(_annotation_at(root, loc[:-1]))
 
 
-def _fields(model: type[BaseModel]) -> dict[str, FieldInfo]:
+def fields_of(model: type[BaseModel]) -> dict[str, FieldInfo]:
+    """Return a model's fields by their stack file keys."""
     return {field.alias or name: field for name, field in model.model_fields.items()}
 
 
-def _unwrap(annotation: Any) -> Any:
+def unwrap(annotation: Any) -> Any:
     """Strip ``Annotated`` and ``| None``."""
     while True:
         origin = typing.get_origin(annotation)
@@ -109,14 +110,15 @@ def _unwrap(annotation: Any) -> Any:
             return annotation
 
 
-def _model(annotation: Any) -> type[BaseModel] | None:
-    plain = _unwrap(annotation)
+def model_of(annotation: Any) -> type[BaseModel] | None:
+    """Return the model of a section, or None for any other type."""
+    plain = unwrap(annotation)
     return plain if isinstance(plain, type) and issubclass(plain, BaseModel) else None
 
 
-def _entry_type(annotation: Any) -> Any:
+def entry_type(annotation: Any) -> Any:
     """Return the item type of a list, or the value type of a mapping."""
-    plain = _unwrap(annotation)
+    plain = unwrap(annotation)
     match typing.get_origin(plain):
         case origin if origin is tuple:
             return typing.get_args(plain)[0]

@@ -9,6 +9,8 @@ from talos_stacks.topology.deprecated_keys import rename_deprecated_keys
 from talos_stacks.topology.error_messages import unknown_choice
 from talos_stacks.topology.error_recovery import Draft
 from talos_stacks.topology.introspection import topology_model
+from talos_stacks.topology.key_tree import KeyTree, key_tree
+from talos_stacks.topology.misplaced_keys import find_misplaced, with_misplaced
 from talos_stacks.topology.node_ranges import NodeList, expand_nodes
 from talos_stacks.topology.parsing import parse, run_rules
 from talos_stacks.topology.platforms import PLATFORMS
@@ -36,11 +38,17 @@ def load(raw: object) -> Topology:
         platform = PLATFORMS.get(kind or "")
         rule_errors, warnings = run_rules((*RULES, *(platform.rules if platform else ())), topology, draft)
         errors += rule_errors
-    if errors or expanded.errors or topology is None:
-        raise TopologyError((*expanded.errors, *_map_to_file(expanded, errors)))
+    misplaced = [key for key in find_misplaced(raw, cluster_keys(raw)) if not key.in_data]
+    if errors or expanded.errors or misplaced or topology is None:
+        raise TopologyError(with_misplaced(misplaced, (*expanded.errors, *_map_to_file(expanded, errors))))
     topology._warnings = (*deprecated, *_map_to_file(expanded, warnings))
     topology._node_paths = tuple(expanded.file_path(("nodes", index)) for index in range(len(topology.nodes)))
     return topology.without_inactive_nodes()
+
+
+def cluster_keys(raw: object) -> KeyTree:
+    """Return the keys that a raw cluster may have on its platform."""
+    return key_tree(topology_model(_kind(raw)))
 
 
 def _map_to_file(expanded: NodeList, findings: Iterable[Finding]) -> tuple[Finding, ...]:

@@ -14,7 +14,9 @@ from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, Path
 
 _LEAF_KEYS = ("addresses", "routes", "port", "bond", "bridge")
-_MAX_COUNT = 10_000
+MAX_COUNT = 10_000
+RANGE_KEYS = {"count": 1, "from": 0}
+"""The keys that only a range of nodes has, each with its minimum."""
 
 
 @dataclass(frozen=True)
@@ -63,7 +65,7 @@ def expand_nodes(cluster: Any) -> NodeList:
             continue
         if error := _range_error(raw, index):
             errors.append(error)
-            expanded.append((index, {key: value for key, value in raw.items() if key not in ("count", "from")}))
+            expanded.append((index, {key: value for key, value in raw.items() if key not in RANGE_KEYS}))
             continue
         for member in _members(raw):
             members[member["name"]] = len(expanded)
@@ -115,10 +117,10 @@ def _with_defaults(cluster: Mapping[str, Any], entry: Entry) -> Entry:
 
 
 def _range_error(raw: Mapping[str, Any], index: int) -> Finding | None:
-    for key, minimum, noun in (("count", 1, "node count"), ("from", 0, "starting number")):
+    for (key, minimum), noun in zip(RANGE_KEYS.items(), ("node count", "starting number"), strict=True):
         value = raw.get(key, minimum)
-        if isinstance(value, bool) or not isinstance(value, int) or not minimum <= value <= _MAX_COUNT:
-            hint = f"use an integer from {minimum} to {_MAX_COUNT}"
+        if isinstance(value, bool) or not isinstance(value, int) or not minimum <= value <= MAX_COUNT:
+            hint = f"use an integer from {minimum} to {MAX_COUNT}"
             return Finding.at(("nodes", index, key), value, f"is not a valid {noun}", hint)
     return None
 
@@ -126,7 +128,7 @@ def _range_error(raw: Mapping[str, Any], index: int) -> Finding | None:
 def _members(raw: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
     first, count = int(raw.get("from", 1)), int(raw["count"])
     width = max(2, len(str(first + count - 1)))
-    shared = {key: value for key, value in raw.items() if key not in ("count", "from")}
+    shared = {key: value for key, value in raw.items() if key not in RANGE_KEYS}
     for offset in range(count):
         counted = {key: increment(shared[key], offset) for key, increment in _INCREMENTED_KEYS.items() if key in shared}
         yield {**shared, **counted, "name": f"{shared.get('name')}-{first + offset:0{width}}"}

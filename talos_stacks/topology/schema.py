@@ -15,6 +15,7 @@ from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 
 from talos_stacks.topology.introspection import topology_model
 from talos_stacks.topology.model import Model
+from talos_stacks.topology.node_ranges import MAX_COUNT, RANGE_KEYS
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 from talos_stacks.topology.role import ROLES
@@ -76,6 +77,7 @@ def stack_schema() -> dict[str, Any]:
         _allow_ranges(definitions[kind.node.__name__])
         definitions[kind.kind] |= _BUILT_IN_ROLES_ONLY
     _allow_deprecated_key(definitions["Waiver"], "rule", "check")
+    del definitions["Secrets"]["properties"]["generate"]["default"]  # it depends on the rest of the section
     definitions["cluster"] = _cluster()
     keys = {
         CLUSTER_KEY: {"$ref": "#/$defs/cluster", "description": "The Talos cluster that this stack manages."},
@@ -96,14 +98,14 @@ def stack_schema() -> dict[str, Any]:
 def _allow_ranges(node: dict[str, Any]) -> None:
     """Add the range keys to a node schema, and make optional the keys that its role or zone can supply."""
     node["required"] = ["name"]
-    integer = {"type": "integer", "minimum": 0}
+    integers = {key: {"type": "integer", "minimum": least, "maximum": MAX_COUNT} for key, least in RANGE_KEYS.items()}
     count = (
         "Expand this entry to this many nodes, named NAME-01, NAME-02 and so on."
         " Addresses and VM IDs count up with the number."
     )
     node["properties"] |= {
-        "count": {**integer, "description": count},
-        "from": {**integer, "description": "The number of the first node in a range. Defaults to 1."},
+        "count": {**integers["count"], "description": count},
+        "from": {**integers["from"], "default": 1, "description": "The number of the first node in a range."},
     }
 
 

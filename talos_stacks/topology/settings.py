@@ -71,7 +71,8 @@ class Secrets(Model):
     """The source of the machine secrets when the cluster is created. They are stored only in the Pulumi state."""
 
     generate: Flag = False
-    """Generate new machine secrets when the cluster is created. Set either this or `importFrom`."""
+    """Generate new machine secrets when the cluster is created. Defaults to true without a `secrets` section, or with
+    only `rotations` in it. Otherwise, set either this or `importFrom`."""
     import_from: Text | None = None
     """Import the machine secrets once, from a secrets.yaml, a kubeadm PKI directory or the stack secret named
     `machineSecrets`. Paths are relative to the project."""

@@ -16,6 +16,7 @@ from talos_stacks.cli.main import main
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import Bundle, generate_secrets
 from tests.compatibility.pins import assert_pinned_keys
+from tests.projects import files_added_by_git
 
 SECRETS = generate_secrets()
 
@@ -188,3 +189,9 @@ def test_json_has_the_audit_entry_and_the_talosconfig(folder: Path, capsys: pyte
     stdout = capsys.readouterr().out
     assert json.loads(stdout)["talosconfig"] == str(out) and "key:" not in stdout
     assert certificate(out.read_text())
+
+
+def test_output_file_cannot_be_committed(folder: Path) -> None:
+    files_added_by_git(folder)
+    assert main(["access", "--stack", "lab", "--out", str(folder / "operator.yaml")]) == 0
+    assert (folder / "operator.yaml").is_file() and "operator.yaml" not in files_added_by_git(folder)

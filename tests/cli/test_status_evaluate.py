@@ -64,3 +64,18 @@ def test_remaining_kubeadm_nodes_are_listed_with_their_replacements() -> None:
         "master-2: still runs kubeadm; cp-2 replaces it",
         "node-1.example.net: still runs kubeadm; worker-1 replaces it",
     ]
+
+
+def test_only_values_that_were_read_cause_pending_changes() -> None:
+    topology = load(valid())
+    node, version = topology.nodes[0], str(topology.versions.talos)
+    final = "version: v1alpha1\nmachine: {kubelet: {image: kubelet:v1.36.2}}\n"
+    state: Any = SimpleNamespace(configurations={node.name: final})
+
+    def pending(**read: Any) -> list[str]:
+        return list(DesiredState(topology, state, {node.name: final}).pending_changes(node, NodeReport(**read)))
+
+    assert pending() == pending(version=version) == pending(version=version, active="version: v1alpha1\n") == []
+    assert pending(version="v1.12.0") == [f"install {version}"]
+    assert pending(version=version, schematic="")[0].startswith("install schematic")
+    assert pending(active=final.replace("36", "35"))[0].startswith("change Kubernetes")

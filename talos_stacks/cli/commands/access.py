@@ -23,6 +23,7 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.terminal import print_json, print_result
 from talos_stacks.clients.talos import address_map
+from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.machinery import talosconfig
 from talos_stacks.machinery.identity import ROLES, ClientIdentity, issue_identity
 from talos_stacks.ports import TALOS_API_PORT
@@ -88,6 +89,7 @@ def run(options: argparse.Namespace) -> int:
         raise CliError("cannot determine your user name; name the recipient with --user")
     if options.out != STDOUT:
         _check_target(Path(options.out), force=options.force)
+        keep_out_of_git(Path(options.out))
     stack_state = state.read(stack)
     if "talos" in stack_state.rotating:
         raise CliError(

@@ -65,7 +65,6 @@ def run(options: argparse.Namespace) -> int:
 def _files(prepared: PreparedStack, stack_state: State) -> Iterator[tuple[str, str]]:
     topology, ca = prepared.plan.topology, stack_state.bundle.os
     yield README, _readme(prepared)
-    yield ".gitignore", "*\n"
     yield "secrets.yaml", write_secrets_yaml(stack_state.bundle)
     addresses = [list(map(str, group)) for group in (topology.talosconfig_endpoints, topology.talosconfig_nodes)]
     yield "talosconfig", talosconfig(topology.name, ca.crt, client_certificate(ca), *addresses)

@@ -23,6 +23,7 @@ from talos_stacks.cli.options import (
 from talos_stacks.cli.output.terminal import print_json, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import plural
+from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.placeholder import with_all_markers
@@ -90,6 +91,9 @@ def run(options: argparse.Namespace) -> int:
         folder = _output_folder(options, prepared.stack)
         renderings.append(Rendering(folder, _render_files(prepared, options), is_partial=bool(options.node)))
         summaries.append({"stack": prepared.stack, "folder": str(folder), "nodes": names})
+    for rendering in renderings if options.show_secrets else ():
+        rendering.check()
+        keep_out_of_git(rendering.folder)
     write(renderings, secret=options.show_secrets)
     if options.output == "json":
         print_json(summaries)

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.errors import CliError
+from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.topology import stackfile
@@ -29,13 +30,16 @@ def write_stack_files(name: str, files: Mapping[str, str], folder: Path, *, forc
 
 
 def write_all(files: Mapping[str, str], folder: Path, *, force: bool, private: Container[str] = ()) -> None:
-    """Write files in order. Only the user can read those in `private`.
+    """Write files in order. Only the user can read those in `private`, and Git ignores them.
 
     Raises CliError before anything is written if a file differs, unless `force` is set.
     """
     differing = [str(folder / file) for file, text in files.items() if _differs(folder / file, text)]
     if differing and not force:
         raise CliError("\n".join(["nothing was written: these files differ; overwrite them with --force", *differing]))
+    for file in files:
+        if file in private:
+            keep_out_of_git(folder / file, always=True)
     for file, text in files.items():
         path = folder / file
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -49,7 +53,7 @@ def write_all(files: Mapping[str, str], folder: Path, *, force: bool, private: C
 
 def _has_same_cluster(path: Path, text: str) -> bool:
     """Return whether a stack file exists and has the same cluster as `text`."""
-    return path.exists() and _cluster(path.read_text(encoding="utf-8")) == _cluster(text)
+    return path.exists() and _cluster(path.read_text(encoding="utf-8", errors="replace")) == _cluster(text)
 
 
 def _cluster(text: str) -> Any:
@@ -61,7 +65,7 @@ def _cluster(text: str) -> Any:
 
 
 def _differs(path: Path, text: str) -> bool:
-    return path.exists() and path.read_text(encoding="utf-8") != text
+    return path.exists() and path.read_text(encoding="utf-8", errors="replace") != text
 
 
 def _other_keys(name: str, folder: Path) -> str:

@@ -136,6 +136,8 @@ class Machine:
         location = Location(file=self.source)
         if not self.name:
             yield Finding(location, "has no hostname", "pass --control-plane NAME=ADDRESS or --worker NAME=ADDRESS")
+        if self.is_control_plane and not self.cluster:
+            yield Finding(location, "cluster.clusterName is missing or empty", "set it to the cluster's name")
         if not self.address:
             label = self.name or "NAME"
             yield Finding(

@@ -5,8 +5,7 @@ No Pulumi CLI, credentials or passphrase are needed. Encrypted values stay encry
 
 from talos_stacks.topology.stackfile.reading import (
     CLUSTER,
-    KEYS,
-    PARTS,
+    MisplacedKeysError,
     NoStackError,
     StackFileContents,
     StackFileError,
@@ -15,3 +14,4 @@ from talos_stacks.topology.stackfile.reading import (
     path_of,
     read,
 )
+from talos_stacks.topology.stackfile.values import KEYS, PARTS

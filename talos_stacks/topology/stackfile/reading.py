@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -11,18 +11,16 @@ from typing import Any
 from talos_stacks import findings
 from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, FindingsError, Location, nearest
+from talos_stacks.key_readers import reads_config_key
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
 from talos_stacks.project import PROJECT, stack_names
-from talos_stacks.topology.stackfile.values import Reader, keys_of
+from talos_stacks.topology.stackfile.placement import keys_outside_parts, misindented_key
+from talos_stacks.topology.stackfile.values import PARTS, Reader, keys_of
 
 CLUSTER = f"{PROJECT}:cluster"
-PARTS: Mapping[str, findings.Path] = {"cluster": (), "foundation": ("foundation",)}
-"""The project's top-level config keys, each with the prefix of the finding paths inside it."""
-KEYS = ("config", "environment", "secretsprovider", "encryptedkey", "encryptionsalt")
-"""The top-level keys that Pulumi reads from a stack file."""
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")
 """The stack names that Pulumi accepts."""
 
@@ -33,6 +31,13 @@ class StackFileError(FindingsError):
 
     def __init__(self, file: str, line: int | None, message: str, hint: str = "fix the file") -> None:
         super().__init__([Finding(Location(file, line), message, hint)])
+
+
+class MisplacedKeysError(StackFileError):
+    """Keys at the wrong depth would be ignored, or make the file invalid YAML."""
+
+    def __init__(self, errors: Iterable[Finding]) -> None:
+        FindingsError.__init__(self, errors)
 
 
 class NoStackError(Exception):
@@ -77,7 +82,7 @@ def read(name: str, folder: Path) -> StackFileContents:
         if not path.is_file():
             raise StackFileError(path.name, None, _describe_non_file(path), "replace it with a regular file")
         with yaml_errors(path.name):
-            return _read(name, path)
+            return _read_or_explain(name, path)
     except OSError as error:
         raise StackFileError(path.name, None, f"cannot be read: {error.strerror}", "make it readable") from None
 
@@ -98,8 +103,24 @@ def _describe_non_file(path: Path) -> str:
     return "is a directory, not a file" if path.is_dir() else "is not a regular file"
 
 
+def _read_or_explain(name: str, path: Path) -> StackFileContents:
+    try:
+        return _read(name, path)
+    except ConfigError as error:
+        if cause := misindented_key(path.name, _decode(path.read_bytes()), error.problems[0].line or 0):
+            raise MisplacedKeysError([cause]) from None
+        raise
+
+
+def _decode(content: bytes) -> str:
+    return re.sub(r"\r\n?", "\n", content.decode("utf-8-sig"))
+
+
 def _read(name: str, path: Path) -> StackFileContents:
-    top = {key: entry for key, (entry, _) in keys_of(*parse_root(path.name, path.read_bytes())).items()}
+    root, node = parse_root(path.name, path.read_bytes())
+    top = {key: entry for key, (entry, _) in keys_of(root, node).items()}
+    if misplaced := keys_outside_parts(path.name, root, lambda key: reads_config_key(path.resolve().parent, key)):
+        raise MisplacedKeysError(misplaced)
     keys = _config_entries(path, top)
     parts = Reader()
     config = {
@@ -122,7 +143,7 @@ def _read(name: str, path: Path) -> StackFileContents:
 def parse_root(file: str, content: bytes) -> tuple[Entry, MappingNode]:
     """Return the top-level map of a stack file. Raises StackFileError, or ConfigError for invalid YAML."""
     try:
-        documents = parse_entries(re.sub(r"\r\n?", "\n", content.decode("utf-8-sig")))
+        documents = parse_entries(_decode(content))
     except UnicodeDecodeError:
         raise StackFileError(file, None, "is not UTF-8 text") from None
     root = documents[0] if documents else None

@@ -7,8 +7,8 @@ from typing import Any
 from talos_stacks.findings import Finding, Location, Path, show
 from talos_stacks.project import PROJECT
 from talos_stacks.topology.stackfile.document import StackDocument
-from talos_stacks.topology.stackfile.reading import PARTS
 from talos_stacks.topology.stackfile.review_policy import ANY_NAME, POLICIES, Permission, Policy
+from talos_stacks.topology.stackfile.values import PARTS
 
 REVIEW_HINT = "merge this change separately; see docs/how-to/ci.md#what-a-pull-request-can-access"
 

@@ -7,7 +7,7 @@ time of day, so those are rejected. ``pulumi config --json`` shows how Pulumi re
 import json
 import math
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -17,6 +17,10 @@ from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, ScalarNode, SequenceNode, scalar_value
 
+PARTS: Mapping[str, Path] = {"cluster": (), "foundation": ("foundation",)}
+"""The project's top-level config keys, each with the prefix of the finding paths inside it."""
+KEYS = ("config", "environment", "secretsprovider", "encryptedkey", "encryptionsalt")
+"""The top-level keys that Pulumi reads from a stack file."""
 _STANDARD = "tag:yaml.org,2002:"
 _DATE = re.compile(r"[0-9]{4}-[0-9]{1,2}-[0-9]{1,2}(?:[Tt ].*)?")
 _AMBIGUOUS = re.compile(

@@ -9,6 +9,7 @@ from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
@@ -58,6 +59,8 @@ async def _decrypt(storage: SnapshotStorage, source: str, identity: str, target:
     with storage.reading(source) as file:
         snapshot = SnapshotFile(file, identity)
         database = snapshot.check()
+        if not target.exists() and target.parent.is_dir():  # otherwise it cannot be created
+            keep_out_of_git(target)
         with os.fdopen(os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as output:
             async for chunk in snapshot.chunks():
                 output.write(chunk)

@@ -7,6 +7,7 @@ from typing import Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
@@ -30,6 +31,7 @@ def merge_context(path: Path, name: str, values: Mapping[str, Any]) -> None:
     target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with locks.hold(target.with_name(f".{target.name}.lock")):  # a login to another cluster must not lose this context
         config = _read(target)
+        keep_out_of_git(target)
         contexts = config.get("contexts") or {}
         context = {**(contexts.get(name) or {}), **values}  # keeps settings such as proxy-url
         _replace(target, dump([{**config, "context": name, "contexts": {**contexts, name: context}}]))

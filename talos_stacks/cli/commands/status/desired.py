@@ -88,13 +88,14 @@ class DesiredState:
         """Yield what `up` would do to a node that stays, as far as that is known without running Pulumi."""
         topology = self.topology
         desired = (str(topology.talos_of(node)), installed_schematic(topology.image_of(node)))
-        running = (report.version, report.schematic)
+        # A schematic that could not be read is no evidence of a difference.
+        running = (report.version, desired[1] if report.schematic is None else report.schematic)
         if report.version and not report.maintenance and not is_installed(desired, running) and topology.installs(node):
             yield f"install {desired[0]}" if running[0] != desired[0] else f"install schematic {desired[1][:8]}"
         if self.state is None or self.error_summary:
             return
         final = self.finals[node.name]
-        if report.active and report.active != final and images(report.active) != images(final):
+        if report.active and report.active != final and _has_other_images(report.active, final):
             yield f"change Kubernetes to {topology.versions.kubernetes}"
         if node.name not in self.state.configurations:
             yield "apply its first machine config"
@@ -139,6 +140,12 @@ def _render_configs(context: ClusterContext, unchecked: Plan, errors: tuple[Find
             if finals == known.configurations:
                 return finals
     return prepare_with(lambda: checked_plan(unchecked, errors, stack.patches), stack, known).finals()
+
+
+def _has_other_images(active: str, final: str) -> bool:
+    """Compare the Kubernetes images that both configs set."""
+    running = images(active)
+    return any(running.get(component, image) != image for component, image in images(final).items())
 
 
 def _with_retiring(topology: Topology, deployed: Container[str]) -> Topology:

@@ -142,6 +142,8 @@ def _node_findings(topology: Topology, observed: ClusterObservation) -> Iterator
             yield f"{node.name} is {'not configured' if report.maintenance else 'unknown'}: {report.unknown}"
         elif problem := _readiness_problem(report):
             yield f"{node.name} is {problem}"
+        if report.status and report.schematic is None:
+            yield f"{node.name}: it did not report its schematic, so a pending installation is unknown; try again"
         if report.installation:
             yield f"{node.name}: {report.installation}"
         if inspection := observed.inspections.get(node.name):

@@ -1,0 +1,51 @@
+"""Keep files with credentials out of Git."""
+
+import errno
+import os
+import re
+import subprocess
+from pathlib import Path
+
+_HEADING = b"# Credentials that talos-stacks wrote"
+
+
+def keep_out_of_git(path: Path, *, always: bool = False) -> None:
+    """Make Git ignore one file or directory. Call this before writing to ``path``.
+
+    The name goes into the ``.gitignore`` beside it, which overrides all other rules and works before ``git init`` too.
+    Outside of repositories and Pulumi projects, that needs ``always``. Raises OSError, also if Git tracks the path.
+    """
+    folder = path.parent.resolve()
+    markers = (parent / name for parent in (folder, *folder.parents) for name in (".git", "Pulumi.yaml"))
+    if not always and not any(map(os.path.lexists, markers)):
+        return
+    folder.mkdir(parents=True, exist_ok=True)
+    if _succeeds(folder, "--literal-pathspecs", "ls-files", "--error-unmatch", "--", path.name):
+        problem = (
+            "Git tracks it and would commit the credentials; choose another path, or run `git rm -r --cached` on it"
+        )
+        raise OSError(errno.EEXIST, problem, str(path))
+    if not _succeeds(folder, "check-ignore", "--quiet", "--", f"./{path.name}"):
+        _append_rule(folder / ".gitignore", path.name)
+
+
+def _append_rule(file: Path, name: str) -> None:
+    if file.is_symlink():
+        raise OSError(errno.ELOOP, "Git does not read it, because it is a link; replace it with a file", str(file))
+    escaped = re.sub(r"[\\*?\[ ]", r"\\\g<0>", name)
+    rule = b"/" + os.fsencode(re.sub(r"[\r\n]", "?", escaped))
+    content = file.read_bytes() if file.exists() else b""
+    lines = content.splitlines()
+    if rule in lines and not any(line.startswith(b"!") for line in lines[lines.index(rule) :]):
+        return
+    added = [rule] if _HEADING in lines else [_HEADING, rule]
+    with file.open("ab") as stream:
+        stream.write(b"\n" * (content[-1:] not in (b"", b"\n")) + b"\n".join(added) + b"\n")
+
+
+def _succeeds(folder: Path, *arguments: str) -> bool:
+    """Run Git in a folder. It fails outside of a repository, and where it is not installed."""
+    try:
+        return subprocess.run(["git", *arguments], cwd=folder, capture_output=True, check=False).returncode == 0  # noqa: S603, S607
+    except OSError:
+        return False
