@@ -47,7 +47,7 @@ class _NodeArgs:
     """Expand this entry to this many nodes, named NAME-01, NAME-02 and so on. Addresses and VM IDs count up with the
     number."""
     from_: int | None = field(default=None, metadata={"key": "from"})
-    """The number of the first node in a range. Defaults to 1."""
+    """The number of the first node in a range."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -967,7 +967,8 @@ class SecretsArgs:
     """The source of the machine secrets when the cluster is created. They are stored only in the Pulumi state."""
 
     generate: bool | None = None
-    """Generate new machine secrets when the cluster is created. Set either this or `importFrom`."""
+    """Generate new machine secrets when the cluster is created. Defaults to true without a `secrets` section, or
+    with only `rotations` in it. Otherwise, set either this or `importFrom`."""
     import_from: str | None = field(default=None, metadata={"key": "importFrom"})
     """Import the machine secrets once, from a secrets.yaml, a kubeadm PKI directory or the stack secret named
     `machineSecrets`. Paths are relative to the project."""

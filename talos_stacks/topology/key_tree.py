@@ -69,8 +69,9 @@ class KeyTree:
     def accepts(self, value: object) -> bool:
         """Return whether a value is valid by itself, without the rules between keys."""
         metadata = self.definition.metadata if self.definition else ()
+        annotation: Any = Annotated[self.annotation, *metadata] if metadata else self.annotation
         try:
-            TypeAdapter(Annotated[self.annotation, *metadata] if metadata else self.annotation).validate_python(value)
+            TypeAdapter(annotation).validate_python(value)
         except ValidationError:
             return False
         return True

@@ -89,7 +89,7 @@ def _homes(key: str, value: object, parts: Mapping[str, Any]) -> list[Path]:
         (len(path), (*prefix, *path))
         for prefix, root, raw in _trees(parts)
         for path, tree in root.sections_with(key)
-        if (path or key not in mapping(raw) or isinstance(value, dict | list))
+        if (not key.islower() if path else key not in mapping(raw) or isinstance(value, dict | list))
         and (tree.resembles(value) if not path and (tree.keys or tree.is_required) else _fits(tree, value))
     ]
     return [home for depth, home in homes if depth == min(homes)[0]]
@@ -101,7 +101,7 @@ def _fits(tree: KeyTree, value: object) -> bool:
 
 
 def misindented_key(file: str, text: str, line: int) -> Finding | None:
-    """Explain the syntax error or duplicate key at a line, if indenting one key differently puts every key where it belongs."""
+    """Explain a syntax error or a duplicate key, if indenting one key differently puts all keys in place."""
     rows = text.split("\n")
     keys = [index for index, row in enumerate(rows[:line]) if _KEY.match(row)]
     # The error is at the misindented key, or at a later line that it took out of its section.
