@@ -10,6 +10,7 @@ INTEGRATION = (
     # These need other programs: Kubernetes, helm, Talos's library, talhelper, linters, MkDocs, a browser, wheels.
     "tests/cli/test_login.py",
     "tests/cli/test_manifests.py",
+    "tests/topology/test_misplaced_keys.py::test_every_shift_that_changes_the_meaning_is_reported_at_its_line",
     "tests/docs/test_site.py",
     "tests/test_project.py::test_file_history",
     "tests/migration/kubeadm/test_real_kubeadm.py",
