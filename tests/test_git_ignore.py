@@ -7,7 +7,6 @@ import pytest
 
 from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.git_ignore import keep_out_of_git
-from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from tests.projects import files_added_by_git
 
 
@@ -49,10 +48,8 @@ def test_tracked_path_is_rejected(tmp_path: Path, target: str) -> None:
         keep_out_of_git(tmp_path / target)
 
 
-def test_private_files_and_snapshots_are_ignored_beside_other_files(tmp_path: Path) -> None:
+def test_private_files_are_ignored_beside_other_files(tmp_path: Path) -> None:
     subprocess.run(["git", "init", "-q"], cwd=tmp_path, check=True)
     files = {"secrets.yaml": "", "patches/cp/01.yaml": "", "patches/mine.yaml": ""}
     write_all(files, tmp_path, force=False, private=list(files)[:2])
-    with SnapshotStorage("backups", tmp_path).writing("prod.db.age") as file:
-        file.write(b"snapshot")
     assert files_added_by_git(tmp_path) == {"patches/mine.yaml"}

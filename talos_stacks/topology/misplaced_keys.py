@@ -152,7 +152,9 @@ def _takes_entry(level: _Level, key: str, value: object) -> bool:
     if level.tree.is_free_form:
         return level.value is None
     if level.tree.entry and (keys := level.tree.entry.keys):
-        return 2 * len(keys.keys() & mapping(value).keys()) > len(mapping(value))
+        # An entry that is indented too little has the entries that followed it among its keys.
+        own = {name for name, item in mapping(value).items() if name in keys or not level.tree.entry.resembles(item)}
+        return 2 * len(keys.keys() & own) > len(own)
     return level.tree.accepts({key: value})
 
 

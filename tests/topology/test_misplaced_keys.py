@@ -18,15 +18,6 @@ FIRST = BASE.count("\n") + 1
 FIREWALL = "firewall: {talosApi: [10.0.0.0/24]}"
 VALID_AFTER_SHIFT = {("Pulumi.takeover.yaml", "waivers")}
 """Keys that both sections have, with a value of the same form."""
-UNEXPLAINED = {
-    ("Pulumi.takeover.yaml", "nodes"),
-    ("kubeadm-to-talos-1.14.yaml", "nodes"),
-    ("kubeadm.yaml", "nodes"),
-    ("waivers.yaml", "nodes"),
-    ("proxmox-every-key.yaml", "default"),
-    ("three-sites.yaml", "dc1"),
-}
-"""Keys for which a shift is an error that does not name the right section."""
 
 
 def errors_of(text: str, folder: Path, *, patches: bool = False) -> list[Finding]:
@@ -52,8 +43,6 @@ def test_every_shift_that_changes_the_meaning_is_reported_at_its_line(file: Path
     original, missed = file.read_text(), []
     for line, text in shifted_keys(original):
         errors, key = errors_of(text, tmp_path), text.splitlines()[line - 1].split(":")[0].strip()
-        if errors and (file.name, key) in UNEXPLAINED:
-            continue
         if errors:
             is_right = any(error.location.line == line and "it belongs" in error.hint for error in errors)
         else:

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 from urllib.parse import urlsplit
 
 from talos_stacks.clients.object_store import UPLOAD_CONCURRENCY, describe_error, download_options, upload_options
-from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 
 if TYPE_CHECKING:
@@ -87,7 +86,6 @@ def _obstore() -> Any:
 @contextlib.contextmanager
 def _write_atomically(folder: Path, name: str) -> Iterator[BinaryIO]:
     folder.mkdir(parents=True, exist_ok=True)
-    keep_out_of_git(folder / name)
     descriptor, unfinished = tempfile.mkstemp(prefix=f".{name}.", dir=folder)
     try:
         with os.fdopen(descriptor, "wb") as file:

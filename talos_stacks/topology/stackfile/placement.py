@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
-from itertools import islice
+from itertools import islice, pairwise
 from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding, Location, Path, plural
@@ -105,13 +105,17 @@ def misindented_key(file: str, text: str, line: int) -> Finding | None:
     rows = text.split("\n")
     keys = [index for index, row in enumerate(rows[:line]) if _KEY.match(row)]
     # The error is at the misindented key, or at a later line that it took out of its section.
-    above = [(index, _indent(rows[index])) for index in keys[:-1]]
-    suspects = [index for index, indent in above if all(indent < other for later, other in above if later > index)]
-    is_too_deep = len(keys) > 2 and _indent(rows[keys[-2]]) - _indent(rows[keys[-3]]) > _step(rows, keys)
+    above = [(index, _indent(rows[index]) + rows[index].lstrip().startswith("- ")) for index in keys[:-1]]
+    parents = [index for index, depth in above if all(depth < other for later, other in above if later > index)]
+    twins = [index for index in keys[:-1] if rows[index].partition(":")[0] == rows[keys[-1]].partition(":")[0]]
+    steps = {index: _indent(rows[index]) - _indent(rows[before]) for before, index in pairwise(keys)}
+    usual = next(iter(steps.values()), 0) or 2
+    too_deep = [index for index in parents if steps.get(index, 0) > usual]
     attempts = (
         (index, shift, repaired)
-        for index in [*(keys[-2:-1] if is_too_deep else ()), *keys[-1:], *reversed(suspects)]
+        for index in dict.fromkeys([*reversed(too_deep), *keys[-1:], *reversed(parents), *twins[-1:]])
         for shift in (-2, 2, -1, 1, -4, 4)
+        if shift < 0 or steps.get(index) != usual  # a first child is deep enough
         for repaired in _shifted(rows, index, shift)
     )
     for index, shift, repaired in islice(attempts, _MAX_LINES // len(rows)):
@@ -120,11 +124,6 @@ def misindented_key(file: str, text: str, line: int) -> Finding | None:
             hint = f"it belongs {_describe_parent(path)}, so indent it {spaces}"
             return _at_line(Finding.at(_in_part(path) or path[-1:], NOTHING, WRONG_DEPTH, hint), file, index + 1)
     return None
-
-
-def _step(rows: list[str], keys: list[int]) -> int:
-    """Return the number of spaces by which the file indents one level."""
-    return _indent(rows[keys[1]]) - _indent(rows[keys[0]])
 
 
 def _indent(row: str) -> int:
