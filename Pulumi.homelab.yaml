@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=docs/stack.schema.json
 # A homelab on one Proxmox VE host: one control plane node, one worker and one GPU worker.
-# `make rehearse STACK=homelab` deploys it to simulated machines at these addresses. Nothing real is changed.
+# `talos-stacks rehearse --stack homelab` deploys it to simulated machines at these addresses. Nothing real is changed.
 config:
   talos-stacks:cluster:
     name: homelab

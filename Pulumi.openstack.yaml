@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=docs/stack.schema.json
 # A cluster on OpenStack: three control plane nodes on separate hosts behind a VIP, and two workers with data volumes.
-# `make rehearse STACK=openstack` deploys it to simulated machines at these addresses. Nothing real is changed.
+# `talos-stacks rehearse --stack openstack` deploys it to simulated machines at these addresses. Nothing real is changed.
 config:
   talos-stacks:cluster:
     name: openstack
@@ -20,7 +20,7 @@ config:
       kind: openstack
       authUrl: https://cloud.example.net:5000/v3
       region: RegionOne
-      applicationCredential: 0d5c1f6be2a44d7c8f0f3c9a7b6e5d41 # set its secret with: pulumi config set --secret openstackSecret
+      applicationCredential: 0d5c1f6be2a44d7c8f0f3c9a7b6e5d41 # set its secret with: talos-stacks pulumi config set --secret openstackSecret
       externalNetwork: 5f0e7c52-3b1d-4d43-9c55-2f1d8c1e7a90
       bootVolume: { size: 40 }
     # An address belongs to a port, so a node keeps its address when its server is replaced.

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=docs/stack.schema.json
 # Production on bare metal across three routed sites. dc1 and dc2 run the workloads, and dc3 is the quorum tiebreaker.
-# `make rehearse STACK=prod` deploys it to 13 simulated machines at these addresses. Nothing real is changed.
+# `talos-stacks rehearse --stack prod` deploys it to 13 simulated machines at these addresses. Nothing real is changed.
 config:
   talos-stacks:cluster:
     name: prod

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=docs/stack.schema.json
 # A cluster on Scaleway: three control plane nodes behind a private load balancer, and two system nodes. No node has a public address.
-# `make rehearse STACK=staging` deploys it to simulated machines at these addresses. Nothing real is changed.
+# `talos-stacks rehearse --stack staging` deploys it to simulated machines at these addresses. Nothing real is changed.
 config:
   talos-stacks:cluster:
     name: staging
@@ -47,12 +47,12 @@ config:
 #              tolerations: [{ key: CriticalAddonsOnly, operator: Exists }]
 #            node: { tolerations: [{ operator: Exists }] }
     platform:
-      kind: scaleway # set scalewayAccessKey and scalewaySecretKey with: pulumi config set --secret
+      kind: scaleway # set scalewayAccessKey and scalewaySecretKey with: talos-stacks pulumi config set --secret
       project: 2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40
       zone: fr-par-1
       foundation: staging-foundation # Pulumi.staging-foundation.yaml provides the private network and gateway
       gateway: { address: 203.0.113.10 }
-      # To run `make up` from outside the private network, enable gateway port forwards: talosApi: { open: during-up }
+      # To run `talos-stacks up` from outside the private network, enable gateway port forwards: talosApi: { open: during-up }
       loadBalancer: LB-S
     # These Instance types need an account with a verified identity (docs/how-to/scaleway.md#requirements).
     nodes: # system nodes run cluster add-ons; add nodes with `role: worker` for your own workloads

@@ -103,7 +103,7 @@ def check_importable(source: SecretsSource) -> list[str]:
     if source.text and not IN_MEMORY:
         return [
             f"secrets.importFrom: {source.path.name} must be converted to the Talos secrets format, which does not"
-            " work on Windows; run the first `pulumi up` on Linux or macOS"
+            " work on Windows; run the first `talos-stacks up` on Linux or macOS"
         ]
     return [str(finding) for finding in source.missing]
 

@@ -57,5 +57,6 @@ def check_endpoint(change: StackChange) -> Iterator[Finding]:
             ("endpoint",),
             new,
             f"is not the endpoint in the kubeconfig output ({old}), which is created only once",
-            f"to recreate it after this update, run `pulumi state delete --force '{urn}'` and then `up` again",
+            f"to recreate it after this update, run `talos-stacks pulumi state delete --force '{urn}'` and then"
+            " `up` again",
         )

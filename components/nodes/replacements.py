@@ -71,8 +71,10 @@ class ReplacementGuard:
         inputs = _differing_inputs(resource, args.new_inputs or {}, self._ignored[key])
         cause = f"differs in {join_names(inputs)}" if inputs else "has the same inputs, so the provider has changed"
         is_machine = resource.urn in self._machine_urns
-        command = f"talos-stacks replace {node}" if is_machine else f"pulumi up --replace {shlex.quote(resource.urn)}"
-        hint = f"undo that and run `pulumi up --refresh`, or accept it with `{command}` ({_MANUAL})"
+        command = (
+            f"talos-stacks replace {node}" if is_machine else f"talos-stacks up --replace {shlex.quote(resource.urn)}"
+        )
+        hint = f"undo that and run `talos-stacks up --refresh`, or accept it with `{command}` ({_MANUAL})"
         self.rejections.reject([f"{node}: its {resource.kind} {args.name} {cause}; {hint}"])
 
 

@@ -94,7 +94,7 @@ class RelayEndpoints:
         if endpoint != await self._relay.address():
             raise pulumi.RunError(
                 f"{args.name}: the Talos provider would call {endpoint or 'the node'} without verifying it; run"
-                f" `pulumi up --replace {shlex.quote(args.urn)}`, which repeats the call and keeps the machine"
+                f" `talos-stacks up --replace {shlex.quote(args.urn)}`, which repeats the call and keeps the machine"
             )
 
 

@@ -29,5 +29,5 @@ async def check_image_drift(
         raise pulumi.RunError(
             f"{label(node)}: runs a different image of {', '.join(drifted)} than the Pulumi state records, and applying"
             " the config would revert that in one step; set versions.kubernetes to the running version, or run"
-            " `pulumi up --refresh` to go back by a patch release"
+            " `talos-stacks up --refresh` to go back by a patch release"
         )

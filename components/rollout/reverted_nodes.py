@@ -14,7 +14,7 @@ from ..plan import validation_error
 _WAIT = WaitOptions(timeout=60)
 """The control planes share this timeout, and each share must be long enough for a slow one."""
 _HINT = (
-    "run `pulumi up --refresh` to record the reverted nodes and continue from there"
+    "run `talos-stacks up --refresh` to record the reverted nodes and continue from there"
     " (docs/how-to/migrate-from-kubeadm.md#go-back); if the machine was only powered on again, power it off and delete"
     " its Node"
 )

@@ -27,7 +27,7 @@ def check_port_forwards(topology: Topology) -> list[str]:
     ):
         return []
     message = "leaves the nodes unreachable: plain `pulumi` does not open and close the gateway ports"
-    hint = f"run `make up STACK={pulumi.get_stack()}`, or use `.venv/bin/talos-stacks-pulumi` instead of `pulumi`"
+    hint = f"run `talos-stacks up --stack {pulumi.get_stack()}`, or use `talos-stacks pulumi` instead of `pulumi`"
     return [str(Finding.at(("platform", "talosApi", "open"), topology.platform.port_forward_mode, message, hint))]
 
 

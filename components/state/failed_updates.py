@@ -27,7 +27,7 @@ def require_refresh_after_failure(resources: Sequence[Resource]) -> None:
         [
             "an earlier update failed, and left values in the state that the platform may not have:",
             *failures,
-            "fix the cause or revert the change, then run `pulumi up --refresh`"
+            "fix the cause or revert the change, then run `talos-stacks up --refresh`"
             " (docs/how-to/troubleshooting.md#the-platform-rejected-a-change)",
         ]
     )

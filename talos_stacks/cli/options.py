@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.project import default_stack, find_project, is_project, stack_names
 
@@ -174,4 +175,6 @@ def selected_stack(options: argparse.Namespace) -> "StackFile":
     """Read the stack that --stack or PULUMI_STACK names, or else the default one."""
     from talos_stacks.cli.project.stackfile import read
 
-    return read(selected_stack_ref(options).name, resolve_project(options))
+    name, folder = selected_stack_ref(options).name, resolve_project(options)
+    restore_environment(folder)
+    return read(name, folder)

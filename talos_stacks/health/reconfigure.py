@@ -17,5 +17,5 @@ def is_confirmed(name: str) -> bool:
 
 def reconfigure_hint(*names: str, stack: str = "") -> str:
     """Return how to configure nodes again that are back in maintenance mode."""
-    command = f"{RECONFIGURE}={','.join(names)} pulumi up --refresh" + (f" --stack {stack}" if stack else "")
+    command = f"{RECONFIGURE}={','.join(names)} talos-stacks up --refresh" + (f" --stack {stack}" if stack else "")
     return f"if the console shows maintenance mode too, run `{command}`"

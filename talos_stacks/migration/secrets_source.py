@@ -76,16 +76,19 @@ def _missing_input(source: str, path: Path, secrets: Mapping[str, str | None]) -
     if source == MACHINE_SECRETS_KEY:
         if MACHINE_SECRETS_KEY not in secrets:
             message = "is not a secret of this stack, but a new cluster needs it"
-            hint = f"set it with `talos-stacks kubeadm import` or `pulumi config set --secret {source} < secrets.yaml`"
-            yield message, f"{hint} before the first `pulumi up`"
+            hint = (
+                f"set it with `talos-stacks kubeadm import` or"
+                f" `talos-stacks pulumi config set --secret {source} < secrets.yaml`"
+            )
+            yield message, f"{hint} before the first `talos-stacks up`"
     elif not path.exists():
-        yield "is missing, but a new cluster needs it", "provide it before the first `pulumi up`"
+        yield "is missing, but a new cluster needs it", "provide it before the first `talos-stacks up`"
     elif path.is_dir() and BOOTSTRAP_TOKEN_KEY not in secrets:
         message = (
             "is a kubeadm PKI directory, so a new cluster also needs a bootstrap token in"
             f" the secret {BOOTSTRAP_TOKEN_KEY}"
         )
-        yield message, f"set it with `pulumi config set --secret {BOOTSTRAP_TOKEN_KEY}`"
+        yield message, f"set it with `talos-stacks pulumi config set --secret {BOOTSTRAP_TOKEN_KEY}`"
 
 
 def _import(source: str, path: Path, secrets: Mapping[str, str | None]) -> ImportedSecrets | None:

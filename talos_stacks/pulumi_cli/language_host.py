@@ -121,7 +121,7 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
 
     def InstallDependencies(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Install nothing, because the project's Makefile installs the dependencies."""
-        yield language_pb2.InstallDependenciesResponse(stdout=b"`make setup` installs the program\n")
+        yield language_pb2.InstallDependenciesResponse(stdout=b"`talos-stacks update` installs the program\n")
 
     def RuntimeOptionsPrompts(self, request: Any, context: Any) -> Any:  # noqa: N802
         """Return no prompts."""
@@ -145,7 +145,7 @@ def virtualenv(info: Any, context: Any) -> Path | None:
     if (venv / "bin/python").is_file():
         return venv
     if venv.is_file() or any(venv.glob("*")):
-        context.abort(grpc.StatusCode.UNKNOWN, f"{venv} is not a virtual environment; remove it and run `make setup`")
+        context.abort(grpc.StatusCode.UNKNOWN, f"{venv} is not a virtual environment; remove it")
     return None
 
 

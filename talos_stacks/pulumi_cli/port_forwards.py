@@ -78,7 +78,7 @@ class PortForwards:
                 last_error = error
         raise PortForwardError(
             f"THE NODES OF {self.stack} MAY STILL BE OPEN TO THE WHOLE INTERNET: {last_error};"
-            f" run `make recover STACK={self.stack}` to try closing the ports again"
+            f" run `talos-stacks recover --stack {self.stack}` to try closing the ports again"
         )
 
     async def _keep_open(self, last_message: str) -> None:
@@ -156,7 +156,7 @@ def _load_forwards(stack: PulumiStack, modes: Sequence[object]) -> PortForwards 
     if not key:
         raise PortForwardError(
             f"cannot read the secrets of {stack.name}, which are needed to open and close the gateway's ports; set"
-            " PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE, and check with `pulumi config`"
+            " PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE, and check with `talos-stacks pulumi config`"
         )
     rules = gateway_ports(topology, _deployed_addresses(stack))
     ports = frozenset(PortForward(rule.public_port, str(rule.address), rule.port) for rule in rules)

@@ -126,11 +126,12 @@ def _restore_backup(
         problem = (
             f"{url} has no readable backup of it"
             if url.startswith(state_store.SCHEMES)
-            else "`recover` cannot list this backend's backups; on Pulumi Cloud, `pulumi stack history` lists the"
-            " versions for `pulumi stack export --version`"
+            else "`recover` cannot list this backend's backups; on Pulumi Cloud,"
+            " `talos-stacks pulumi stack history` lists the versions for `talos-stacks pulumi stack export --version`"
         )
         raise PulumiError(
-            f"the state of {stack.name} was not restored: {problem}. Restore an export with `pulumi stack import`"
+            f"the state of {stack.name} was not restored: {problem}. Restore an export with"
+            " `talos-stacks pulumi stack import`"
         )
     backup = next((backup for backup in backups if requested in ("yes", backup.timestamp)), None)
     if backup is None:
@@ -144,7 +145,8 @@ def _restore_backup(
             raise _new_update_error(stack)
     return [
         *(f"lock removed: {holder.text}" for holder in holders),
-        f"restored the state from the backup of {backup}; `make preview STACK={stack.name}` shows what it lacks",
+        f"restored the state from the backup of {backup};"
+        f" `talos-stacks preview --stack {stack.name}` shows what it lacks",
     ]
 
 
@@ -168,7 +170,8 @@ def _new_update_error(stack: PulumiStack) -> PulumiError:
 def _restore_hint(stack: PulumiStack, backups: "Sequence[StateBackup]") -> str:
     return (
         f"Available backups: {'; '.join(map(str, backups))}. To restore the newest, run"
-        f" `make recover STACK={stack.name} RESTORE={backups[0].timestamp}`. It does not include later updates"
+        f" `talos-stacks recover --stack {stack.name} --restore {backups[0].timestamp}`."
+        " It does not include later updates"
     )
 
 
@@ -213,7 +216,7 @@ def _handle_orphan(stack: PulumiStack, entry: Resource) -> str:
 def parser(default_stack: str | None) -> argparse.ArgumentParser:
     """Build the argument parser. Without a default, --stack is required."""
     command = argparse.ArgumentParser(
-        prog="talos-stacks-pulumi recover", description=ABOUT, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="talos-stacks pulumi recover", description=ABOUT, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     command.add_argument(
         "--stack",

@@ -4,7 +4,6 @@ The patterns match text that the Pulumi CLI prints, because it has no error code
 """
 
 import re
-import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -25,11 +24,6 @@ _PROMPTING_COMMANDS = ("preview", "up")
 """Pulumi commands that prompt the user before they report a missing stack."""
 
 
-def pulumi_command_name() -> str:
-    """Return the command that the user must type to run Pulumi on this machine."""
-    return "pulumi" if shutil.which("pulumi") else ".venv/bin/talos-stacks-pulumi"
-
-
 def precheck_error(executable: Path, arguments: Sequence[str]) -> str:
     """Return why a Pulumi command must not run or will not find its stack, or "" to let Pulumi run it."""
     if {"--logflow", "--logflow=true"} & {*arguments}:
@@ -43,14 +37,14 @@ def precheck_error(executable: Path, arguments: Sequence[str]) -> str:
 
 def explain_error(output: str, stack: str) -> str:
     """Return a message with a fix for a known Pulumi error, or "" for any other error."""
-    pulumi = pulumi_command_name()
     if NOT_LOGGED_IN.search(output):
-        return f"pulumi is not logged in; log in to the backend of {stack} with `{pulumi} login`"
+        return f"pulumi is not logged in; log in to the backend of {stack} with `talos-stacks pulumi login`"
     if NO_STACK.search(output):
         return (
-            f"stack {stack} does not exist in this backend; create it with `{pulumi} stack init {stack}`, or switch"
-            f" backends with `{pulumi} login`. If its state was lost, `make recover STACK={stack}` lists the backups"
+            f"stack {stack} does not exist in this backend; create it with `talos-stacks pulumi stack init {stack}`,"
+            " or switch backends with `talos-stacks pulumi login`. If its state was lost,"
+            f" `talos-stacks recover --stack {stack}` lists the backups"
         )
     if CORRUPT_STATE.search(output):
-        return f"the state of {stack} cannot be read; `make recover STACK={stack}` lists its backups"
+        return f"the state of {stack} cannot be read; `talos-stacks recover --stack {stack}` lists its backups"
     return ""

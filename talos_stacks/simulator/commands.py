@@ -9,6 +9,7 @@ from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import project_folder, selected_stack_ref
+from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.findings import join_names
 from talos_stacks.project import stack_names
 from talos_stacks.pulumi_cli.tools import ToolError
@@ -61,6 +62,7 @@ def _compatible_lab(options: argparse.Namespace) -> Run:
 def _lab_and_stack(options: argparse.Namespace) -> tuple[Run, StackFile]:
     """Validate the LAB_* variables, and return the named lab with its stack file."""
     settings.check()
+    restore_environment(options.project)
     return _compatible_lab(options), read(options.stack, options.project.resolve())
 
 
@@ -70,7 +72,7 @@ def _running_lab(options: argparse.Namespace) -> Run:
     if not lifecycle.is_running(run):
         lifecycle.reject_crashed(run)
         path_of(run.stack, options.project)
-        raise LabError(f"{run} is not running; start it with `make rehearse STACK={run.stack}`")
+        raise LabError(f"{run} is not running; start it with `talos-stacks rehearse --stack {run.stack}`")
     return run
 
 
@@ -132,9 +134,9 @@ def _status(options: argparse.Namespace) -> int:
         elif lifecycle.is_running(run):
             running.append(run)
         elif reason := lifecycle.crash_reason(run):
-            errors.append(f"{run} crashed: {reason}; clean up with `make lab-down STACK={run.stack}`")
+            errors.append(f"{run} crashed: {reason}; clean up with `talos-stacks lab down --stack {run.stack}`")
     if not running and not errors:
-        _print("no lab is running; start one with `make rehearse STACK=NAME`")
+        _print("no lab is running; start one with `talos-stacks rehearse --stack NAME`")
     for error in errors:
         _print(error)
     failed = bool(errors)

@@ -36,7 +36,7 @@ def call(request: str, *, at: Path | str | None = None, **arguments: Any) -> Any
                 line = reader.readline()
     except OSError as error:
         reason = error.strerror or error
-        hint = "start one with `make rehearse STACK=NAME`"
+        hint = "start one with `talos-stacks rehearse --stack NAME`"
         raise ControlError(f"cannot connect to a lab at {path} ({reason}); {hint}") from error
     if not line:
         raise ControlError(f"the lab stopped during the {request} request")

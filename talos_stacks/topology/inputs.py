@@ -1036,8 +1036,8 @@ class TalosApiArgs:
     """Gateway port forwards for reaching the nodes from outside. Open ports are exposed to the whole Internet."""
 
     open: Literal[False, True, "during-up"] | None = None
-    """When the port forwards are open: always (true), only while `make up` runs (during-up), or never (false). With
-    false, nodes are reached at their private addresses."""
+    """When the port forwards are open: always (true), only while `talos-stacks up` runs (during-up), or never
+    (false). With false, nodes are reached at their private addresses."""
 
 
 @dataclass(frozen=True, kw_only=True)

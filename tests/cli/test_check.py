@@ -178,7 +178,7 @@ def test_missing_secret_used_by_a_patch_is_reported(checkout: Path, run: Run) ->
     assert code == 2
     assert out.splitlines()[1:] == [
         "  Pulumi.lab.yaml: talos-stacks:own: is missing, but patches/worker/70-own.yaml.j2 uses it;"
-        " set it with `pulumi config set --secret own --stack lab`"
+        " set it with `talos-stacks pulumi config set --secret own --stack lab`"
     ]
     code, out, err = run("check", "--without-secrets", "--output", "json")
     assert code == 0 and not json.loads(out)["findings"]
@@ -188,7 +188,7 @@ def test_missing_secret_used_by_a_patch_is_reported(checkout: Path, run: Run) ->
     assert run("check")[0] == 0
     edit(checkout, "talos-stacks:own", "talos-stacks:owm")
     assert [line.partition("; ")[2] for line in run("check")[1].splitlines()[1:]] == [
-        "set it with `pulumi config set --secret own --stack lab`",
+        "set it with `talos-stacks pulumi config set --secret own --stack lab`",
         'did you mean "talos-stacks:own"?',
     ]
     edit(checkout, "config:\n", "environment: [shared]\nconfig:\n")
@@ -214,7 +214,7 @@ def test_secrets_file_to_import_is_validated_if_present(checkout: Path, run: Run
     assert code == 0
     assert err == (
         "warning: Pulumi.lab.yaml: secrets.importFrom: secrets.yaml is missing, but a new cluster needs it;"
-        " provide it before the first `pulumi up`\n"
+        " provide it before the first `talos-stacks up`\n"
     )
     file = checkout / "secrets.yaml"
     for text, message in {
@@ -239,7 +239,8 @@ def test_kubeadm_pki_is_validated_if_present(checkout: Path, run: Run) -> None:
     assert code == 0
     assert err == (
         "warning: Pulumi.lab.yaml: secrets.importFrom: pki is a kubeadm PKI directory, so a new cluster also needs a"
-        " bootstrap token in the secret bootstrapToken; set it with `pulumi config set --secret bootstrapToken`\n"
+        " bootstrap token in the secret bootstrapToken; set it with"
+        " `talos-stacks pulumi config set --secret bootstrapToken`\n"
     )
     edit(checkout, "config:\n", "config:\n  talos-stacks:bootstrapToken: {secure: v1:abc:def}\n")
     assert run("check")[::2] == (0, "")
@@ -291,7 +292,7 @@ def test_import_from_stack_secret_needs_no_file(checkout: Path, run: Run) -> Non
         "lab: no findings\n",
         "warning: Pulumi.lab.yaml: secrets.importFrom: machineSecrets is not a secret of this stack, but a new cluster"
         " needs it; set it with `talos-stacks kubeadm import` or"
-        " `pulumi config set --secret machineSecrets < secrets.yaml` before the first `pulumi up`\n",
+        " `talos-stacks pulumi config set --secret machineSecrets < secrets.yaml` before the first `talos-stacks up`\n",
     )
     edit(checkout, "config:\n", "config:\n  talos-stacks:machineSecrets: {secure: v1:abc:def}\n")
     assert run("check")[::2] == (0, "")

@@ -285,8 +285,11 @@ class TestRunningNodes:
     @pytest.mark.parametrize(
         ("applied", "hint"),
         [
-            ({}, "make up STACK=lab"),
-            ({"lab-worker-01": "urn:x$y"}, "TALOS_STACKS_RECONFIGURE=lab-worker-01 pulumi up --refresh --stack lab"),
+            ({}, "talos-stacks up --stack lab"),
+            (
+                {"lab-worker-01": "urn:x$y"},
+                "TALOS_STACKS_RECONFIGURE=lab-worker-01 talos-stacks up --refresh --stack lab",
+            ),
         ],
         ids=["never had one", "was reset"],
     )

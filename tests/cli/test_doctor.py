@@ -51,7 +51,7 @@ def test_failed_checks_include_a_hint(checkout: Path, run: Run) -> None:
         "what": "program",
         "state": "bad",
         "says": f"{checkout} has no .venv, which Pulumi runs the program in",
-        "cure": "make setup",
+        "cure": "talos-stacks update",
     }
     assert results["image factory"]["says"] == "cannot reach https://factory.talos.dev: no route"
 
@@ -84,7 +84,7 @@ def test_plugin_is_found_on_path_or_in_the_cache_or_reported_missing(
     talos, openstack = check_plugins(subject)
     assert (talos.state, talos.message) == ("good", str(on_path))
     assert openstack.state == "notice" and "5.5.3 is not installed; the first run downloads it" in openstack.message
-    assert "`make bundle`" in openstack.hint
+    assert "the offline bundle" in openstack.hint
     matching.parent.mkdir()
     older.rename(matching)
     assert [(item.name, item.message) for item in check_plugins(subject)][1:] == [("plugin openstack", str(matching))]

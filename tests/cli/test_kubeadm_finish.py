@@ -96,7 +96,10 @@ def test_remaining_steps_are_listed_in_order_without_changes(cluster: Cluster, r
 def test_unused_objects_are_deleted_once(cluster: Cluster, run: Run) -> None:
     code, out, err = run("kubeadm", "finish", "--stack", "lab", "--yes")
     assert code == 0 and "Secret kube-system/kubeadm-certs was deleted" in err
-    assert out.splitlines()[-1] == "nothing else is left of kubeadm; `make preview STACK=lab` should show no changes"
+    assert (
+        out.splitlines()[-1]
+        == "nothing else is left of kubeadm; `talos-stacks preview --stack lab` should show no changes"
+    )
     remaining = {path.rpartition("/")[2] for path in cluster.store.objects}
     assert {"unrelated", "kubeadm:cluster-admins", "bootstrap-token-ownown", "cp-1"} <= remaining
     assert not {item for item in remaining if "kubeadm" in item} - {"kubeadm:cluster-admins"}
@@ -122,7 +125,7 @@ def test_token_is_replaced_only_without_other_pending_changes(
     )
     monkeypatch.setattr("talos_stacks.cli.commands.kubeadm.finish.rotate", rotate)
     code, _, err = run("kubeadm", "finish", "--stack", "lab", "--yes")
-    assert code == 1 and "`make up STACK=lab`, then this command again" in err
+    assert code == 1 and "`talos-stacks up --stack lab`, then this command again" in err
     assert not cluster.store.calls and not rotated
     steps.clear()
     code, out, err = run("kubeadm", "finish", "--stack", "lab", "--yes")
@@ -159,7 +162,7 @@ def test_secrets_are_rewritten_once_when_all_control_planes_have_the_key(cluster
     cluster.store.put(secret, "Secret", metadata={"namespace": "shop"})
     cluster.update_state(configurations={**dict.fromkeys(CONTROL_PLANES, ENCRYPTED), CONTROL_PLANES[0]: UNENCRYPTED})
     code, out, _ = run("kubeadm", "finish", "--stack", "lab", "--yes")
-    assert code == 2 and "some control planes encrypt Secrets, and others do not; `make up STACK=lab`" in out
+    assert code == 2 and "some control planes encrypt Secrets, and others do not; `talos-stacks up --stack lab`" in out
     assert f"PATCH {secret}" not in cluster.store.calls
     cluster.update_state(configurations=dict.fromkeys(CONTROL_PLANES, ENCRYPTED))
     _, out, _ = run("kubeadm", "finish", "--stack", "lab")
@@ -181,7 +184,9 @@ def test_import_sources_are_listed_for_removal(cluster: Cluster, run: Run) -> No
     code, out, _ = run("kubeadm", "finish", "--stack", "lab")
     assert code == 2 and "hunter2" not in out and "registryPassword" not in out
     assert f"{checkout}/secrets.yaml has the machine secrets in plaintext; delete it; they are in the state" in out
-    assert "machineSecrets is still in the stack's config; run `pulumi config rm machineSecrets --stack lab`" in out
+    assert (
+        "machineSecrets is still in the stack's config; run `talos-stacks pulumi config rm machineSecrets --stack lab`"
+    ) in out
 
 
 def test_trusted_key_copies_are_reported_by_path_only(cluster: Cluster, run: Run, tmp_path: Path) -> None:

@@ -1,5 +1,6 @@
 """`talos-stacks new`."""
 
+import argparse
 import io
 import json
 import os
@@ -15,6 +16,7 @@ import yaml
 
 from talos_stacks.cli.commands.new.files import project_files
 from talos_stacks.cli.commands.new.questions import prompt
+from talos_stacks.cli.options import selected_stack
 from tests.cli.support import ROOT, Run
 from tests.pipelines.gitlab import commit, git
 
@@ -64,7 +66,7 @@ def no_terminal(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 def test_new_project_is_valid_and_prints_next_steps(platform: str, tmp_path: Path, run: Run) -> None:
     code, out, err = run("new", "mine", *arguments(platform))
     assert (code, err) == (0, "")
-    assert "make rehearse STACK=mine" in out
+    assert "talos-stacks rehearse --stack mine" in out
     project = tmp_path / "mine"
     code, out, err = run("check", "--project", str(project), "--without-secrets")
     assert (code, out) == (0, "mine: no findings\n")
@@ -251,3 +253,17 @@ def test_prompt_explains_why_it_repeats(monkeypatch: pytest.MonkeyPatch, capsys:
     skipped = {"platform.kind", "name", "workers", "network.nodes"}
     assert prompt({}, skipped) == {"controlplanes": "10.20.0.11"}
     assert capsys.readouterr().err.count("  a value is required\n") == 1
+
+
+@pytest.mark.parametrize("is_pinned", [True, False])
+def test_fresh_clone_gets_the_environment_only_of_the_release_that_it_pins(
+    is_pinned: bool, tmp_path: Path, run: Run
+) -> None:
+    assert run("new", "mine", *arguments("bare-metal"))[0] == 0
+    project = tmp_path / "mine"
+    (project / ".venv").unlink()
+    if not is_pinned:
+        lock = project / "talos-stacks.json"
+        lock.write_text(json.dumps(json.loads(lock.read_text()) | {"version": "0.0.1"}))
+    assert selected_stack(argparse.Namespace(project=project, stack=None)).name == "mine"
+    assert (project / ".venv/bin/python").exists() == is_pinned

@@ -13,6 +13,6 @@ def test_exposed_node_in_maintenance_mode_is_flagged() -> None:
     all_open = dict.fromkeys(("172.16.20.11", "172.16.20.21"), "2026-08-01T10:00:00Z")
     exposed, flagged = findings("demo", topology, OpenPorts(all_open), reports)
     assert exposed.startswith("open to the whole Internet since 2026-08-01T10:00:00Z: cp-01, worker-01; ")
-    assert exposed.endswith("`make recover STACK=demo`")
+    assert exposed.endswith("`talos-stacks recover --stack demo`")
     assert flagged == risk
     assert risk not in findings("demo", topology, OpenPorts({"172.16.20.11": "2026-08-01T10:00:00Z"}), reports)

@@ -102,7 +102,10 @@ def test_access_is_rejected_during_rotation(
     write_state(fake_pulumi, state_of(generate_secrets("v1.6"), generated=2, done=1)[0])
     assert main(["access", "--stack", "lab", "--user", "jane"]) == 1
     output = capsys.readouterr()
-    assert "the Talos CA is being rotated; finish that first with `make up STACK=lab`" in output.err and not output.out
+    assert (
+        "the Talos CA is being rotated; finish that first with `talos-stacks up --stack lab`" in output.err
+        and not output.out
+    )
 
 
 @pytest.mark.parametrize(("counter", "increments"), [(0, True), (1, True), (2, False)])
@@ -141,5 +144,5 @@ def test_rotation_requires_a_deployed_cluster(
     write_state(fake_pulumi, {"deployment": {"resources": []}})
     before = (checkout / "Pulumi.lab.yaml").read_text()
     assert main(["rotate-ca", "kubernetes", "--stack", "lab", "--yes"]) == 1
-    assert "the state of lab has no nodes; run `make up STACK=lab` first" in capsys.readouterr().err
+    assert "the state of lab has no nodes; run `talos-stacks up --stack lab` first" in capsys.readouterr().err
     assert (checkout / "Pulumi.lab.yaml").read_text() == before

@@ -79,7 +79,10 @@ def test_expiring_certificate_is_replaced_with_one_for_an_hour(days: int, fake_p
 @pytest.mark.parametrize(
     ("stderr", "message"),
     [
-        ("error: no stack named 'lab' found", "does not exist in this backend; create it with `make up STACK=lab`"),
+        (
+            "error: no stack named 'lab' found",
+            "does not exist in this backend; create it with `talos-stacks up --stack lab`",
+        ),
         ("error: getting stack: incorrect passphrase", "the passphrase is wrong"),
         ("error: passphrase must be set with PULUMI_CONFIG_PASSPHRASE", "set PULUMI_CONFIG_PASSPHRASE"),
         ("warning: a\nerror: the backend is on fire\nmore", "pulumi failed for stack lab: the backend is on fire"),
@@ -112,7 +115,7 @@ def test_error_mentions_a_running_lab(
         run_file.write_text('{"pid": 1}')
         assert read_error() == (
             f"{outside}. A lab of lab is running with its own state; to use that, run this command in"
-            " `make lab-shell STACK=lab`, or prefix it with `.venv/bin/talos-stacks-lab run lab --`"
+            " `talos-stacks lab shell --stack lab`, or prefix it with `talos-stacks lab run --stack lab --`"
         )
         run_file.write_text('{"pid": 1, "ending": true}')
         assert read_error() == outside

@@ -59,7 +59,7 @@ def test_talosctl_secrets_file_is_imported_directly(tmp_path: Path) -> None:
         ("machineSecrets", "machineSecrets is not a secret of this stack, but a new cluster needs it; set it with"),
         (
             "nowhere.yaml",
-            "nowhere.yaml is missing, but a new cluster needs it; provide it before the first `pulumi up`",
+            "nowhere.yaml is missing, but a new cluster needs it; provide it before the first `talos-stacks up`",
         ),
         ("{pki}", "so a new cluster also needs a bootstrap token in the secret bootstrapToken; set it with"),
     ],
@@ -74,5 +74,7 @@ def test_missing_source_is_rejected_for_new_cluster(tmp_path: Path, source: str,
 def test_conversion_is_rejected_without_in_memory_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(machine_secrets, "IN_MEMORY", False)
     write(pki(), tmp_path)
-    with pytest.raises(pulumi.RunError, match="does not work on Windows; run the first `pulumi up` on Linux or macOS"):
+    with pytest.raises(
+        pulumi.RunError, match="does not work on Windows; run the first `talos-stacks up` on Linux or macOS"
+    ):
         import_id(str(tmp_path), bootstrapToken=TOKEN)

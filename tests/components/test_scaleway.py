@@ -76,7 +76,9 @@ def test_image_has_its_node_architecture() -> None:
 
 def test_image_in_error_state_is_rejected() -> None:
     assert require_available(IMAGE, ("i1", "available")) == "i1"
-    with pytest.raises(pulumi.RunError, match=rf"^image {IMAGE} is in state error at Scaleway.* `pulumi state taint`"):
+    with pytest.raises(
+        pulumi.RunError, match=rf"^image {IMAGE} is in state error at Scaleway.* `talos-stacks pulumi state taint`"
+    ):
         require_available(IMAGE, ("i1", "error"))
 
 

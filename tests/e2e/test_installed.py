@@ -3,44 +3,26 @@
 import os
 import re
 import shutil
-import site
 import subprocess
-import sys
-import venv
 from pathlib import Path
 
 import pytest
 
 from talos_stacks.machineconfig.built_in import built_in_patches
 from tests.checkout import ROOT
+from tests.e2e.support.installation import OFFLINE, install, install_wheel
 from tests.pipelines.gitlab import commit, git
 from tests.projects import old_project
 
 DISK = "/dev/disk/by-path/pci-0000:00:17.0-ata-1"
 ANSWERS = {"controlplanes": "10.40.0.111", "workers": "10.40.0.121", "network.vip": "10.40.0.5"}
 SET_OPTIONS = [f"--set={key}={value}" for key, value in {**ANSWERS, "nodes.installDisk": DISK}.items()]
-OFFLINE = {"PIP_NO_INDEX": "yes", "PIP_NO_DEPS": "yes"}
-
-
-def install(folder: Path, requirement: str) -> Path:
-    """Install into a new environment that borrows the dependencies of the test's, and return its site-packages."""
-    venv.create(folder / "venv", symlinks=True)
-    (packages,) = (folder / "venv/lib").glob("python*/site-packages")
-    # Python does not process the .pth files of a folder that is added like this, so the checkout stays invisible.
-    (packages / "others.pth").write_text(site.getsitepackages()[0])
-    pip = [folder / "venv/bin/python", "-m", "pip", "install", "--quiet", "--ignore-installed", "--no-build-isolation"]
-    subprocess.run([*pip, requirement], cwd=folder, env=os.environ | OFFLINE, check=True)
-    return packages
 
 
 @pytest.fixture(scope="module")
 def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The site-packages of an installation from the wheel."""
-    folder = tmp_path_factory.mktemp("wheel")
-    build = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", str(folder)]
-    subprocess.run(build, cwd=ROOT, capture_output=True, check=True)
-    (file,) = folder.glob("*.whl")
-    return install(folder, str(file))
+    return install_wheel(tmp_path_factory.mktemp("wheel"))
 
 
 @pytest.fixture(scope="module")
@@ -91,7 +73,7 @@ def test_new_project_is_rehearsed_without_patches_folder(
     project = tmp_path / "first"
     shutil.rmtree(project / "patches")
     try:
-        assert re.search(r"first is up", run(packages, "make", "rehearse", "STACK=first", cwd=project))
+        assert re.search(r"first is up", run(packages, "make", "rehearse", cwd=project))
         in_lab = ("talos-stacks-lab", "run", "first", "--", "talos-stacks")
         report = run(packages, *in_lab, "doctor", "--stack", "first", cwd=project)
         assert "✓ machines" in report and "all 2 " in report and "✓ stack" in report

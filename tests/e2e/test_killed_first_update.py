@@ -107,7 +107,7 @@ def test_recover_needs_force_while_the_lock_holder_may_be_alive(rehearsal: Rehea
     (lock,) = locks(rehearsal)
     lock.write_text(json.dumps(json.loads(lock.read_text()) | {"hostname": "elsewhere"}))
     rejection = rejected_recovery(rehearsal)
-    assert "@elsewhere (pid" in rejection and "make recover STACK=lab FORCE=yes" in rejection
+    assert "@elsewhere (pid" in rejection and "talos-stacks recover --stack lab --force" in rejection
     assert state_file(rehearsal).read_bytes() == state and locks(rehearsal) == [lock]
 
     attributes = state_file(rehearsal).with_suffix(".json.attrs")

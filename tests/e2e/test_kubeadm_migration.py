@@ -39,7 +39,7 @@ def assert_cleanup_succeeds(rehearsal: Rehearsal) -> None:
     output = kubeadm_finish(rehearsal, has_leftovers=True)
     assert "only kubeadm needs ConfigMap kube-public/cluster-info" in output and "kubeadm:node-proxier" not in output
     assert "new nodes still join with kubeadm's bootstrap token" in output
-    assert "`pulumi config rm bootstrapToken --stack lab`" in output
+    assert "`talos-stacks pulumi config rm bootstrapToken --stack lab`" in output
     rehearsal.pulumi("config", "rm", "bootstrapToken")
     assert "nothing else is left of kubeadm" in kubeadm_finish(rehearsal, "--yes")
     assert etcd_inventory(rehearsal, rehearsal.node("cp-2")["address"])["unencrypted"] == []

@@ -129,7 +129,7 @@ def test_foundation_cannot_be_destroyed_while_a_cluster_uses_it(staging: Rehears
 def outside(staging: Rehearsal) -> None:
     """Run all later commands outside the private network."""
     staging.topology["platform"]["talosApi"] = {"open": "during-up"}
-    staging.engine = (sys.executable, "-m", "talos_stacks.pulumi_cli")  # `make up` does the same.
+    staging.engine = (sys.executable, "-m", "talos_stacks.pulumi_cli")  # `talos-stacks up` does the same.
     staging.save()
 
 
@@ -141,7 +141,7 @@ def test_port_forwards_change_no_node_and_closed_ports_cause_no_drift(staging: R
 @pytest.mark.usefixtures("outside")
 def test_plain_pulumi_is_rejected_because_it_opens_no_ports(staging: Rehearsal) -> None:
     output = staging.command("pulumi", "up", "--yes", "--skip-preview", "--non-interactive", fails=True)
-    assert "1 error; nothing was changed" in output and "run `make up STACK=staging`" in output
+    assert "1 error; nothing was changed" in output and "run `talos-stacks up --stack staging`" in output
 
 
 @pytest.mark.usefixtures("outside")

@@ -68,7 +68,10 @@ async def test_failure_to_close_ports_warns_and_fails_the_run(
 ) -> None:
     assert await run(forwards_for(FakeGateway(*["shut"] * 9), monkeypatch)) == 1
     err = capfd.readouterr().err
-    assert "THE NODES OF demo MAY STILL BE OPEN TO THE WHOLE INTERNET" in err and "make recover STACK=demo" in err
+    assert (
+        "THE NODES OF demo MAY STILL BE OPEN TO THE WHOLE INTERNET" in err
+        and "talos-stacks recover --stack demo" in err
+    )
 
 
 async def test_pulumi_does_not_start_if_ports_cannot_open(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

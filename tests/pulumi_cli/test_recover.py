@@ -146,7 +146,7 @@ def test_damaged_state_is_restored_only_when_its_lock_holder_is_dead(stack, monk
 @pytest.mark.parametrize(
     ("ci", "changes", "message"),
     [
-        ("false", {}, "an update that was killed.*`make recover STACK=trial`"),
+        ("false", {}, "an update that was killed.*`talos-stacks recover --stack trial`"),
         ("true", {}, "cannot check"),
         ("", {"username": "colleague"}, "cannot check"),
         ("", {"hostname": "elsewhere"}, "cannot check"),

@@ -24,15 +24,17 @@ def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.mark.parametrize(
     ("stderr", "reason"),
     [
-        (NOT_LOGGED_IN, "pulumi is not logged in; log in to the backend of mine with `pulumi login`"),
+        (NOT_LOGGED_IN, "pulumi is not logged in; log in to the backend of mine with `talos-stacks pulumi login`"),
         (
             NO_STACK,
-            "stack mine does not exist in this backend; create it with `pulumi stack init mine`, or switch backends"
-            " with `pulumi login`. If its state was lost, `make recover STACK=mine` lists the backups",
+            "stack mine does not exist in this backend; create it with `talos-stacks pulumi stack init mine`,"
+            " or switch backends"
+            " with `talos-stacks pulumi login`. If its state was lost,"
+            " `talos-stacks recover --stack mine` lists the backups",
         ),
         (
             "error: failed to load checkpoint: unexpected end of JSON input",
-            "the state of mine cannot be read; `make recover STACK=mine` lists its backups",
+            "the state of mine cannot be read; `talos-stacks recover --stack mine` lists its backups",
         ),
         ("error: the backend is on fire", ""),
     ],
@@ -51,9 +53,9 @@ def test_other_commands_are_not_prechecked(engine: Path) -> None:
     assert not (engine.parent / "arguments").exists()
 
 
-def test_hint_names_the_wrapper_if_pulumi_is_not_on_path(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hint_works_if_pulumi_is_not_on_path(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
-    assert stack_errors.explain_error(NOT_LOGGED_IN, "mine").endswith("with `.venv/bin/talos-stacks-pulumi login`")
+    assert stack_errors.explain_error(NOT_LOGGED_IN, "mine").endswith("with `talos-stacks pulumi login`")
 
 
 def test_logflow_is_rejected_because_it_logs_keys(tmp_path: Path) -> None:

@@ -15,8 +15,8 @@ from typing import Any
 
 import yaml
 
-from talos_stacks.cli.commands.new.files import link_environment
 from talos_stacks.cli.deployed import plugins
+from talos_stacks.cli.project.environment import link_environment
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.shims import write_script
 from tests.programs import find_program

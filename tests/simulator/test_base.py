@@ -142,7 +142,7 @@ def test_missing_base_has_a_reason(repository: Path, monkeypatch: pytest.MonkeyP
     stack_file.write_text(STACK)
     assert reason(repository) == f"HEAD ({head[:7]}) has no stack trial"
     assert reason(repository, head) == f"{head[:7]} has no stack trial"
-    assert reason(repository, "none") == "TARGET is none"
+    assert reason(repository, "none") == "--from-rev is none"
     monkeypatch.setenv("PATH", "")
     assert reason(repository).startswith("the repository cannot be read (cannot run git: ")
     shutil.rmtree(repository / ".git")
@@ -155,7 +155,7 @@ def test_target_that_a_shallow_clone_lacks_is_an_error(repository: Path, tmp_pat
     commit(repository)
     git(tmp_path, "clone", "--quiet", "--depth=1", repository.as_uri(), "shallow")
     assert not differs(tmp_path / "shallow")
-    with pytest.raises(LabError, match=rf"{first} is not a revision of .*; the clone is shallow: .*TARGET=none"):
+    with pytest.raises(LabError, match=rf"{first} is not a revision of .*; the clone is shallow: .*--from-rev none"):
         reason(tmp_path / "shallow", first)
 
 

@@ -154,7 +154,7 @@ def test_cluster_requires_a_foundation_with_a_network() -> None:
 def test_missing_outputs_ask_to_deploy_the_foundation(raw: Any, message: str) -> None:
     with pytest.raises(TopologyError) as caught:
         read_outputs(raw, "base")
-    assert str(caught.value) == f"platform.foundation: base {message}; deploy it first: `make up STACK=base`"
+    assert str(caught.value) == f"platform.foundation: base {message}; deploy it first: `talos-stacks up --stack base`"
 
 
 def test_existing_resource_must_match_the_stack_file() -> None:

@@ -110,7 +110,10 @@ def _check_adopted_volumes(
     for name, volume in node.volumes.items():
         if (owner := owners.get(volume.adopt)) not in (None, f"{node.name}-{name}"):
             message = f"is already the volume {owner} of this stack, and is deleted when that entry is removed"
-            hint = f"to move it, detach it and remove both resources named {owner} with `pulumi state delete` first"
+            hint = (
+                f"to move it, detach it and remove both resources named {owner} with"
+                " `talos-stacks pulumi state delete` first"
+            )
             yield Finding.at((*topology.place_of(node), "volumes", name, "adopt"), volume.adopt, message, hint)
 
 

@@ -113,7 +113,7 @@ class Preflight:
             lost += [f"server group {group}"] if await self._nova.has_lost_server_group(group) else []
         for source in lost:
             message = f"cannot be created again, because its {source} was deleted outside the stack"
-            yield Finding.at(self._path(server, "name"), node.name, message, "run `pulumi up --refresh` first")
+            yield Finding.at(self._path(server, "name"), node.name, message, "run `talos-stacks up --refresh` first")
 
     async def _query(self, function: str, **arguments: str) -> Mapping[str, Any] | None:
         """Call a function once. The result is None if nothing matches, and empty if the cloud gives no answer."""

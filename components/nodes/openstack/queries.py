@@ -49,7 +49,7 @@ class Queries:
         async def query(session: "Session") -> list[str]:
             server = await session.server(server_id, with_lock=True)
             if server is None:
-                return ["has no server any more; run `pulumi up --refresh`"] if update else []
+                return ["has no server any more; run `talos-stacks up --refresh`"] if update else []
             reasons = (
                 [f"has a locked server; run `openstack server unlock {server_id}`"] if server.get("locked") else []
             )
@@ -97,7 +97,10 @@ def _status_obstacles(server: Mapping[str, Any], stored: str) -> Iterator[str]:
     elif status not in _REFRESHED:
         yield f"has a server with the status {status}, which the provider cannot change; make it ACTIVE, and refresh"
     elif status.lower() != stored:
-        yield f"has a server with the status {status}, but the state says {stored.upper()}; run `pulumi up --refresh`"
+        yield (
+            f"has a server with the status {status}, but the state says {stored.upper()}; run"
+            " `talos-stacks up --refresh`"
+        )
 
 
 async def _resize_obstacles(session: "Session", name: str, server: Mapping[str, Any], flavor: str) -> list[str]:

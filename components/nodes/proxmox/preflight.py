@@ -96,7 +96,8 @@ class Preflight:
                 hint = "set a free vmId; an ID that this stack gives up is free in the next update"
                 if owner.name == node.name:
                     hint = (
-                        "if an interrupted update left that VM, run `make recover` or delete it; else set a free vmId"
+                        "if an interrupted update left that VM, run `talos-stacks recover` or delete it;"
+                        " else set a free vmId"
                     )
                 message = f"already exists as {owner.name} on {owner.node_name}"
                 errors.append(Finding.at((*self._topology.place_of(node), "vmId"), node.vm_id, message, hint))

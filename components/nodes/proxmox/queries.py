@@ -48,9 +48,13 @@ class Queries:
         async def query(client: Client) -> list[str]:
             guest = await client.find_guest(vm.vm_id)
             if guest is None:  # the provider also fails to delete such a VM
-                return [f"has no VM {vm.vm_id} that the token can see; if it was deleted, run `pulumi refresh`"]
+                return [
+                    f"has no VM {vm.vm_id} that the token can see; if it was deleted, run `talos-stacks pulumi refresh`"
+                ]
             if guest["node"] != vm.host:
-                return [f"has its VM on {guest['node']}, but the state says {vm.host}; run `pulumi refresh`"]
+                return [
+                    f"has its VM on {guest['node']}, but the state says {vm.host}; run `talos-stacks pulumi refresh`"
+                ]
             return list(_obstacles(vm, await client.vm_config(vm.host, vm.vm_id), update))
 
         return await self.ask(f"the lock, protection and disks of {name}", query) or []

@@ -108,5 +108,5 @@ def _check_volumes(topology: Topology, node: ScalewayNode, deployed: Deployed) -
         owner = managed.get(locality_of(topology).zoned(volume.adopt), name) if volume.adopt else name
         if owner != name:
             message = f"is already in the stack as {owner}, and would be deleted with that entry"
-            hint = "keep the previous entry, or first remove it from the state with `pulumi state delete`"
+            hint = "keep the previous entry, or first remove it from the state with `talos-stacks pulumi state delete`"
             yield Finding.at((*location, *key_path, "adopt"), volume.adopt, message, hint)

@@ -130,6 +130,6 @@ def require_available(name: str, id_and_state: Sequence[str]) -> str:
     if state != "available":
         raise pulumi.RunError(
             f"image {name} is in state {state} at Scaleway, so no Instance can boot from it; to import it again, run"
-            f" `pulumi state taint` with the URN of Snapshot {name}, then `up`"
+            f" `talos-stacks pulumi state taint` with the URN of Snapshot {name}, then `up`"
         )
     return image_id

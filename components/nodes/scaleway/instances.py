@@ -42,7 +42,8 @@ def detachment(
         return None
     return (
         f"adding or growing a volume of {node.name} would detach {', '.join(others)}, which the stack does not manage",
-        f"run `kubectl drain {node.name}` so that the CSI driver detaches its volumes, then `pulumi refresh`",
+        f"run `kubectl drain {node.name}` so that the CSI driver detaches its volumes, then"
+        " `talos-stacks pulumi refresh`",
     )
 
 

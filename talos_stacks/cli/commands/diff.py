@@ -53,7 +53,7 @@ Credentials and secrets come from the Pulumi state, which is decrypted in memory
 Without nodes, state or credentials, you can compare two Git revisions, or two directories written by
 `render`. The causing file is not named if either directory was rendered with --no-origins.
 These two modes also list changed Secrets of the manifests, which are in no machine config. To compare
-those with a running cluster, use `pulumi preview --refresh`."""
+those with a running cluster, use `talos-stacks pulumi preview --refresh`."""
 _EPILOG = """examples:
   talos-stacks diff --stack lab                              # all running nodes
   talos-stacks diff --stack lab --node lab-worker-01 --output json
@@ -196,7 +196,11 @@ def _describe_error(answer: RunningConfig, stack: StackFile, stack_state: State 
     name, error = answer.node.name, answer.error
     if answer.in_maintenance and stack_state:
         was_configured = name in stack_state.applied
-        fix = reconfigure_hint(name, stack=stack.name) if was_configured else f"run `make up STACK={stack.name}`"
+        fix = (
+            reconfigure_hint(name, stack=stack.name)
+            if was_configured
+            else f"run `talos-stacks up --stack {stack.name}`"
+        )
         error += f"; {fix} to configure it (docs/how-to/nodes.md#reconfigure-a-node-that-was-reset)"
     return f"{name}: {error}"
 

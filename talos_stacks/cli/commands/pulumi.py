@@ -3,6 +3,8 @@
 import argparse
 
 from talos_stacks.cli.options import Parsers, add_command
+from talos_stacks.cli.project.environment import restore_environment
+from talos_stacks.project import find_project
 from talos_stacks.pulumi_cli import command
 
 _ABOUT = """Run Pulumi with your own backend and credentials, also if it is not on PATH. Use this for what
@@ -34,4 +36,5 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Replace this process with Pulumi, or return an exit code."""
+    restore_environment(find_project())
     return command.main(options.words[1:] if options.words[:1] == ["--"] else options.words)

@@ -39,14 +39,19 @@ def run(options: argparse.Namespace) -> int:
     deployed = DeployedCluster.of(state)
     urns = state.replacement_urns()
     if options.node not in urns:
-        hint = f"available nodes: {', '.join(sorted(urns))}" if urns else f"run `make up STACK={stack.name}` first"
+        hint = (
+            f"available nodes: {', '.join(sorted(urns))}"
+            if urns
+            else f"run `talos-stacks up --stack {stack.name}` first"
+        )
         raise CliError(f"node {options.node} is not in the state of {stack.name}; {hint}")
     replace_flags = [word for urn in urns[options.node] for word in ("--replace", urn)]
     flags = ["--refresh"] if state.needs_refresh else []  # which the program demands in that case
     if flags and options.yes:
         raise CliError(
             f"an earlier update of {stack.name} failed, so this one must refresh the state, which can change other"
-            f" nodes too; repeat without --yes to review that, or first run `pulumi refresh --stack {stack.name}`"
+            " nodes too; repeat without --yes to review that, or first run"
+            f" `talos-stacks pulumi refresh --stack {stack.name}`"
         )
     pulumi.migrate_state(stack)
     if options.yes:

@@ -17,7 +17,7 @@ _ABOUT = """Remove a node from the cluster and reset it, as when it retires. The
 PodDisruptionBudgets. A control plane leaves etcd if the others keep quorum. The system partitions are
 wiped, and the Kubernetes Node is deleted. The last control plane cannot be reset; use `destroy`.
 
-The machine then waits in maintenance mode, and `pulumi up --refresh` configures it again. After an
+The machine then waits in maintenance mode, and `talos-stacks up --refresh` configures it again. After an
 interruption, run the same command again to resume.
 
 The EPHEMERAL partition is /var. Wiping it erases the node's local volumes (hostPath, local-path,
@@ -57,7 +57,9 @@ def run(options: argparse.Namespace) -> int:
     confirm(options, f"{node.name} ({node.address}) will leave {context.topology.name}, and {wiped}", node.name)
     membership = removal_spec(context.topology, node, labels)
     run_async(lambda: remove_node(membership, context.credentials, print_progress))
-    print_result(f"{node.name} was reset; run `pulumi up --refresh --stack {context.stack.name}` to configure it again")
+    print_result(
+        f"{node.name} was reset; run `talos-stacks up --refresh --stack {context.stack.name}` to configure it again"
+    )
     return 0
 
 

@@ -160,7 +160,7 @@ def _secret_errors(plan: Plan, state: "State") -> Iterator[str]:
     """Report secrets that are missing or make a config invalid. The reason is hidden, as it could contain the value."""
     for name, file in plan.secrets.items():
         if name not in state.config:
-            hint = f"set it with `pulumi config set --secret {name} --stack STACK`"
+            hint = f"set it with `talos-stacks pulumi config set --secret {name} --stack STACK`"
             yield f"{file}: uses the secret {name}, which the stack does not have; {hint}"
     with_secrets = {
         name: [resolve_patch_secrets(patch, state.config) for patch in patches]

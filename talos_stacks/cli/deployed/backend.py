@@ -23,15 +23,16 @@ from talos_stacks.pulumi_state import Resource
 Resources = Sequence[Resource]
 _TIMEOUT_SECONDS = 300.0
 _KNOWN_ERRORS = {
-    stack_errors.CORRUPT_STATE: "has an unreadable state; `make recover STACK={stack}` lists its backups",
+    stack_errors.CORRUPT_STATE: "has an unreadable state; `talos-stacks recover --stack {stack}` lists its backups",
     stack_errors.NO_STACK: (
-        "does not exist in this backend; create it with `make up STACK={stack}`, or switch backends with `pulumi login`"
+        "does not exist in this backend; create it with `talos-stacks up --stack {stack}`, or switch backends with"
+        " `talos-stacks pulumi login`"
     ),
     stack_errors.WRONG_PASSPHRASE: "cannot be read: the passphrase is wrong; correct PULUMI_CONFIG_PASSPHRASE",
     stack_errors.NO_PASSPHRASE: (
         "cannot be read without its passphrase; set PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE"
     ),
-    stack_errors.NOT_LOGGED_IN: "cannot be read; log in to its backend with `pulumi login`",
+    stack_errors.NOT_LOGGED_IN: "cannot be read; log in to its backend with `talos-stacks pulumi login`",
 }
 """For each known Pulumi error, the message that follows the stack's name."""
 

@@ -20,7 +20,8 @@ def running_lab_hint(stack: StackRef) -> str:
         return ""
     return (
         f". A lab of {stack.name} is running with its own state; to use that, run this command in"
-        f" `make lab-shell STACK={stack.name}`, or prefix it with `.venv/bin/talos-stacks-lab run {stack.name} --`"
+        f" `talos-stacks lab shell --stack {stack.name}`, or prefix it with"
+        f" `talos-stacks lab run --stack {stack.name} --`"
     )
 
 

@@ -62,7 +62,9 @@ def from_resources(stack: StackFile, resources: backend.Resources, config: Mappi
     state = whole.cluster
     outputs = state.outputs(tokens.SECRETS)
     if not outputs:
-        raise CliError(f"stack {stack.name} has no machine secrets yet; run `make up STACK={stack.name}` first")
+        raise CliError(
+            f"stack {stack.name} has no machine secrets yet; run `talos-stacks up --stack {stack.name}` first"
+        )
     try:
         applied = state.recorded(tokens.CONFIGURATION_APPLY)
         # Earlier releases have the kubeconfig only in the stack outputs.
@@ -95,7 +97,7 @@ def completed_rotations(stack: StackFile) -> dict[str, int]:
     """Return the number of completed rotations, by their key in the stack file. Raises CliError."""
     state = StateIndex(backend.resources(stack)).cluster
     if not state.recorded(tokens.CONFIGURATION_APPLY):
-        raise CliError(f"the state of {stack.name} has no nodes; run `make up STACK={stack.name}` first")
+        raise CliError(f"the state of {stack.name} has no nodes; run `talos-stacks up --stack {stack.name}` first")
     completed = state.outputs(tokens.ROTATION)
     return {kind: int(completed.get(kind, 0)) for kind in KINDS}
 

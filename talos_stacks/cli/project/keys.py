@@ -34,7 +34,7 @@ def missing_secrets(file: StackFile, plan: Plan) -> Iterator[Finding]:
     credentials = PLATFORMS[plan.topology.platform.kind].cluster_secrets
     for name, source in sorted(plan.secrets.items()):
         if name not in credentials and file.is_missing(name):
-            hint = f"set it with `pulumi config set --secret {name} --stack {file.name}`"
+            hint = f"set it with `talos-stacks pulumi config set --secret {name} --stack {file.name}`"
             yield Finding.at((f"{PROJECT}:{name}",), NOTHING, f"is missing, but {source} uses it", hint)
 
 

@@ -98,7 +98,7 @@ def read(name: str, folder: Path) -> StackFile:
         if encrypted := next(_encrypted_paths(parsed.config[key], key), None):
             message = (
                 f"{encrypted} is encrypted, which would make the whole {key} a secret; store the value under"
-                ' its own key (`pulumi config set --secret`) and use it in a patch with secret("key")'
+                ' its own key (`talos-stacks pulumi config set --secret`) and use it in a patch with secret("key")'
             )
             line = parsed.lines[(f"{PROJECT}:{key}",)]
             raise stackfile.StackFileError(parsed.path.name, line, message)

@@ -133,7 +133,7 @@ def _prepare_migration(run: Run, stack: StackFile, log: Log) -> None:
     project.write(stack, run, stack.path.parent)
     if not all(node.get("server") for node in stack.kubeadm):
         log("==> when an update asks you to power off a kubeadm machine, run this in another shell:")
-        log(f"      .venv/bin/talos-stacks-lab power {run.stack} ADDRESS off")
+        log(f"      talos-stacks lab power --stack {run.stack} ADDRESS off")
 
 
 def _write_environment(run: Run, stack: StackFile, pulumi: Path) -> None:
@@ -158,7 +158,7 @@ def report_ignored_variables(run: Run, log: Log) -> None:
     if ignored := [f"{variable}={os.environ[variable]}" for variable in differs if differs[variable]]:
         log(
             f"==> ignoring {' '.join(ignored)}: the lab was started with other settings;"
-            f" stop it first with `make lab-down STACK={run.stack}`"
+            f" stop it first with `talos-stacks lab down --stack {run.stack}`"
         )
 
 
@@ -194,7 +194,7 @@ def check_platform(stack: StackFile) -> None:
         platform = f"the platform {stack.platform}" if stack.platform else "this stack's platform"
         raise LabError(
             f"{stack.path.name}: the lab cannot simulate {platform}; it supports {join_names(PLATFORMS)}. "
-            f"`make preview STACK={stack.name}` does not need a lab."
+            f"`talos-stacks preview --stack {stack.name}` does not need a lab."
         )
 
 
@@ -248,8 +248,9 @@ def version_error(run: Run) -> str:
     if not _has_simulator(run) or run.settings().get("format") == FORMAT:
         return ""
     return (
-        f"{run} was started by another version of talos-stacks; stop it with `make lab-down STACK={run.stack}`,"
-        f" then start a new one with `make rehearse STACK={run.stack}`"
+        f"{run} was started by another version of talos-stacks; stop it with"
+        f" `talos-stacks lab down --stack {run.stack}`,"
+        f" then start a new one with `talos-stacks rehearse --stack {run.stack}`"
     )
 
 
@@ -267,8 +268,8 @@ def reject_crashed(run: Run) -> None:
     if reason := crash_reason(run):
         raise LabError(
             f"{run} crashed and its machines are lost: {reason}; see {run.log}."
-            f" Start a new lab with `make rehearse STACK={run.stack}`,"
-            f" or clean up with `make lab-down STACK={run.stack}`"
+            f" Start a new lab with `talos-stacks rehearse --stack {run.stack}`,"
+            f" or clean up with `talos-stacks lab down --stack {run.stack}`"
         )
 
 

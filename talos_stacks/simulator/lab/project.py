@@ -263,7 +263,9 @@ def main(arguments: list[str]) -> int:
         stack = read(run.stack, Path(settings["root"]))
         if settings["kubernetes"] and not find_programs(stack.kubernetes):
             # The isolated network has no access to downloads.
-            raise LabError(f"Kubernetes {stack.kubernetes} is not built yet; run `make rehearse STACK={run.stack}`")
+            raise LabError(
+                f"Kubernetes {stack.kubernetes} is not built yet; run `talos-stacks rehearse --stack {run.stack}`"
+            )
         with hold(run.folder / "project.lock"):  # a command may start two Pulumi processes at once
             write(stack, run, stack.path.parent)
             add_machines(stack, run)

@@ -42,5 +42,6 @@ def check_ports_free(stack: StackFile) -> None:
     if in_use:
         raise LabError(
             f"the lab for stack {stack.name} cannot listen on {join_names(in_use, limit=3)}: address in use. If a lab "
-            "of another checkout is running, run `make lab-down` there; otherwise stop the process that uses the port"
+            "of another checkout is running, run `talos-stacks lab down` there;"
+            " otherwise stop the process that uses the port"
         )

@@ -43,7 +43,7 @@ class Base:
         warning = (
             f"{self.name} was written for another release of talos-stacks, but runs here with the installed one."
             f" Changes in built-in patches are not rehearsed: {join_names(changed, limit=3)}."
-            " `make preview` shows their effect."
+            " `talos-stacks preview` shows their effect."
         )
         return (warning,) if changed else ()
 
@@ -76,7 +76,7 @@ def check_out(stack: StackFile, target: str, folder: Path) -> Iterator[Base | No
 def _find(stack: StackFile, target: str, folder: Path) -> Base | NoBase:
     project, revision = stack.path.parent, target or "HEAD"
     if target == NO_TARGET:
-        return NoBase(f"TARGET is {NO_TARGET}")
+        return NoBase(f"--from-rev is {NO_TARGET}")
     if not target and (reason := revisions.missing_head_reason(project)):
         return NoBase(reason)
     try:
@@ -89,7 +89,7 @@ def _find(stack: StackFile, target: str, folder: Path) -> Base | NoBase:
         _redirect_external_links(project, copy, folder)
         _add_ignored_files(project, copy, folder)
     except CliError as error:
-        raise LabError(f"{error}. To create a new cluster from the working tree, set TARGET={NO_TARGET}") from None
+        raise LabError(f"{error}. To create a new cluster from the working tree, use --from-rev {NO_TARGET}") from None
     if _is_checkout(project):
         _use_installed_program(project, copy)
     return Base(name, commit, copy, digest_inputs(copy, stack.name, with_program=not _is_checkout(project)))

@@ -169,7 +169,7 @@ class _Rehearsal:
 
     def _other_base_hint(self) -> str:
         return (
-            "To start from another revision, set TARGET to the one that is deployed."
+            "To start from another revision, pass the one that is deployed as --from-rev."
             f" To create a new cluster instead: {self._without_base()}"
         )
 
@@ -192,7 +192,7 @@ def _check_invariants(result: UpdateResult, entries: list[journal.Entry]) -> Upd
 
 
 def _command(run: Run, target: str) -> str:
-    return f"make rehearse STACK={run.stack}" + (f" TARGET={quote(target)}" if target else "")
+    return f"talos-stacks rehearse --stack {run.stack}" + (f" --from-rev {quote(target)}" if target else "")
 
 
 def check(stack: StackFile) -> None:
@@ -211,7 +211,7 @@ def failure_hint(run: Run, target: str = "") -> str:
     if not lifecycle.is_running(run):
         return "The lab was stopped during the rehearsal."
     status = (
-        f"The lab is still running: `make lab-status STACK={run.stack}` shows its machines,"
+        f"The lab is still running: `talos-stacks lab status --stack {run.stack}` shows its machines,"
         f" and {run.journal} has their events."
     )
     retry = f"To retry: {_command(run, target)}"
@@ -234,5 +234,5 @@ def recovery_hint(run: Run) -> str:
     """Return how to recover the stack after Pulumi was killed."""
     return (
         f"An update of {run.stack} was interrupted. Recover the stack before the next one:\n"
-        f"  .venv/bin/talos-stacks-lab run {run.stack} -- make recover STACK={run.stack}"
+        f"  talos-stacks lab run --stack {run.stack} -- talos-stacks recover --stack {run.stack}"
     )

@@ -98,18 +98,20 @@ def _format_failure(outcome: Outcome, failure: Failure) -> list[str]:
 
 
 def _format_next_steps(run: Run, seconds: float, *, has_machines: bool) -> list[str]:
-    argument = "" if run.stack == "lab" else f" STACK={run.stack}"
+    def step(command: str, purpose: str) -> str:
+        return f"  {f'talos-stacks {command} --stack {run.stack}':{32 + len(run.stack)}}  {purpose}"
+
     lines = [
         f"The {'cluster' if has_machines else 'foundation'} of {run.stack} is up after {seconds:.0f} s. Next:",
-        f"  {'make lab-shell' + argument:32} open a shell with {join_names(available_commands())}",
-        f"  {'make lab-status' + argument:32} show machines, faults and invariant violations",
-        f"  {f'make lab-down STACK={run.stack}':32} stop the lab",
+        step("lab shell", f"open a shell with {join_names(available_commands())}"),
+        step("lab status", "show machines, faults and invariant violations"),
+        step("lab down", "stop the lab"),
     ]
     if has_machines and (missing := [name for name in CLIENTS if name not in available_commands()]):
         lines += [
             "",
             f"Not on PATH: {join_names(missing)}, for use with the credentials above. In the lab's shell, try instead:",
-            f"  {f'talos-stacks diff --stack {run.stack}':32} compare the running machines with the stack",
+            step("diff", "compare the running machines with the stack"),
         ]
     return lines
 
@@ -120,7 +122,7 @@ def available_commands() -> list[str]:
 
 
 def format_status(run: Run, status: Mapping[str, Any]) -> str:
-    """Format the output of ``talos-stacks-lab status`` for one lab."""
+    """Format the output of ``talos-stacks lab status`` for one lab."""
     machines, events = plural(len(status["machines"]), "machine"), plural(status["events"], "event")
     lines = [f"{run}: {machines}, {events} in {run.journal}"]
     lines.append(f"Image Factory: {status['factory'] or 'unavailable; its hostname needs an isolated network'}")

@@ -23,7 +23,7 @@ def rehearse_restore(
     the same data in plaintext.
     """
     if lifecycle.is_running(run):
-        raise LabError(f"{run} is already running; stop it with `make lab-down STACK={run.stack}` and retry")
+        raise LabError(f"{run} is already running; stop it with `talos-stacks lab down --stack {run.stack}` and retry")
     os.environ["LAB_KUBERNETES"] = "real"  # the mini API server cannot read what a real one wrote
     run.home.mkdir(parents=True, exist_ok=True)
     plaintext = run.home / f".{run.stack}.snapshot"

@@ -61,6 +61,6 @@ def _change_from_lab(stack: str, base: Base | NoBase) -> Outcome:
         return Outcome(Kind.CHANGE, "the running lab")
     warning = (
         f"The running lab is not at {base.name}, so only the difference from the lab's cluster is rehearsed."
-        f" To rehearse the whole change: make rehearse STACK={stack} TARGET=HEAD"
+        f" To rehearse the whole change: talos-stacks rehearse --stack {stack} --from-rev HEAD"
     )
     return Outcome(Kind.CHANGE, "the running lab", base.commit, warnings=(warning,))

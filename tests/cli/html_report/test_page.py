@@ -143,7 +143,7 @@ def test_lost_quorum_is_not_shown_as_green(tmp_path: Path) -> None:
 def test_failure_without_a_lab_still_gets_a_page(tmp_path: Path) -> None:
     page = report_page(tmp_path, [], change(0, "no disk; add one"))
     assert '<p class="summary bad">The change from main (1a2b3c4) failed: no disk.</p>' in page
-    assert "<pre>no disk; add one</pre>" in page and "<pre>To retry: make rehearse STACK=lab</pre>" in page
+    assert "<pre>no disk; add one</pre>" in page and "<pre>To retry: talos-stacks rehearse --stack lab</pre>" in page
 
 
 def test_page_escapes_input_and_loads_nothing_external(tmp_path: Path) -> None:

@@ -36,7 +36,10 @@ def test_new_endpoint_warns_how_to_recreate_the_kubeconfig():
     assert warning.startswith(
         "endpoint: https://127.0.10.6:6443 is not the endpoint in the kubeconfig output (https://127.0.10.5"
     )
-    assert f"`pulumi state delete --force '{PARENT}$talos:cluster/kubeconfig:Kubeconfig::kubeconfig'`" in warning
+    assert (
+        f"`talos-stacks pulumi state delete --force '{PARENT}$talos:cluster/kubeconfig:Kubeconfig::kubeconfig'`"
+        in warning
+    )
 
 
 def test_new_cluster_name_warns_of_the_effect_on_the_platform():

@@ -205,7 +205,7 @@ def test_locked_server_is_rejected_before_its_node_is_touched(stack: Deployment,
 @pytest.mark.parametrize(
     ("status", "task", "error"),
     [
-        ("shutoff", None, "the status SHUTOFF, but the state says ACTIVE; run `pulumi up --refresh`"),
+        ("shutoff", None, "the status SHUTOFF, but the state says ACTIVE; run `talos-stacks up --refresh`"),
         ("suspended", None, "the status SUSPENDED, which the provider cannot change"),
         ("verify_resize", None, "has an unconfirmed resize; run `openstack server resize confirm "),
         ("active", "image_uploading", r"is busy \(image_uploading\)"),

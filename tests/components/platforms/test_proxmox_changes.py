@@ -383,7 +383,7 @@ def test_import_neither_stops_a_vm_nor_announces_a_reboot(tmp_path, monkeypatch,
 def test_deleted_vm_needs_a_refresh_before_its_node_retires(stack):
     with Store(stack.site.path).transaction() as proxmox:
         del proxmox["vms"]["121"]
-    with pytest.raises(pulumi.RunError, match=r"small-worker has no VM 121 .* run `pulumi refresh`"):
+    with pytest.raises(pulumi.RunError, match=r"small-worker has no VM 121 .* run `talos-stacks pulumi refresh`"):
         stack.preview(cluster(retire=True))
     with pytest.raises(StepError, match=r"121\.conf' does not exist"):
         stack.destroy()

@@ -161,7 +161,9 @@ def test_request_for_a_new_machine_does_not_cover_its_volume(tmp_path, monkeypat
     stack.up(topology)
     volume = stack.resource("Volume", "small-worker-data")
     demand_replacement(stack, monkeypatch, volume, "name")
-    with pytest.raises(pulumi.RunError, match=r"accept it with `pulumi up --replace '\S+:Volume::small-worker-data'`"):
+    with pytest.raises(
+        pulumi.RunError, match=r"accept it with `talos-stacks up --replace '\S+:Volume::small-worker-data'`"
+    ):
         stack.preview(topology, replace=[stack.resource("Instance", "small-worker")["urn"]])
     assert Step("replace", "Volume", "small-worker-data") in stack.preview(topology, replace=[volume["urn"]])
 

@@ -49,7 +49,7 @@ async def test_apply_that_pulumi_repeats_uses_the_relay(endpoints, mark):
 async def test_unforeseen_call_to_a_stored_endpoint_is_stopped(endpoints, stored, monkeypatch):
     hooks = endpoints().apply_hooks
     for hook in (*hooks.before_create, *hooks.before_update):
-        with pytest.raises(pulumi.RunError, match="without verifying it; run `pulumi up --replace urn::a`"):
+        with pytest.raises(pulumi.RunError, match="without verifying it; run `talos-stacks up --replace urn::a`"):
             await hook(SimpleNamespace(name="a", urn="urn::a", new_inputs={"endpoint": stored}))
     monkeypatch.setenv("PULUMI_OPTION_REPLACE", "urn::a")
     assert await endpoints(stored).for_apply(NODE, INPUTS, []).future() == RELAY

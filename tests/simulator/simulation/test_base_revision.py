@@ -46,10 +46,10 @@ def test_broken_base_fails_and_target_none_skips_it(lab: Lab, deployed: Path) ->
     set_version(lab, "repaired")
     failed = lab("up", "trial")
     assert failed.returncode and "this version is broken" in failed.stdout
-    assert failed.stdout.endswith("make rehearse STACK=trial TARGET=none\n")
+    assert failed.stdout.endswith("talos-stacks rehearse --stack trial --from-rev none\n")
     assert lab.run().settings()["root"] == str(lab.project)
     created = lab("up", "trial", TARGET="none")
-    assert created.returncode == 0 and "TARGET is none" in created.stdout, created.stdout + created.stderr
+    assert created.returncode == 0 and "--from-rev is none" in created.stdout, created.stdout + created.stderr
     assert deployed.read_text().split() == ["broken", "repaired"]
 
 

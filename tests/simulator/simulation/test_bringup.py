@@ -80,5 +80,5 @@ def test_unreadable_base_is_rejected_with_the_next_step(
     git(tmp_path, "init", "--quiet")
     commit(tmp_path)
     stack_file.write_text(STACK)
-    with pytest.raises(LabError, match=r"(?s)^HEAD \(\w+\) cannot be deployed: .*not valid YAML.*TARGET=none$"):
+    with pytest.raises(LabError, match=r"(?s)^HEAD \(\w+\) cannot be deployed: .*not valid YAML.*--from-rev none$"):
         rehearse(run, monkeypatch, lambda: pytest.fail("nothing may be deployed"))

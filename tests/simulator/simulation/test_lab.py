@@ -45,7 +45,7 @@ def test_up_uses_the_stack_addresses_and_down_leaves_nothing(lab: Lab) -> None:
     up = lab("up", "trial")
     assert up.returncode == 0, up.stdout + up.stderr
     run = lab.run()
-    assert "make lab-down STACK=trial" in up.stdout
+    assert "talos-stacks lab down --stack trial" in up.stdout
     assert {path.stat().st_mode & 0o077 for path in (run.folder, run.passphrase, run.socket)} == {0}
     output = lab("run", "trial", "--", "pulumi", "stack", "output", "--json")
     assert output.stdout.strip() == '{\n  "password": "[secret]"\n}'
@@ -145,13 +145,14 @@ def test_ports_in_use_are_reported_before_anything_starts(lab: Lab) -> None:
     assert result.returncode == 1
     assert result.stderr == (
         "the lab for stack trial cannot listen on 127.0.77.11:50000 and 127.0.77.5:6443: address in use. If a lab of"
-        " another checkout is running, run `make lab-down` there; otherwise stop the process that uses the port\n"
+        " another checkout is running, run `talos-stacks lab down` there;"
+        " otherwise stop the process that uses the port\n"
     )
     assert not lab.run().folder.exists()
 
 
 def test_status_without_labs_names_a_target_that_projects_have(lab: Lab) -> None:
-    assert lab("status").stdout == "no lab is running; start one with `make rehearse STACK=NAME`\n"
+    assert lab("status").stdout == "no lab is running; start one with `talos-stacks rehearse --stack NAME`\n"
 
 
 @needs_namespaces
@@ -179,7 +180,10 @@ def test_crashed_lab_is_reported_and_replaced_only_by_start(lab: Lab) -> None:
     eventually(lambda: not lifecycle.is_simulator(first), what="the simulator to exit")
     reason = f"process {first} has exited"
     error = f"the lab for stack trial crashed and its machines are lost: {reason}; see {lab.run().log}."
-    fix = "Start a new lab with `make rehearse STACK=trial`, or clean up with `make lab-down STACK=trial`"
+    fix = (
+        "Start a new lab with `talos-stacks rehearse --stack trial`, or clean up with"
+        " `talos-stacks lab down --stack trial`"
+    )
     for command in (
         ("shell", "trial"),
         ("run", "trial", "--", "true"),
@@ -223,7 +227,10 @@ def test_fault_and_power_commands_control_machines(lab: Lab) -> None:
             ("fault", "trial", "cp-1", "drop", "every=1", "--clear"),
             "--clear takes no arguments; remove every=1\n",
         ),
-        (("status", "other"), "the lab for stack other is not running; start it with `make rehearse STACK=other`\n"),
+        (
+            ("status", "other"),
+            "the lab for stack other is not running; start it with `talos-stacks rehearse --stack other`\n",
+        ),
         *(((command, "nope"), UNKNOWN_STACK.format(lab.project)) for command in ("status", "shell", "down")),
     ]:
         result = lab(*arguments)
@@ -283,7 +290,7 @@ def test_failing_program_leaves_the_lab_running(lab: Lab) -> None:
     assert failed.returncode != 0
     assert "error: the stack is wrong" in failed.stdout
     assert "The lab is still running" in failed.stdout
-    assert "make recover" not in failed.stdout
+    assert "talos-stacks recover" not in failed.stdout
     assert lifecycle.is_running(lab.run())
 
 
@@ -296,10 +303,10 @@ def test_killed_update_prints_the_recovery_command(lab: Lab) -> None:
         "status = open(f'/proc/{os.getppid()}/stat').read().rpartition(')')[2].split()\n"
         "os.kill(int(status[1]), signal.SIGKILL)\n"
     )
-    recovery = "  .venv/bin/talos-stacks-lab run trial -- make recover STACK=trial\n"
+    recovery = "  talos-stacks lab run --stack trial -- talos-stacks recover --stack trial\n"
     killed = lab("up", "trial")
     assert killed.returncode == 128 + signal.SIGKILL
-    assert killed.stdout.endswith(f"before the next one:\n{recovery}To retry: make rehearse STACK=trial\n")
+    assert killed.stdout.endswith(f"before the next one:\n{recovery}To retry: talos-stacks rehearse --stack trial\n")
     program.write_text(healthy)
     again = lab("run", "trial", "--", "pulumi", "up", "--yes", "--skip-preview")
     assert "currently locked" in again.stderr and again.stderr.endswith(recovery)
@@ -354,7 +361,7 @@ def test_invalid_variable_value_is_rejected(lab: Lab, variable: str, value: str,
 def test_running_lab_reports_ignored_variables(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text(LOOPBACK)
     assert lab("start", "trial", LAB_SPEED="40").returncode == 0
-    reason = "the lab was started with other settings; stop it first with `make lab-down STACK=trial`\n"
+    reason = "the lab was started with other settings; stop it first with `talos-stacks lab down --stack trial`\n"
     assert f"==> ignoring LAB_SPEED=30: {reason}" in lab("start", "trial", LAB_SPEED="30").stdout
     result = lab("run", "trial", "--", "true", LAB_SPEED="40.0", LAB_PLUGINS="real")
     assert (result.returncode, result.stderr) == (0, f"==> ignoring LAB_PLUGINS=real: {reason}")
@@ -391,7 +398,9 @@ def test_unset_secret_is_generated_with_a_warning(lab: Lab) -> None:
 
 
 def test_control_client_explains_a_missing_simulator(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(control.ControlError, match=r"cannot connect to a lab at .*; start one with `make rehearse "):
+    with pytest.raises(
+        control.ControlError, match=r"cannot connect to a lab at .*; start one with `talos-stacks rehearse "
+    ):
         control.list_machines(at=tmp_path / "none.sock")
     monkeypatch.delenv(control.SOCKET_VARIABLE, raising=False)
     with pytest.raises(control.ControlError, match="LAB_SOCKET is not set; run this command inside a lab"):

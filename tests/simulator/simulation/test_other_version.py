@@ -15,7 +15,7 @@ from talos_stacks.simulator.run import FORMAT, Run
 
 ERROR = (
     "the lab for stack trial was started by another version of talos-stacks; stop it with"
-    " `make lab-down STACK=trial`, then start a new one with `make rehearse STACK=trial`\n"
+    " `talos-stacks lab down --stack trial`, then start a new one with `talos-stacks rehearse --stack trial`\n"
 )
 OLD_SIMULATOR = """
 import sys

@@ -1,4 +1,4 @@
-# platform.apiToken: unknown key; remove it: secrets belong in the encrypted stack config (pulumi config set --secret)
+# platform.apiToken: unknown key; remove it: secrets belong in the encrypted stack config (talos-stacks pulumi config set --secret)
 config:
   talos-stacks:cluster:
     name: demo

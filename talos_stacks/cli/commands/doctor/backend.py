@@ -9,7 +9,6 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import plural
 from talos_stacks.pulumi_cli.stack import project_name
-from talos_stacks.pulumi_cli.stack_errors import pulumi_command_name
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.topology.platforms import PLATFORMS
 
@@ -22,14 +21,14 @@ def check_backend(subject: CheckTarget) -> Iterator[Diagnosis]:
     result = run_in_project(subject.folder, "whoami", "--json")
     if result.returncode:
         lines = result.stderr.strip().splitlines() or ["no error message"]
-        hint = f"run `{pulumi_command_name()} login s3://BUCKET`, with the bucket's credentials in the environment"
+        hint = "run `talos-stacks pulumi login s3://BUCKET`, with the bucket's credentials in the environment"
         yield Diagnosis("backend", "bad", lines[-1].removeprefix("error: "), hint)
         return
     url = str(json.loads(result.stdout)["url"]).partition("?")[0]
     if url.startswith("file:"):
         message = f"{url} is local to this machine, so colleagues and pipelines cannot see the state"
         yield Diagnosis(
-            "backend", "notice", message, f"for a production cluster, run `{pulumi_command_name()} login s3://BUCKET`"
+            "backend", "notice", message, "for a production cluster, run `talos-stacks pulumi login s3://BUCKET`"
         )
     else:
         yield Diagnosis("backend", "good", url)
@@ -43,12 +42,10 @@ def _check_stack(subject: CheckTarget, name: str) -> Diagnosis:
     result = run_in_project(subject.folder, "stack", "ls", "--json", "--project", project_name(subject.folder))
     if result.returncode:
         message = "the state of at least one stack cannot be read"
-        return Diagnosis("stack", "bad", message, f"run `make recover STACK={name}` to list its backups")
+        return Diagnosis("stack", "bad", message, f"run `talos-stacks recover --stack {name}` to list its backups")
     stacks = {entry["name"].rpartition("/")[2]: entry for entry in json.loads(result.stdout)}
     if name not in stacks:
-        return Diagnosis(
-            "stack", "bad", f"the backend has no stack {name}", f"{pulumi_command_name()} stack init {name}"
-        )
+        return Diagnosis("stack", "bad", f"the backend has no stack {name}", f"talos-stacks pulumi stack init {name}")
     count = stacks[name].get("resourceCount")
     return Diagnosis("stack", "good", f"{name}, {plural(count, 'resource') if count else 'not deployed yet'}")
 
@@ -61,7 +58,7 @@ def _check_secrets(subject: CheckTarget, stack: StackFile, *, can_be_read: bool)
     for name in missing:
         message = f"{name} is missing, and the platform {kind} needs it"
         yield Diagnosis(
-            "secrets", "bad", message, f"{pulumi_command_name()} config set --secret {name} --stack {stack.name}"
+            "secrets", "bad", message, f"talos-stacks pulumi config set --secret {name} --stack {stack.name}"
         )
     if not can_be_read:
         return

@@ -59,20 +59,22 @@ def check_virtualenv(subject: CheckTarget) -> Iterator[Diagnosis]:
     """Check the project's virtual environment, and that this talos-stacks is the version it pins."""
     if not (subject.folder / ".venv/bin/python").exists():
         yield Diagnosis(
-            "program", "bad", f"{subject.folder} has no .venv, which Pulumi runs the program in", "make setup"
+            "program", "bad", f"{subject.folder} has no .venv, which Pulumi runs the program in", "talos-stacks update"
         )
         return
     python_path = subject.folder / ".venv/bin/python"
     if not _has_pip(python_path):
         problem = "`python -m pip` fails in .venv, and Pulumi runs it before every preview"
-        yield Diagnosis("pip", "bad", problem, f"{python_path} -m ensurepip, or remove .venv and run `make setup`")
+        yield Diagnosis(
+            "pip", "bad", problem, f"{python_path} -m ensurepip, or remove .venv and run `talos-stacks update`"
+        )
     current = version("talos-stacks")
     requirements = subject.folder / "requirements.txt"
     text = requirements.read_text(encoding="utf-8") if requirements.exists() else ""
     pinned = re.search(r"^talos-stacks(?:==| @ \S+/talos_stacks-)([^\s-]+)", text, re.M)
     python = ".".join(map(str, sys.version_info[:3]))
     if pinned and pinned[1] != current:
-        hint = "reinstall the pinned version: `rm -r .venv`, then `make setup`"
+        hint = f"install talos-stacks {pinned[1]}, or move the project to this release with `talos-stacks update`"
         yield Diagnosis(
             "program", "bad", f"this is talos-stacks {current}, but requirements.txt pins {pinned[1]}", hint
         )
@@ -102,7 +104,10 @@ def check_plugins(subject: CheckTarget) -> Iterator[Diagnosis]:
                 " from github.com or get.pulumi.com"
             )
             yield Diagnosis(
-                f"plugin {name}", "notice", message, "without Internet access, run `make bundle` on another machine"
+                f"plugin {name}",
+                "notice",
+                message,
+                "without Internet access, install the offline bundle (docs/how-to/install.md)",
             )
 
 

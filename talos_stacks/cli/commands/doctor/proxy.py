@@ -13,7 +13,9 @@ _PULUMI_ADDRESS = IPv4Address("127.0.0.1")
 def check_proxy(subject: CheckTarget) -> Iterator[Diagnosis]:
     """Report variables that divert the connection from the program to Pulumi."""
     if variable := _pulumi_proxy(os.environ):
-        problem = f"{variable} sends the program to Pulumi through a proxy: `make up` works, plain `pulumi` does not"
+        problem = (
+            f"{variable} sends the program to Pulumi through a proxy: `talos-stacks up` works, plain `pulumi` does not"
+        )
         exceptions = "no_grpc_proxy" if "no_grpc_proxy" in os.environ else "no_proxy"
         yield Diagnosis("proxy", "notice", problem, f"add {_PULUMI_ADDRESS} to {exceptions}, in lowercase")
 

@@ -19,7 +19,7 @@ Consider a second recipient whose identity is stored elsewhere, in case the pass
 _EPILOG = f"""examples:
   talos-stacks etcd key --stack prod
   talos-stacks etcd key --stack prod --rotate
-  pulumi config get {IDENTITY} --stack prod       # print the identity, to keep a copy"""
+  talos-stacks pulumi config get {IDENTITY} --stack prod  # print the identity, to keep a copy"""
 
 
 def add(parsers: Parsers) -> None:
@@ -42,7 +42,7 @@ def run(options: argparse.Namespace) -> int:
     if options.rotate or not identities_text:
         identities_text = f"{keys.new_identity()}\n{identities_text}".strip()
         backend.set_secret(stack, IDENTITY, identities_text)  # first, so that no snapshot is encrypted to a lost key
-        in_lab = "only the lab's copy of the stack file has it, and `make lab-down` deletes that"
+        in_lab = "only the lab's copy of the stack file has it, and `talos-stacks lab down` deletes that"
         next_step = in_lab if is_simulated() else f"commit {stack.path.name}"
         print_progress(f"stored {IDENTITY} as a secret of stack {stack.name}; {next_step}")
     recipient, *older = (keys.recipient_of(str(identity)) for identity in keys.identities(identities_text))

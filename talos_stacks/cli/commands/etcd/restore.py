@@ -205,6 +205,7 @@ def _print_next_steps(context: ClusterContext, lost: Sequence[str]) -> None:
             f" `talos-stacks replace {name} --stack {stack}`, which on bare metal needs a wiped machine at its address"
         )
     print_result(
-        f"then run `pulumi up --refresh --stack {stack}`, which updates the manifests and Secrets that the snapshot"
+        f"then run `talos-stacks up --refresh --stack {stack}`,"
+        " which updates the manifests and Secrets that the snapshot"
         " brought back, and take a new snapshot with `talos-stacks etcd snapshot`"
     )

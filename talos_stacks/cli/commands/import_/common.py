@@ -24,7 +24,6 @@ from talos_stacks.machineconfig.placeholder import machine_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
 from talos_stacks.migration.talos import DISKS, ImportedCluster, Machine, NodeSpec, import_cluster
-from talos_stacks.pulumi_cli.stack_errors import pulumi_command_name
 
 _EXIT_FINDINGS = 2
 EXIT_CODES = """exit codes:
@@ -75,9 +74,7 @@ def import_machines(
     if options.out is not None:
         # Without its secrets, the stack file would create a new cluster, so the backend must be available.
         if backend.run_in_project(options.out, "whoami").returncode:
-            raise CliError(
-                f"nothing was written; log in to the state backend first with `{pulumi_command_name()} login`"
-            )
+            raise CliError("nothing was written; log in to the state backend first with `talos-stacks pulumi login`")
         write_stack_files(options.name, imported.files, options.out, force=options.force)
         _store_secrets(read(options.name, options.out), imported)
     if options.output == "json":

@@ -105,7 +105,7 @@ def _replace_token(options: argparse.Namespace, stack: StackFile) -> None:
     if digest.steps or digest.errors:
         raise CliError(
             f"nothing was done: {stack.path.name} has pending changes, and the bootstrap token must be replaced in an"
-            f" update of its own; run `make up STACK={stack.name}`, then this command again"
+            f" update of its own; run `talos-stacks up --stack {stack.name}`, then this command again"
         )
     with stdout_to_stderr():
         rotate(options, rotation_spec.TOKEN)
@@ -120,7 +120,9 @@ def _cluster_steps(context: ClusterContext, progress: MigrationProgress) -> Iter
     )
     if topology.kubeadm and not progress.blockers:
         problem = f"{stack.path.name} has `kubeadm` and `replaces`"
-        yield RemainingStep(problem, f"remove them, then run `make up STACK={stack.name}`, which changes no node")
+        yield RemainingStep(
+            problem, f"remove them, then run `talos-stacks up --stack {stack.name}`, which changes no node"
+        )
     finish = f"`talos-stacks kubeadm finish --stack {stack.name} --yes`"
     if progress.leftovers.needs_token:
         problem = "new nodes still join with kubeadm's bootstrap token"
@@ -133,7 +135,9 @@ def _cluster_steps(context: ClusterContext, progress: MigrationProgress) -> Iter
         yield RemainingStep("Secrets created before encryption at rest are not encrypted", f"{finish} rewrites them")
     if progress.key is None:
         problem = "some control planes encrypt Secrets, and others do not"
-        yield RemainingStep(problem, f"`make up STACK={stack.name}` resumes the rollout; do not remove the key again")
+        yield RemainingStep(
+            problem, f"`talos-stacks up --stack {stack.name}` resumes the rollout; do not remove the key again"
+        )
     elif not progress.key:
         hint = "see docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest to enable it"
         yield RemainingStep("Secrets are not encrypted at rest", hint, may_stay=True)
@@ -150,7 +154,7 @@ def _credential_steps(
     for name in sorted({MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY} & context.state.config.keys()):
         yield RemainingStep(
             f"{name} is still in the stack's config",
-            f"run `pulumi config rm {name} --stack {stack.name}`; it is in the state",
+            f"run `talos-stacks pulumi config rm {name} --stack {stack.name}`; it is in the state",
         )
     for path, problem in find_key_copies([stack.folder, imported, *folders], context.state.bundle):
         yield RemainingStep(f"{path} is {problem}", "delete it, or move it to a secret store")
@@ -172,8 +176,8 @@ def _print_steps(options: argparse.Namespace, stack: str, steps: Sequence[Remain
         print_result(f"{number}. {step.problem}{colorize(' (optional)', 'dim') if step.may_stay else ''}; {step.hint}")
     if all(step.may_stay for step in steps):
         print_result(
-            f"{colorize('nothing else is left of kubeadm', 'green')}; `make preview"
-            f" STACK={stack}` should show no changes"
+            f"{colorize('nothing else is left of kubeadm', 'green')};"
+            f" `talos-stacks preview --stack {stack}` should show no changes"
         )
 
 

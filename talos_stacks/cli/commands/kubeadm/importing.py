@@ -19,7 +19,7 @@ from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY, pki_files
 
 _ABOUT = f"""Validate the CAs and keys of a kubeadm cluster, and create a stack's machine secrets from them. They
-are stored encrypted in the stack file as the secret {MACHINE_SECRETS_KEY}. The first `pulumi up` copies them
+are stored encrypted in the stack file as the secret {MACHINE_SECRETS_KEY}. The first `talos-stacks up` copies them
 into the state; after that, you can remove the secret. Repeating an import changes nothing, and
 different machine secrets are never overwritten. No key is printed.
 
@@ -113,7 +113,7 @@ def _store(stack: StackFile, bundle: Bundle) -> None:
         raise CliError(
             f"stack {stack.name} already has different {MACHINE_SECRETS_KEY}; nothing was"
             " changed. If no node uses them, run"
-            f" `pulumi config rm {MACHINE_SECRETS_KEY} --stack {stack.name}` and import again"
+            f" `talos-stacks pulumi config rm {MACHINE_SECRETS_KEY} --stack {stack.name}` and import again"
         )
 
 

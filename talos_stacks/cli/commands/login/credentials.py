@@ -101,7 +101,7 @@ def _read_config_map(kubectl: Kubectl) -> Mapping[str, str]:
     if not all(data.get(key) for key in ("name", "endpoints", "nodes", "roles")):
         raise CliError(
             f"the cluster of the context {kubectl.context} has no single sign-on for Talos; choose another context,"
-            " or set the stack key talosAccess and run `make up`"
+            " or set the stack key talosAccess and run `talos-stacks up`"
         )
     return data
 

@@ -6,15 +6,15 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from talos_stacks.cli.commands.new.corrections import error_lines, unaffected_keys
-from talos_stacks.cli.commands.new.files import link_environment, stack_file, write_project
+from talos_stacks.cli.commands.new.files import stack_file, write_project
 from talos_stacks.cli.commands.new.questions import Answers, answer_errors, build_cluster, prompt, questions
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.cli.project.environment import link_environment
 from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.project import is_project
-from talos_stacks.pulumi_cli.stack_errors import pulumi_command_name
 from talos_stacks.topology.platforms import PLATFORMS
 
 _SUMMARY = "create a project or add a stack"
@@ -57,7 +57,8 @@ def run(options: argparse.Namespace) -> int:
             raise CliError(f"{folder} is already a project; nothing was written. To update it, run talos-stacks update")
         write_project(folder)
         print_result(
-            f"created a project without a stack in {folder}; to copy it: pulumi new {folder.resolve()} --generate-only"
+            f"created a project without a stack in {folder};"
+            f" to copy it: talos-stacks pulumi new {folder.resolve()} --generate-only"
         )
         return 0
     answers, plan = _collect_answers(options, folder / "patches")
@@ -111,12 +112,14 @@ def _command_line_answers(options: argparse.Namespace) -> dict[str, str]:
 
 
 def _next_steps(folder: Path, name: str, secrets: tuple[str, ...]) -> Iterator[str]:
-    pulumi = pulumi_command_name()
+    steps = {
+        f"talos-stacks rehearse --stack {name}": "try the cluster on simulated machines",
+        "talos-stacks pulumi login": "choose a state backend, such as s3://BUCKET",
+        f"talos-stacks pulumi stack init {name}": "create the stack and set its passphrase",
+        **{f"talos-stacks pulumi config set --secret {secret} --stack {name}": "" for secret in secrets},
+        f"talos-stacks doctor --stack {name}": "check tools, backend and connectivity",
+        f"talos-stacks up --stack {name}": "preview, confirm and create the cluster",
+    }
+    width = max(len(command) for command, purpose in steps.items() if purpose)
     yield f"wrote {folder / f'Pulumi.{name}.yaml'}; next, in that folder:"
-    yield f"  {f'make rehearse STACK={name}':50} try the cluster on simulated machines"
-    yield f"  {f'{pulumi} login':50} choose a state backend, such as s3://BUCKET"
-    yield f"  {f'{pulumi} stack init {name}':50} create the stack and set its passphrase"
-    for secret in secrets:
-        yield f"  {pulumi} config set --secret {secret} --stack {name}"
-    yield f"  {f'talos-stacks doctor --stack {name}':50} check tools, backend and connectivity"
-    yield f"  {f'make up STACK={name}':50} preview, confirm and create the cluster"
+    yield from (f"  {command:{width}}  {purpose}".rstrip() for command, purpose in steps.items())

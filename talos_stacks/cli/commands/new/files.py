@@ -1,7 +1,6 @@
 """The files that a release writes into a project, and the text of a new stack file."""
 
 import importlib.metadata
-import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -71,17 +70,5 @@ def stack_file(cluster: Mapping[str, Any]) -> str:
         key: Commented(value, (_VERSION_COMMENTS[key],)) if key in _VERSION_COMMENTS else value
         for key, value in cluster["versions"].items()
     }
-    header = f"`make rehearse STACK={cluster['name']}` creates this cluster on simulated machines."
+    header = f"`talos-stacks rehearse --stack {cluster['name']}` creates this cluster on simulated machines."
     return yaml_writer.stack_file([header], {**cluster, "versions": versions})
-
-
-def runs_in_virtualenv() -> bool:
-    """Return whether talos-stacks is installed in a virtual environment, to which a project can link."""
-    return sys.prefix != sys.base_prefix
-
-
-def link_environment(folder: Path) -> None:
-    """Link the project's .venv to the running virtual environment, unless the project already has one."""
-    environment = folder / ".venv"
-    if runs_in_virtualenv() and not environment.exists() and not environment.is_symlink():
-        environment.symlink_to(sys.prefix)

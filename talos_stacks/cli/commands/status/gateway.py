@@ -30,7 +30,7 @@ def findings(stack: str, topology: Topology, open_ports: OpenPorts, reports: Map
         yield f"cannot check whether nodes are open to the Internet: {open_ports.error}"
     exposed = [node.name for node in topology.nodes if str(node.address) in open_ports.since]
     if exposed:
-        hint = f"unless an update is running, close the ports with `make recover STACK={stack}`"
+        hint = f"unless an update is running, close the ports with `talos-stacks recover --stack {stack}`"
         if topology.platform.port_forward_mode is True:
             hint = "set platform.talosApi.open to false or during-up when this is no longer needed"
         yield f"open to the whole Internet since {min(open_ports.since.values())}: {', '.join(exposed)}; {hint}"

@@ -57,7 +57,9 @@ def run(options: argparse.Namespace) -> int:
     if not (options.dry_run or plan.is_empty):
         confirm(options, f"\nThis updates {folder} to talos-stacks {plan.version}.", "update")
         _apply(folder, plan)
-        print_result(f"updated to talos-stacks {plan.version}; review and commit the changes, then run `make preview`")
+        print_result(
+            f"updated to talos-stacks {plan.version}; review and commit the changes, then run `talos-stacks preview`"
+        )
     return _CONFLICT if plan.conflicts else 0
 
 

@@ -15,8 +15,8 @@ from contextlib import contextmanager
 from enum import Enum
 from pathlib import Path
 
-from talos_stacks.cli.commands.new.files import runs_in_virtualenv
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.environment import runs_in_virtualenv
 from talos_stacks.machineconfig.built_in import built_in_patches
 from talos_stacks.project import PACKAGE
 

@@ -30,7 +30,8 @@ _DISABLED_TEXT = b"This project had deleted or renamed its copy of the built-in 
 _GUARD_TEXT = b"""This project uses the built-in patches of the talos-stacks package.
 
 Earlier releases would silently render the machine configs without them. They reject this file, which stops them.
-If you see that error, install the release in requirements.txt: remove .venv and run `make setup`.
+If you see that error, install the release in requirements.txt:
+  .venv/bin/python -m pip install -r requirements.txt
 You can delete this file once every user and CI runner has done so.
 """
 

@@ -66,7 +66,7 @@ def check_probes(cluster: PreflightCluster) -> Iterator[Problem]:
             if _probes_anonymously(container):
                 location = location_of(workload.source, "containers", str(container.get("name")))
                 message = "checks an API server's health anonymously, which Talos rejects"
-                hint = "authenticate as the ServiceAccount kube-system/health-probe, which --write generates"
+                hint = "authenticate as the ServiceAccount kube-system/health-probe, which --out generates"
                 yield blocker(location, message, hint, name_of(workload.source))
 
 

@@ -13,7 +13,7 @@ _KUBEPRISM = "7445"
 _CGROUPS = "mount-cgroup"
 _FORBIDDEN = ("SYS_MODULE", "SYS_BOOT")
 """Capabilities that Talos denies to all containers."""
-_UPGRADE_HINT = "upgrade Cilium with the Helm values that --write generates"
+_UPGRADE_HINT = "upgrade Cilium with the Helm values that --out generates"
 
 
 def agents(cluster: PreflightCluster, name: str = AGENT) -> Iterator[Workload]:

@@ -14,7 +14,7 @@ GROUPS = ("system:bootstrappers:kubeadm:default-node-token", "system:bootstrappe
 """The groups that kubeadm and Talos allow to join. A token needs both, as Talos never updates an existing Secret."""
 _USAGE = "usage-bootstrap-authentication"
 _SOON = timedelta(days=1)
-_HINT = "generate a Secret for the stack's token with --write and --token, then apply it"
+_HINT = "generate a Secret for the stack's token with --out and --token, then apply it"
 
 
 def check_tokens(cluster: PreflightCluster) -> Iterator[Problem]:

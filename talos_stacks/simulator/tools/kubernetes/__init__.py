@@ -36,7 +36,7 @@ def version_in(folder: Path) -> str:
     server = folder / PROGRAMS[0]
     if reported := _reported_version(server):
         return str(reported)
-    raise ToolError(f"{server} does not print its version; remove it, and `make kubernetes` builds another")
+    raise ToolError(f"{server} does not print its version; remove it, and the next rehearsal builds another")
 
 
 def nearest_minor(requested: Contract) -> Contract:

@@ -48,8 +48,8 @@ class TalosApi(Model):
     """Gateway port forwards for reaching the nodes from outside. Open ports are exposed to the whole Internet."""
 
     open: PortForwardMode = False
-    """When the port forwards are open: always (true), only while `make up` runs (during-up), or never (false). With
-    false, nodes are reached at their private addresses."""
+    """When the port forwards are open: always (true), only while `talos-stacks up` runs (during-up), or never
+    (false). With false, nodes are reached at their private addresses."""
 
 
 class PlacementGroups(Model):

@@ -7,7 +7,6 @@ from typing import Any, Literal
 
 from talos_stacks.cli.commands.doctor.results import Diagnosis
 from talos_stacks.findings import did_you_mean, join_names, plural
-from talos_stacks.pulumi_cli.stack_errors import pulumi_command_name
 from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import Node
 
@@ -31,7 +30,7 @@ class Access:
 
     def secret_hint(self, key: str) -> str:
         """Return the command that corrects a secret."""
-        return f"{pulumi_command_name()} config set --secret {key} --stack {self.stack}"
+        return f"talos-stacks pulumi config set --secret {key} --stack {self.stack}"
 
 
 @dataclass(frozen=True)

@@ -60,7 +60,7 @@ def read_outputs(raw: object, stack: str) -> Outputs:
     except ValidationError as error:
         keys = ", ".join(dict.fromkeys(str(detail["loc"][0]) for detail in error.errors() if detail["loc"]))
         message = f"has foundation outputs from another release ({keys})" if raw else "has no foundation outputs"
-    hint = f"deploy it first: `make up STACK={stack}`"
+    hint = f"deploy it first: `talos-stacks up --stack {stack}`"
     raise TopologyError([Finding.at(("platform", "foundation"), stack, message, hint)])
 
 

@@ -1,0 +1,72 @@
+"""An installed user needs only `talos-stacks`, so no message, help text or project file advises another command."""
+
+import ast
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.checkout import ROOT
+from tools.docs.cli import CHECKOUT_MAKEFILE, PROJECT_MAKEFILES, make_targets
+
+TARGETS = "|".join(make_targets(CHECKOUT_MAKEFILE, *PROJECT_MAKEFILES))
+ADVICE = re.compile(
+    rf"(?:^|`|: |-- |  )make (?:{TARGETS})(?![\w-])|talos-stacks-(?:lab|pulumi)\b|\b(?:STACK|TARGET|FORCE)=(?!\)\S)"
+    r"|(?<!talos-stacks )\bpulumi (?:(?:up|preview) --(?!json)|login\b(?! s3)|config |refresh|state )"
+    r"|\b(?:run|use|with) `pulumi "
+)
+EXEMPT = {
+    "talos_stacks/clients/talos/proto/__main__.py",
+    "talos_stacks/deprecated/names.py",
+    "talos_stacks/simulator/cli.py",
+    "talos_stacks/simulator/lab/plugins.py",
+}
+"""The modules that define or install the aliases, and a generator that only developers run."""
+UNCONVERTED = {
+    "components/plan.py",
+    "components/rollout/machine_change.py",
+    "talos_stacks/cli/commands/access.py",
+    "talos_stacks/cli/commands/etcd/decrypt.py",
+    "talos_stacks/cli/commands/export.py",
+    "talos_stacks/pulumi_cli/lock_holders.py",
+    "talos_stacks/pulumi_cli/plans.py",
+    "talos_stacks/simulator/rehearsal/update.py",
+}
+"""The modules that still have such advice. Only remove entries."""
+TEMPLATES = ("talos_stacks/**/*.j2", "talos_stacks/cli/commands/new/project/*.md", "patches/README.md")
+
+
+def strings(path: Path) -> Iterator[tuple[int, str]]:
+    """Yield the line and the text of each string, except for docstrings."""
+    nodes = list(ast.walk(ast.parse(path.read_text(encoding="utf-8"))))
+    docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+    for node in nodes:
+        if isinstance(node, ast.Constant) and isinstance(node.value, str) and node not in docstrings:
+            yield node.lineno, node.value
+
+
+def test_messages_advise_only_talos_stacks() -> None:
+    paths = [path for package in ("components", "talos_stacks") for path in (ROOT / package).rglob("*.py")]
+    candidates = (path for path in paths if re.search("make |pulumi|talos-stacks-|[A-Z]=", path.read_text("utf-8")))
+    found = [
+        f"{name}:{line}: {match[0]}"
+        for path in candidates
+        if (name := path.relative_to(ROOT).as_posix()) not in EXEMPT | UNCONVERTED
+        for line, text in strings(path)
+        for match in ADVICE.finditer(text)
+    ]
+    assert found == []
+
+
+@pytest.mark.parametrize("pattern", [*TEMPLATES, "docs/stack.schema.json"])
+def test_templates_advise_only_talos_stacks(pattern: str) -> None:
+    lines = [line for path in ROOT.glob(pattern) for line in path.read_text(encoding="utf-8").splitlines()]
+    assert lines and list(filter(ADVICE.search, lines)) == []
+
+
+@pytest.mark.parametrize(
+    "text", ["make setup", "run `make up`", "To retry: make rehearse", "talos-stacks-lab run", "`pulumi up --refresh`"]
+)
+def test_advice_is_detected(text: str) -> None:
+    assert ADVICE.search(text)
