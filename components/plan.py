@@ -232,7 +232,7 @@ def read_config_object(config: pulumi.Config, key: str) -> object:
     if pulumi.runtime.is_config_secret(config.full_key(key)):
         raise pulumi.RunError(
             f"{key}: contains an encrypted value, which would make all of it secret; set that value as a separate"
-            ' config key (`pulumi config set --secret`) and read it in a patch with secret("key")'
+            ' config key (`talos-stacks pulumi config set --secret`) and read it in a patch with secret("key")'
         )
     return config.get_object(key)
 
@@ -242,7 +242,7 @@ def missing_secrets(config: pulumi.Config, wanted: Mapping[str, str]) -> list[st
     prefix = "" if config.name == pulumi.get_project() else f"{config.name}:"
     return [
         f"{config.full_key(key)}: {needed_by} needs this secret; set it with"
-        f" `pulumi config set --secret {prefix}{key} --stack {pulumi.get_stack()}`"
+        f" `talos-stacks pulumi config set --secret {prefix}{key} --stack {pulumi.get_stack()}`"
         for key, needed_by in sorted(wanted.items())
         if config.get_secret(key) is None
     ]

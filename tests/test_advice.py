@@ -23,16 +23,7 @@ EXEMPT = {
     "talos_stacks/simulator/lab/plugins.py",
 }
 """The modules that define or install the aliases, and a generator that only developers run."""
-UNCONVERTED = {
-    "components/plan.py",
-    "components/rollout/machine_change.py",
-    "talos_stacks/cli/commands/access.py",
-    "talos_stacks/cli/commands/etcd/decrypt.py",
-    "talos_stacks/cli/commands/export.py",
-    "talos_stacks/pulumi_cli/lock_holders.py",
-    "talos_stacks/pulumi_cli/plans.py",
-    "talos_stacks/simulator/rehearsal/update.py",
-}
+UNCONVERTED = {"talos_stacks/simulator/rehearsal/update.py", "components/rollout/machine_change.py"}
 """The modules that still have such advice. Only remove entries."""
 TEMPLATES = ("talos_stacks/**/*.j2", "talos_stacks/cli/commands/new/project/*.md", "patches/README.md")
 

@@ -42,6 +42,17 @@ _SYNONYMS = {
 }
 """Words that users guess from other tools, and the commands that they mean."""
 _LAB_SYNONYMS = {"up": "talos-stacks rehearse", "restore": "talos-stacks rehearse --snapshot FILE"}
+_HOMONYMS = {
+    "update": (
+        r"--stack.*|--refresh",
+        "`update` updates the project's files; to update a cluster, run `talos-stacks up`",
+    ),
+    "login": (
+        r"--local|\w+://.*",
+        "`login` signs in to a cluster; for a state backend, run `talos-stacks pulumi login`",
+    ),
+}
+"""Commands whose name means something else in Pulumi, the arguments that show that meaning, and the correction."""
 _ABOUT = "Build and operate Talos Linux Kubernetes clusters, one stack file each."
 _EPILOG = """examples:
   talos-stacks new homelab
@@ -159,6 +170,9 @@ def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     options, unknown = root.parse_known_args(arguments)
     if getattr(options, "stack", "") is None and unknown and (named := _POSITIONAL_STACK.fullmatch(unknown[0])):
         root.error(f"unexpected argument {unknown[0]!r}; to name a stack, use --stack {named[1]}")
+    pattern, correction = _HOMONYMS.get(options.command, ("", ""))
+    if pattern and any(re.fullmatch(pattern, word) for word in unknown):
+        root.error(correction)
     if "pulumi_options" not in options:
         return root.parse_args(arguments) if unknown else options
     options.pulumi_options = unknown

@@ -19,7 +19,7 @@ MANIFESTS = "manifests"
 _TOP_FOLDERS = ("all", "controlplane", "worker", "role", "zone", "platform", "node", MANIFESTS)
 _LAYERS = "all/, controlplane/, worker/, role/<role>/, zone/<zone>/, platform/<kind>/ or node/<name>/"
 _PATCH_NAME = re.compile(r"[0-9]{2}-[a-z0-9]+(?:-[a-z0-9]+)*\.yaml(?:\.j2)?")
-_PATCH_NAME_HINT = "name it NN-domain.yaml or NN-domain.yaml.j2, such as 20-network.yaml"
+_PATCH_NAME_HINT = "name it NN-name.yaml or NN-name.yaml.j2, such as 20-network.yaml"
 _IGNORED = re.compile(r"\..*|__pycache__.*|.*~|#.*#", re.DOTALL)
 """Hidden files, and the backups and autosave files of editors."""
 _MANIFEST_NAME = re.compile(r"[a-z0-9][a-z0-9-]*\.yaml(?:\.j2)?")

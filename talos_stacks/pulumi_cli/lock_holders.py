@@ -64,7 +64,7 @@ def require_dead_holders(stack: PulumiStack, holders: Sequence[LockHolder], forc
         raise PulumiError(
             f"{stack.name} is locked ({'; '.join(remote)}), and this host cannot check whether that update is still"
             " running; nothing was changed. Wait for it. Only if it has stopped, run:"
-            f" make recover STACK={stack.name} FORCE=yes"
+            f" talos-stacks recover --stack {stack.name} --force"
         )
 
 
@@ -74,7 +74,7 @@ def require_unlocked(stack: PulumiStack) -> None:
         require_dead_holders(stack, holders, force=False)
         raise PulumiError(
             f"the stack is currently locked by an update that was killed: {holders[0].text}; nothing was changed."
-            f" Run `make recover STACK={stack.name}`"
+            f" Run `talos-stacks recover --stack {stack.name}`"
         )
 
 

@@ -26,7 +26,7 @@ _ABOUT = {
 
 def parser(name: str) -> argparse.ArgumentParser:
     """Build the argument parser of ``plan`` or ``apply``."""
-    command = argparse.ArgumentParser(prog=f"talos-stacks-pulumi {name}", description=_ABOUT[name])
+    command = argparse.ArgumentParser(prog=f"talos-stacks pulumi {name}", description=_ABOUT[name])
     command.add_argument("--stack", required=True, help="the stack to update")
     command.add_argument("file", type=Path, help="the plan file that `plan` writes and `apply` reads")
     return command

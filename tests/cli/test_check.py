@@ -49,9 +49,10 @@ def test_json_finding_has_all_keys(checkout: Path, run: Run) -> None:
         "path": None,
         "value": "true:NoSchedule",
         "message": "a worker may not set the taint gpu on itself",
-        "cure": "use machine.kubelet.extraConfig.registerWithTaints, which applies when the node registers",
+        "hint": "use machine.kubelet.extraConfig.registerWithTaints, which applies when the node registers",
         "rule": finding["check"],
-        "remedy": finding["cure"],
+        "cure": finding["hint"],
+        "remedy": finding["hint"],
     }
 
 

@@ -48,9 +48,12 @@ def test_failed_checks_include_a_hint(checkout: Path, run: Run) -> None:
     assert results["engine"]["state"] == "good"
     assert results["backend"]["state"] == "bad" and "login s3://BUCKET`" in results["backend"]["cure"]
     assert results["program"] == {
+        "name": "program",
         "what": "program",
         "state": "bad",
+        "message": f"{checkout} has no .venv, which Pulumi runs the program in",
         "says": f"{checkout} has no .venv, which Pulumi runs the program in",
+        "hint": "talos-stacks update",
         "cure": "talos-stacks update",
     }
     assert results["image factory"]["says"] == "cannot reach https://factory.talos.dev: no route"

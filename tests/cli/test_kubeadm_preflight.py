@@ -53,6 +53,7 @@ def test_json_has_severity_location_and_hint(checkout: Path, run: Run) -> None:
         "path": "PodDisruptionBudget/shop/database",
         "value": None,
         "message": "allows no eviction: healthy pods: 3, required: 3",
+        "hint": "allow one disruption, or add a replica",
         "cure": "allow one disruption, or add a replica",
     }
 

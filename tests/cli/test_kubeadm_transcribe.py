@@ -156,6 +156,7 @@ def test_json_has_the_report_and_the_files(checkout: Path, run: Run) -> None:
             "path": "apiServer.extraArgs.oidc-ca-file",
             "value": "/a.crt",
             "message": "/a.crt is a host path that does not exist on Talos",
+            "hint": "add and mount the file in your own patch (machine.files, under /var), then waive this",
             "cure": "add and mount the file in your own patch (machine.files, under /var), then waive this",
         }
     ]

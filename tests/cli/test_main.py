@@ -64,6 +64,22 @@ def test_stack_without_its_option_is_corrected(typed: str, run: Run) -> None:
     assert (code, out) == (1, "") and "to name a stack, use --stack prod;" in err
 
 
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [("update --stack prod", "up"), ("login s3://state", "pulumi login"), ("login --local", "pulumi login")],
+)
+def test_command_used_in_pulumis_meaning_is_corrected(typed: str, meant: str, run: Run) -> None:
+    code, out, err = run(*typed.split())
+    assert (code, out) == (1, "") and f"run `talos-stacks {meant}`" in err
+
+
+def test_help_of_the_pulumi_alias_lists_its_own_commands_and_pulumis() -> None:
+    result = subprocess.run(
+        [sys.executable, "-m", "talos_stacks.pulumi_cli", "--help"], capture_output=True, text=True, check=True
+    )
+    assert {"plan", "apply", "recover", "refresh"} <= set(re.findall(r"^  (\w+)  ", result.stdout, re.M))
+
+
 def test_version_prints_the_installed_version(run: Run) -> None:
     assert run("--version") == (0, f"talos-stacks {version('talos-stacks')}\n", "")
 

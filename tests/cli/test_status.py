@@ -79,6 +79,7 @@ async def test_healthy_cluster_has_every_column_filled(commands: Commands) -> No
         assert None not in row.values(), row
         assert (row["version"], row["stage"], row["ready"], row["time"]) == ("v1.13.0", "running", True, True)
         assert (row["kubernetesReady"], row["cordoned"], row["configuration"]) == (True, False, "in step")
+        assert row["configState"] == "applied"
         assert row["kubelet"] == "v1.35.0" and row["certificateUntil"] > "2026"
     assert sorted(rows[name]["etcd"] for name in ("cp1", "cp2", "cp3")) == ["leader", "voter", "voter"]
     assert rows["w1"]["etcd"] == "none"
@@ -101,7 +102,7 @@ async def test_html_page_shows_the_node_status(commands: Commands) -> None:
     assert code == 2 and page.startswith("<!doctype html>") and page.endswith("</html>\n")
     text = " ".join(re.sub(r"<style>.*?</style>|<[^>]+>", " ", page, flags=re.S).split())
     assert "healthy" in text and "`up` would still: w1: install v1.13.10" in text
-    assert re.search(r"w1 v1\.13\.0 running none v1\.35\.0 in step", text)
+    assert re.search(r"w1 v1\.13\.0 running none v1\.35\.0 applied", text)
 
 
 async def test_pending_talos_upgrade_is_listed_per_node(commands: Commands) -> None:

@@ -195,7 +195,7 @@ def test_invalid_patch_name_is_rejected(tmp_path: Path, name: str) -> None:
     write(tmp_path, {f"all/{name}": "machine: {}\n"})
     (finding,) = render_errors(stack(), "cp1", tmp_path)
     assert finding.message == f"{name} is not a valid patch name"
-    assert "NN-domain.yaml" in finding.hint
+    assert "NN-name.yaml" in finding.hint
 
 
 def test_unknown_folder_is_rejected(tmp_path: Path) -> None:

@@ -93,7 +93,8 @@ def run(options: argparse.Namespace) -> int:
     stack_state = state.read(stack)
     if "talos" in stack_state.rotating:
         raise CliError(
-            f"{stack.name}: the Talos CA is being rotated; finish that first with `make up STACK={stack.name}`"
+            f"{stack.name}: the Talos CA is being rotated; finish that first with"
+            f" `talos-stacks up --stack {stack.name}`"
         )
     ca = stack_state.bundle.os
     try:

@@ -19,6 +19,7 @@ from talos_stacks.cli.project.all_stacks import cross_stack_warnings, orphaned_p
 from talos_stacks.cli.project.foundations import check_cluster_foundation, foundation_findings
 from talos_stacks.cli.project.keys import key_errors, key_warnings, missing_secrets
 from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.findings import Finding, format_path, plural
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import CHECKS
@@ -44,7 +45,7 @@ A finding ends with its check id in brackets. To accept it, add a waiver to the 
     - { check: worker-taint, node: worker-01, reason: the cloud controller removes the taint }
 
 JSON output has `stacks`, `findings` and `warnings`. Each finding has the keys stack, check (null if it
-cannot be waived), nodes, file, line, path (in the stack file), value, message and cure (the fix)."""
+cannot be waived), nodes, file, line, path (in the stack file), value, message and hint (the fix)."""
 _EPILOG = """examples:
   talos-stacks check
   talos-stacks check --stack prod
@@ -112,7 +113,12 @@ class _StackResult:
 
 def _list_checks(options: argparse.Namespace) -> int:
     if options.output == "json":
-        print_json([{"check": check, "rule": check, "says": description} for check, description in CHECKS.items()])
+        print_json(
+            [
+                with_deprecated_keys({"check": check, "description": text}, rule="check", says="description")
+                for check, text in CHECKS.items()
+            ]
+        )
         return 0
     width = max(map(len, CHECKS))
     for check, description in CHECKS.items():
@@ -196,7 +202,7 @@ def _format_count(count: int) -> str:
 def _to_json(stack: str | None, finding: Finding) -> dict[str, Any]:
     """Return a finding as JSON. `nodes` is empty if the finding is not specific to a node."""
     location = finding.location
-    return {
+    data = {
         "stack": stack,
         "check": finding.check or None,
         "nodes": list(location.nodes),
@@ -205,8 +211,6 @@ def _to_json(stack: str | None, finding: Finding) -> dict[str, Any]:
         "path": format_path(location.path) if location.is_in_stack_file else None,
         "value": finding.value or None,
         "message": finding.message,
-        "cure": finding.hint,
-        # Deprecated names of `check` and `cure`.
-        "rule": finding.check or None,
-        "remedy": finding.hint,
+        "hint": finding.hint,
     }
+    return with_deprecated_keys(data, rule="check", cure="hint", remedy="hint")

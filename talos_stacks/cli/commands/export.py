@@ -87,8 +87,8 @@ def _readme(prepared: PreparedStack) -> str:
     return f"""# {topology.name}
 
 Written by `talos-stacks export --stack {prepared.stack}`. With these files, you can manage the cluster with talosctl
-{versions.talos.contract} or newer. Stop running `pulumi up` once you do. Do not run `pulumi destroy`, which would
-destroy the cluster. `pulumi stack rm --force` removes the stack and leaves the nodes alone.
+{versions.talos.contract} or newer. From then on, run neither `talos-stacks up` nor `destroy`, which would
+destroy the cluster. `talos-stacks pulumi stack rm --force` removes the stack and leaves the nodes alone.
 
 ```console
 export TALOSCONFIG=$PWD/talosconfig

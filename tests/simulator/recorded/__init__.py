@@ -24,7 +24,7 @@ JOURNAL = journal.read(FOLDER / "journal.jsonl")
 TALOS, KUBERNETES, FAILURE = 68, 124, 187
 """The number of each change's first entry."""
 BASE = "main (1a2b3c4)"
-NEXT_STEP = "To retry: make rehearse STACK=lab"
+NEXT_STEP = "To retry: talos-stacks rehearse --stack lab"
 
 
 def engine_lines(name: str) -> list[str]:

@@ -3,6 +3,7 @@
 import argparse
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict
 from itertools import chain
 
 from talos_stacks.cli.commands.doctor.backend import check_backend
@@ -22,6 +23,7 @@ from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, resolve_project
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result
 from talos_stacks.cli.project.stackfile import read
+from talos_stacks.deprecated.json_keys import with_deprecated_keys
 
 _CHECKS = (
     check_pulumi,
@@ -78,10 +80,7 @@ def run(options: argparse.Namespace) -> int:
         results = list(chain.from_iterable(executor.map(lambda check: tuple(check(subject)), _CHECKS)))
     if options.output == "json":
         print_json(
-            [
-                {"what": result.name, "state": result.state, "says": result.message, "cure": result.hint}
-                for result in results
-            ]
+            [with_deprecated_keys(asdict(result), what="name", says="message", cure="hint") for result in results]
         )
     else:
         for line in _format_results(results):

@@ -16,7 +16,7 @@ from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 
 _ABOUT = """Fetch a snapshot, decrypt it with the stack's age identity, verify its hash, and write it to a new file
 that only you can read. The file contains every Secret of the cluster, so delete it when you are done.
-`make rehearse STACK=… SNAPSHOT=…` does all of this for you."""
+`talos-stacks rehearse --stack … --snapshot …` does all of this for you."""
 _EPILOG = """examples:
   talos-stacks etcd decrypt s3://backups/prod/prod-20261201T120000Z.db.age prod.db --stack prod
   etcdutl snapshot status prod.db"""

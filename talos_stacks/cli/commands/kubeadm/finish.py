@@ -23,6 +23,7 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.lifecycle.rotation import spec as rotation_spec
 from talos_stacks.migration.kubeadm.leftovers import ADMINISTRATORS
 from talos_stacks.migration.secrets_source import BOOTSTRAP_TOKEN_KEY, MACHINE_SECRETS_KEY
@@ -182,4 +183,9 @@ def _print_steps(options: argparse.Namespace, stack: str, steps: Sequence[Remain
 
 
 def _to_json(step: RemainingStep) -> dict[str, Any]:
-    return {"what": step.problem, "cure": step.hint, "mayStay": step.may_stay}
+    return with_deprecated_keys(
+        {"message": step.problem, "hint": step.hint, "optional": step.may_stay},
+        what="message",
+        cure="hint",
+        mayStay="optional",
+    )

@@ -9,6 +9,7 @@ from typing import Any
 from talos_stacks.cli.commands.kubeadm.reading import STDIN, from_files
 from talos_stacks.cli.errors import CliError
 from talos_stacks.compatibility import DEFAULT_TALOS
+from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.findings import Finding, Location, format_path
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.topology.types import LABEL
@@ -51,13 +52,14 @@ def read_objects(options: argparse.Namespace, query: Callable[[Path], tuple[Obje
 
 def finding_json(finding: Finding) -> dict[str, Any]:
     """Return a finding as JSON data."""
-    return {
+    data = {
         "check": finding.check or None,
         **location_json(finding.location),
         "value": finding.value or None,
         "message": finding.message,
-        "cure": finding.hint,
+        "hint": finding.hint,
     }
+    return with_deprecated_keys(data, cure="hint")
 
 
 def location_json(location: Location) -> dict[str, Any]:

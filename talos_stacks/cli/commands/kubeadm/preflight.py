@@ -15,6 +15,7 @@ from talos_stacks.cli.options import Parsers, add_command, add_output_option
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
 from talos_stacks.cli.project.texts import read_text_file
 from talos_stacks.cli.project.write_files import write_all
+from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.migration.kubeadm.preflight import (
     CHECKS,
     TOKEN_FILE,
@@ -161,7 +162,12 @@ def _to_json(report: Report) -> dict[str, Any]:
 
 def _list_checks(output: str) -> int:
     if output == "json":
-        print_json([{"check": name, "says": check.description} for name, check in CHECKS.items()])
+        print_json(
+            [
+                with_deprecated_keys({"check": name, "description": check.description}, says="description")
+                for name, check in CHECKS.items()
+            ]
+        )
         return 0
     width = max(map(len, CHECKS))
     for name, check in CHECKS.items():

@@ -24,7 +24,7 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.topology import Node, Topology
 
-IN_STEP, STAGED, DIFFERS = "in step", "staged", "differs"
+APPLIED, STAGED, DIFFERS = "applied", "staged", "differs"
 
 
 @dataclass(frozen=True)
@@ -57,7 +57,7 @@ class DesiredState:
             return None
         if not self._is_same(node, report.persistent, applied):
             return DIFFERS
-        return IN_STEP if self._is_same(node, report.active, applied) else STAGED
+        return APPLIED if self._is_same(node, report.active, applied) else STAGED
 
     @property
     def retiring_nodes(self) -> list[str]:

@@ -68,7 +68,7 @@ async def _poll_and_print(
 
 
 def _format_status(status: Status) -> Iterator[str]:
-    yield from format_table([{name: _format_cell(name, row[name]) for name in _COLUMNS} for row in status.nodes])
+    yield from format_table([{name: _format_cell(name, row) for name in _COLUMNS} for row in status.nodes])
     cluster = status.cluster
     yield ""
     yield (
@@ -94,5 +94,6 @@ def _etcd_summary(cluster: Mapping[str, Any]) -> str:
     return f"etcd has {plural(cluster['members'], 'member')}, {cluster['voters']} voting"
 
 
-def _format_cell(name: str, value: Any) -> str:
+def _format_cell(name: str, row: Mapping[str, Any]) -> str:
+    value = row["configState" if name == "configuration" else name]
     return format_cell(value[:8] or "none" if name == "schematic" and value is not None else value)

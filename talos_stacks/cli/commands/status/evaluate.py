@@ -7,7 +7,7 @@ from typing import Any
 
 from talos_stacks.cli.commands.status import gateway
 from talos_stacks.cli.commands.status.collect import ClusterObservation
-from talos_stacks.cli.commands.status.desired import DIFFERS, IN_STEP, STAGED, DesiredState
+from talos_stacks.cli.commands.status.desired import APPLIED, DIFFERS, STAGED, DesiredState
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.health.members import describe_unknown_member
 from talos_stacks.health.node_status import NodeReport
@@ -109,7 +109,8 @@ def _node_row(node: Node, observed: ClusterObservation, desired: DesiredState) -
         "kubelet": kubernetes.kubelet if kubernetes else None,
         "kubernetesReady": kubernetes.ready if kubernetes else None,
         "cordoned": kubernetes.unschedulable if kubernetes else None,
-        "configuration": desired.config_state(node, report),
+        "configState": (config_state := desired.config_state(node, report)),
+        "configuration": "in step" if config_state == APPLIED else config_state,  # deprecated
         "certificateUntil": _format_date(report.certificate_until),
     }
 
@@ -165,8 +166,8 @@ def _readiness_problem(report: NodeReport) -> str:
 
 def _row_findings(nodes: tuple[Mapping[str, Any], ...]) -> Iterator[str]:
     for row in nodes:
-        if row["configuration"] not in (None, IN_STEP):
-            yield f"{row['name']}: its machine config {_CONFIG_PROBLEMS[row['configuration']]}"
+        if row["configState"] not in (None, APPLIED):
+            yield f"{row['name']}: its machine config {_CONFIG_PROBLEMS[row['configState']]}"
         if row["kubernetesReady"] is False:
             yield f"{row['name']}: its Node is not ready"
         if row["cordoned"]:

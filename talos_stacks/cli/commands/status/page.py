@@ -14,7 +14,7 @@ _COLUMNS = {
     "stage": "stage",
     "etcd": "etcd",
     "kubelet": "Kubernetes",
-    "configuration": "configuration",
+    "configState": "configuration",
 }
 
 
