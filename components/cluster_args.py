@@ -1,15 +1,16 @@
 """The arguments of the Cluster component, and the forms that a topology can take."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, is_dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Any, Self
 
 import pulumi
 
-from talos_stacks.findings import NOTHING, Finding, Path
+from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.inputs import TopologyArgs
+from talos_stacks.trees import walk
 
 from .plan import Plan, default_config, prepare, read_config_object, validation_error
 from .sdk_patches import require_pulumi_version
@@ -77,7 +78,8 @@ def to_mapping(topology: TopologyInput) -> Mapping[str, object]:
     """Convert a topology to the form it has in a stack file, so that all forms get the same validation."""
     mapping: Mapping[str, object] = _to_plain(topology)
     message = "is a Pulumi Output, but the topology must be known before any resource exists"
-    errors = [Finding.at(path, NOTHING, message, "pass a plain value") for path in _output_paths(mapping)]
+    outputs = (path for path, value in walk(mapping) if isinstance(value, pulumi.Output))
+    errors = [Finding.at(path, NOTHING, message, "pass a plain value") for path in outputs]
     if errors:
         raise validation_error(map(str, errors))
     return mapping
@@ -92,11 +94,3 @@ def _to_plain(value: Any) -> Any:
     if isinstance(value, Sequence) and not isinstance(value, str | bytes):
         return [_to_plain(item) for item in value]
     return str(value) if isinstance(value, IPv4Address | IPv6Address | IPv4Network | IPv6Network) else value
-
-
-def _output_paths(value: object, path: Path = ()) -> Iterator[Path]:
-    if isinstance(value, pulumi.Output):
-        yield path
-    elif isinstance(value, dict | list):
-        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from _output_paths(item, (*path, key))

@@ -1,20 +1,18 @@
 """The steps that run before and after the Talos provider applies a node's machine config."""
 
-from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import pulumi
 
 from talos_stacks.health import vip
-from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
-from talos_stacks.topology import KubeadmNode, Node, Topology
+from talos_stacks.topology import Node
 
 from ..changes.config_impact import ApplyInputs, config_in
-from ..state.deployed import AppliedConfig
-from .health import GetCredentials, HealthProbe
+from .context import RolloutContext, RolloutPart
+from .health import HealthProbe
 from .image_drift import check_image_drift
 
 if TYPE_CHECKING:
@@ -24,25 +22,12 @@ _REBOOTING_MODES = ("auto", "reboot")
 """The values of ``rollout.applyMode`` that allow a reboot."""
 
 
-class ConfigApplySteps:
+class ConfigApplySteps(RolloutPart):
     """Prepares each node for its ConfigurationApply, and uncordons it afterwards."""
 
-    def __init__(
-        self,
-        topology: Topology,
-        control_planes: Sequence[Node | KubeadmNode],
-        applied: Mapping[str, AppliedConfig],
-        probe: HealthProbe,
-        credentials: GetCredentials,
-        wait_options: WaitOptions,
-    ) -> None:
-        """``control_planes`` includes those that are leaving. ``applied`` has the configs in the state, by node."""
-        self._topology = topology
-        self._control_planes = control_planes
-        self._applied = applied
+    def __init__(self, context: RolloutContext, probe: HealthProbe) -> None:
+        super().__init__(context)
         self._probe = probe
-        self._credentials = credentials
-        self._wait_options = wait_options
         self._changes: dict[str, ConfigChange] = {}
 
     async def is_installer_only(self, node: Node, inputs: ApplyInputs) -> bool:
@@ -52,7 +37,7 @@ class ConfigApplySteps:
         """
         from talos_stacks.lifecycle.node.config_change import has_config
 
-        applied = self._applied.get(node.name)
+        applied = self._state.nodes.get(node.name)
         if applied is None or not applied.differs_by_installer_only(await config_in(inputs)):
             return False
         return await has_config(NodeRef.of(node), applied.text, await self._credentials())
@@ -68,7 +53,7 @@ class ConfigApplySteps:
         change = ConfigChange(task, config, credentials, self._wait_options)
         if not is_new:
             self._changes[node.name] = change
-            if not topology.migration and (applied := self._applied.get(node.name)):
+            if not topology.migration and (applied := self._state.nodes.get(node.name)):
                 await check_image_drift(node, applied.text, config, credentials, self._wait_options)
         talos = topology.talos_of(node)
         if mode in _REBOOTING_MODES and not await change.reboot_if_needed(talos, for_any_change=mode == "reboot"):
@@ -88,8 +73,10 @@ class ConfigApplySteps:
 
     async def _hand_off_vip(self, node: Node, config: str) -> None:
         """Move the VIP to another control plane if this config can restart the node's API server."""
-        applied = self._applied.get(node.name)
-        peers = [peer for peer in self._topology.controlplanes if peer.name != node.name and peer.name in self._applied]
+        applied = self._state.nodes.get(node.name)
+        peers = [
+            peer for peer in self._topology.controlplanes if peer.name != node.name and peer.name in self._state.nodes
+        ]
         if applied is None or not peers:
             return
         effects = effects_of_texts(applied.text, config, self._topology.talos_of(node).minor)

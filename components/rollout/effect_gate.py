@@ -2,7 +2,7 @@
 
 import asyncio
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 import pulumi
 
@@ -16,12 +16,10 @@ from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.machinery import ConfigError, parse_configuration
-from talos_stacks.topology import KubeadmNode, Node, Topology
+from talos_stacks.topology import Node
 
 from ..once import Once
-from ..state.deployed import DeployedState
-from .health import GetCredentials
-from .registry import NodeRegistry
+from .context import RolloutContext, RolloutPart
 
 RETRY_SECONDS = 35.0
 """How long a failure must last to be final. Talos retries a failed volume every 30 s (block/volume_manager.go)."""
@@ -31,20 +29,11 @@ _NO_FAULTS = Inspection({}, {})
 _WAITING_FOR = "its config to take effect"
 
 
-class EffectGate:
+class EffectGate(RolloutPart):
     """Inspects a node before and after its change. A new node has no faults before."""
 
-    def __init__(
-        self,
-        topology: Topology,
-        control_planes: Sequence[Node | KubeadmNode],
-        state: DeployedState,
-        registry: NodeRegistry,
-        credentials: GetCredentials,
-        wait_options: WaitOptions,
-    ) -> None:
-        self._topology, self._control_planes, self._state, self._registry = topology, control_planes, state, registry
-        self._credentials, self._wait_options = credentials, wait_options
+    def __init__(self, context: RolloutContext) -> None:
+        super().__init__(context)
         self._slots = asyncio.Semaphore(_CONCURRENCY)
         self._before: dict[str, Inspection] = {}
         self._after: dict[str, Inspection] = {}

@@ -5,7 +5,6 @@ joining node's vote. It may only be staged. And a retiring node gets no config, 
 """
 
 import asyncio
-from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 
@@ -14,37 +13,27 @@ import pulumi
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.findings import join_names
 from talos_stacks.health.conditions import API_RESPONDS
-from talos_stacks.health.polling import WaitOptions, all_of
+from talos_stacks.health.polling import all_of
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
 from talos_stacks.machinery import parse_configuration
-from talos_stacks.topology import Topology
 
-from ..state.deployed import AppliedConfig, DeployedState
+from ..state.deployed import AppliedConfig
 from .amendment import Amendment
-from .health import GetCredentials
+from .context import RolloutContext, RolloutPart
 
 _TIMEOUT = 30.0  # seconds for a node that has just responded
 
 
-class FirewallAccess:
+class FirewallAccess(RolloutPart):
     """Adds the addresses of joining nodes to the running rules. Each node's ConfigurationApply then replaces them."""
 
-    def __init__(
-        self,
-        topology: Topology,
-        state: DeployedState,
-        configs: Mapping[str, pulumi.Output[str]],
-        credentials: GetCredentials,
-        wait_options: WaitOptions,
-    ) -> None:
-        """``configs`` has the desired config of each node by the time a method is called."""
-        known = {node.address for node in state.nodes.values()}
-        self._topology = topology
-        self._joining = [node for node in topology.nodes if str(node.address) not in known]
-        self._pending = [node for node in state.nodes.values() if self._joining and RULE_KIND in node.text]
-        self._configs = configs
-        self._credentials = credentials
-        self._wait_options = replace(wait_options, timeout=min(wait_options.timeout, _TIMEOUT))
+    def __init__(self, context: RolloutContext) -> None:
+        super().__init__(context)
+        deployed = self._state.nodes.values()
+        known = {node.address for node in deployed}
+        self._joining = [node for node in self._topology.nodes if str(node.address) not in known]
+        self._pending = [node for node in deployed if self._joining and RULE_KIND in node.text]
+        self._wait_options = replace(context.wait_options, timeout=min(context.wait_options.timeout, _TIMEOUT))
 
     async def open_all(self) -> None:
         """Extend the rules of all nodes that respond. No node may hold a rollout slot yet.
@@ -81,5 +70,5 @@ class FirewallAccess:
     async def _desired_config(self, member: AppliedConfig) -> str:
         """Return the node's next config. For a retiring node, return that of another node with its role."""
         peers = (node.name for node in self._topology.nodes if node.is_controlplane == member.is_controlplane)
-        name = member.name if member.name in self._configs else next(peers, None)
-        return (name and await self._configs[name].future()) or member.text
+        name = member.name if member.name in self._registry.configs else next(peers, None)
+        return (name and await self._registry.configs[name].future()) or member.text

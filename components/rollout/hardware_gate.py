@@ -1,7 +1,7 @@
 """The gate that compares configs with the machines' disks and links, before a disk is erased or a node is changed."""
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 import pulumi
@@ -9,14 +9,13 @@ import pulumi
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS, Unmet, in_maintenance
-from talos_stacks.health.polling import WaitOptions, label, poll_until
-from talos_stacks.topology import Node, Topology
+from talos_stacks.health.polling import label, poll_until
+from talos_stacks.topology import Node
 
 from ..once import Once
 from ..relay.trust import NodeTrust
-from ..state.deployed import DeployedState, InstalledTalos
-from .health import GetCredentials
-from .registry import NodeRegistry
+from ..state.deployed import InstalledTalos
+from .context import RolloutContext, RolloutPart
 
 if TYPE_CHECKING:
     from talos_stacks.lifecycle.inspection.fit import Fit  # not needed in a preview
@@ -26,25 +25,16 @@ _HOTPLUG_SECONDS = 15.0
 """How long a VM may take to see a disk or a network device that the platform has just attached."""
 
 
-class HardwareGate:
+class HardwareGate(RolloutPart):
     """Checks all new bare-metal nodes before the first of them is configured, and all running ones before a change.
 
     A machine that cannot be checked that early is checked right before its own config: one that still runs kubeadm or
     has yet to be reset, a VM whose devices change in this update, and a node that first gets another image.
     """
 
-    def __init__(
-        self,
-        topology: Topology,
-        schematics: Mapping[str, str],
-        state: DeployedState,
-        registry: NodeRegistry,
-        credentials: GetCredentials,
-        wait_options: WaitOptions,
-    ) -> None:
-        self._topology, self._schematics, self._state, self._registry = topology, schematics, state, registry
-        self._credentials, self._wait_options = credentials, wait_options
-        self._trust = NodeTrust(topology, state)
+    def __init__(self, context: RolloutContext) -> None:
+        super().__init__(context)
+        self._trust = NodeTrust(self._topology, self._state)
         self._slots = asyncio.Semaphore(_CONCURRENCY)
         self._checked: set[tuple[str, bool]] = set()
         self._reported: set[str] = set()

@@ -24,6 +24,7 @@ from ..changes.config_impact import config_in
 from ..once import Once
 from ..state.deployed import DeployedState
 from .config_apply import ConfigApplySteps
+from .context import RolloutContext
 from .dead_member import remove_dead_member
 from .firewall_access import FirewallAccess
 from .hardware_gate import HardwareGate
@@ -86,20 +87,19 @@ class Rollout:
         present = (node for node in topology.nodes if not topology.migration or node.name in self._state.joined)
         self._survey = HealthSurvey(self.probe, present)
         self._scheduler = RolloutScheduler(topology, self.probe, self._survey)
-        self._members = members = (*topology.controlplanes, *leaving)
-        self._apply = ConfigApplySteps(
-            topology, members, self._state.nodes, self.probe, self._credentials, wait_options
+        members = (*topology.controlplanes, *leaving)
+        self._context = context = RolloutContext(
+            topology, members, self._credentials, wait_options, self._state, self.registry, schematics
         )
-        self._machine = MachineChangeSteps(topology, members, power or PowerBehavior(), self._credentials, wait_options)
+        self._apply = ConfigApplySteps(context, self.probe)
+        self._machine = MachineChangeSteps(context, power or PowerBehavior())
         self._accepts_outage = len(members) == 1 or (len(members) == 2 and topology.rollout.accept_quorum_loss)
-        self._preflight = UpgradePreflight(topology, members, schematics, self._credentials, wait_options)
-        self._migration = MigrationGates(
-            topology, members, self._credentials, wait_options, self._state.removed_kubeadm_nodes
-        )
-        self._hardware = HardwareGate(topology, schematics, self._state, self.registry, self._credentials, wait_options)
+        self._preflight = UpgradePreflight(context)
+        self._migration = MigrationGates(context)
+        self._hardware = HardwareGate(context)
         self._retiring = next((node for node in leaving if isinstance(node, Node)), None)
         self._etcd_exists = Once(self.probe.etcd_exists)
-        self._firewalls = FirewallAccess(topology, self._state, self.registry.configs, self._credentials, wait_options)
+        self._firewalls = FirewallAccess(context)
         self._cluster_prepared = Once(self._prepare_cluster)
         self._has_started_upgrades = False
         self._quorum_locks: dict[str, AsyncExitStack] = {}
@@ -109,9 +109,7 @@ class Rollout:
     def _effects(self) -> "EffectGate":
         from .effect_gate import EffectGate  # not needed in a preview
 
-        return EffectGate(
-            self._topology, self._members, self._state, self.registry, self._credentials, self._wait_options
-        )
+        return EffectGate(self._context)
 
     @cached_property
     def machine_gates(self) -> pulumi.ResourceHookBinding:

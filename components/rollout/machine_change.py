@@ -1,17 +1,17 @@
 """The steps that run before and after a platform's provider changes a node's machine."""
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from functools import partial
 
 import pulumi
 
-from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
-from talos_stacks.topology import KubeadmNode, Node, Topology
+from talos_stacks.topology import Node
 
-from .health import QUICK_PROBE, GetCredentials
+from .context import RolloutContext, RolloutPart
+from .health import QUICK_PROBE
 
 
 @dataclass(frozen=True)
@@ -28,23 +28,12 @@ class PowerBehavior:
     """Raises ``pulumi.RunError`` if the platform would reject an update."""
 
 
-class MachineChangeSteps:
+class MachineChangeSteps(RolloutPart):
     """Drains and shuts down a node before its platform powers the machine off, and uncordons it afterwards."""
 
-    def __init__(
-        self,
-        topology: Topology,
-        control_planes: Sequence[Node | KubeadmNode],
-        power: PowerBehavior,
-        credentials: GetCredentials,
-        wait_options: WaitOptions,
-    ) -> None:
-        """``control_planes`` includes those that are leaving."""
-        self._topology = topology
-        self._control_planes = control_planes
+    def __init__(self, context: RolloutContext, power: PowerBehavior) -> None:
+        super().__init__(context)
         self._power = power
-        self._credentials = credentials
-        self._wait_options = wait_options
         self._was_ready: dict[str, bool] = {}
         """For each node that `prepare` has made ready for a power-off, whether it was ready before."""
 

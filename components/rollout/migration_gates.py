@@ -1,43 +1,32 @@
 """The checks of a kubeadm migration: before a node joins, leaves or takes over the VIP."""
 
 import asyncio
-from collections.abc import Collection, Sequence
 
 from talos_stacks.clients.talos import https
 from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.health import etcd
 from talos_stacks.health.cluster import wait_to_join
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, poll_until
+from talos_stacks.health.polling import poll_until
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.topology import KubeadmNode, Node, Topology
+from talos_stacks.topology import Node
 
 from ..once import Once
+from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd
-from .health import GetCredentials
 
 _KEEPALIVED_HINT = "run `sudo systemctl stop keepalived` on that node; the Talos nodes then take over the VIP at once"
 
 
-class MigrationGates:
+class MigrationGates(RolloutPart):
     """Runs the checks of one update. The preflight and the check for reverted nodes run only once."""
 
-    def __init__(
-        self,
-        topology: Topology,
-        control_planes: Sequence[Node | KubeadmNode],
-        credentials: GetCredentials,
-        wait_options: WaitOptions,
-        removed: Collection[str] = (),
-    ) -> None:
-        """``control_planes`` has both kinds. ``removed`` names the kubeadm nodes that the state records as removed."""
-        self._topology = topology
-        self._control_planes = control_planes
-        self._credentials = credentials
-        self._wait_options = wait_options
-        self._removed = [node for node in (topology.kubeadm.nodes if topology.kubeadm else ()) if node.name in removed]
-        self._kubeadm_addresses = [str(node.address) for node in control_planes if not has_talos(node)]
+    def __init__(self, context: RolloutContext) -> None:
+        super().__init__(context)
+        kubeadm_nodes = self._topology.kubeadm.nodes if self._topology.kubeadm else ()
+        self._removed = [node for node in kubeadm_nodes if node.name in self._state.removed_kubeadm_nodes]
+        self._kubeadm_addresses = [str(node.address) for node in self._control_planes if not has_talos(node)]
         self._checked = Once(self._check_no_node_reverted)
         self._started = Once(self._start)
 

@@ -1,7 +1,7 @@
 """Prepare a Talos upgrade: pull the images, check quorum and disruption budgets, and take an etcd snapshot."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 import pulumi
 
@@ -10,31 +10,19 @@ from talos_stacks.health import etcd
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.quorum import MemberOperation
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.topology import KubeadmNode, Node, Topology
+from talos_stacks.topology import Node
 
 from ..once import Once
+from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd
-from .health import GetCredentials
 from .prepull import pull_installers
 
 
-class UpgradePreflight:
+class UpgradePreflight(RolloutPart):
     """Runs once per update, before the first node is upgraded. A failure stops the update before any node changes."""
 
-    def __init__(
-        self,
-        topology: Topology,
-        control_planes: Sequence[Node | KubeadmNode],
-        schematics: Mapping[str, str],
-        credentials: GetCredentials,
-        wait_options: WaitOptions,
-    ) -> None:
-        """``control_planes`` includes those that are leaving. ``schematics`` has the schematic ID of each node."""
-        self._topology = topology
-        self._control_planes = control_planes
-        self._schematics = schematics
-        self._credentials = credentials
-        self._wait_options = wait_options
+    def __init__(self, context: RolloutContext) -> None:
+        super().__init__(context)
         self._result = Once(self._run)
         self._interrupted = Once(self._find_interrupted)
 

@@ -9,8 +9,6 @@ from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import TalosError
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 
-_START_TIME = 19  # field 22 of /proc/PID/stat, counted from the field after the command
-_TICKS = 100  # per second
 TIME_HINT = "fix the node's time: the hardware clock must be roughly right and the NTP servers (machine.time) reachable"
 
 
@@ -27,12 +25,6 @@ async def node_time(client: Client) -> datetime | None:
         return datetime.fromtimestamp(booted + float(uptime.split()[0]), UTC)
     except (TalosError, ValueError, IndexError, OverflowError, OSError):
         return None
-
-
-async def process_start_time(client: Client, pid: int) -> float:
-    """Return when a process started, as Unix time on the machine's clock, up to a second early; raises TalosError."""
-    fields = (await client.read(f"/proc/{pid}/stat")).rpartition(b")")[2].split()
-    return await _boot_time(client) + int(fields[_START_TIME]) / _TICKS
 
 
 async def _boot_time(client: Client) -> int:

@@ -13,6 +13,7 @@ from typing import Any
 
 from talos_stacks.findings import Path
 from talos_stacks.machinery import fields
+from talos_stacks.trees import children, walk
 
 MAIN = "v1alpha1"
 """The title of the main document, which has no kind."""
@@ -74,7 +75,7 @@ def normalize_path(text: str) -> str:
 def all_paths(documents: Documents) -> Iterator[tuple[str, Path]]:
     """Yield the title and path of every value, including the documents themselves."""
     for title, values in documents.items():
-        yield from ((title, path) for path in _paths_in(values, ()))
+        yield from ((title, path) for path, _ in walk(values))
 
 
 def similar_paths(documents: Documents, text: str, also: Iterable[str] = ()) -> list[str]:
@@ -103,7 +104,7 @@ def all_at(values: Any, *steps: str) -> Iterator[tuple[Path, Any]]:
         if step == "*":
             return (
                 ((*steps[:index], part, *path), value)
-                for part, item in _children(values)
+                for part, item in children(values)
                 for path, value in all_at(item, *steps[index + 1 :])
             )
         if not isinstance(values, dict) or step not in values:
@@ -114,23 +115,8 @@ def all_at(values: Any, *steps: str) -> Iterator[tuple[Path, Any]]:
 
 def leaves(values: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
     """Yield every scalar, empty list and empty map with its path, in order."""
-    if isinstance(values, dict) and values:
-        for key, item in values.items():
-            yield from leaves(item, (*path, key))
-    elif isinstance(values, list) and values:
-        for index, item in enumerate(values):
-            yield from leaves(item, (*path, index))
+    if isinstance(values, dict | list) and values:
+        for part, item in children(values):
+            yield from leaves(item, (*path, part))
     else:
         yield path, values
-
-
-def _paths_in(values: Any, path: Path) -> Iterator[Path]:
-    yield path
-    for part, item in _children(values):
-        yield from _paths_in(item, (*path, part))
-
-
-def _children(values: Any) -> Iterable[tuple[str | int, Any]]:
-    if isinstance(values, dict):
-        return values.items()
-    return enumerate(values) if isinstance(values, list) else ()

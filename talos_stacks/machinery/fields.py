@@ -10,6 +10,7 @@ from typing import Any
 
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.values import deep_copy, get
+from talos_stacks.trees import values_under
 
 Path = tuple[str, ...]
 IndexedPath = tuple[str | int, ...]
@@ -42,19 +43,11 @@ def _secretbox_secret(encryption: Any) -> str | None:
     """Return the secret of the secretbox key that has Talos's key name, at any position among the providers."""
     keys = [
         key
-        for box in _find_all(encryption, "secretbox")
-        for name in _find_all(box, "keys")
+        for box in values_under("secretbox", encryption)  # the structure has not been validated yet
+        for name in values_under("keys", box)
         for key in _dict_items(name)
     ]
     return next((key.get("secret") for key in keys if key.get("name") == SECRETBOX_KEY), None)
-
-
-def _find_all(value: Any, key: str) -> Iterator[Any]:
-    """Yield the values under a key at any depth, because the structure has not been validated yet."""
-    if isinstance(value, dict):
-        yield from (item for name, item in value.items() if name == key)
-    for item in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
-        yield from _find_all(item, key)
 
 
 def _dict_items(value: Any) -> list[dict[str, Any]]:

@@ -10,6 +10,7 @@ import re
 from typing import Any, TypeAlias
 
 from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.values import deep_copy
 from talos_stacks.machinery.yaml.emit import Argument, Verbatim
 from talos_stacks.machinery.yaml.resolve import resolve_plain
 
@@ -138,11 +139,11 @@ def _apply(document: Any, operation: Operation) -> Any:
         value = _get(parent, key)
         if name == "move":
             _remove(parent, key)
-        _add(*_resolve_pointer(document, operation, "path"), _copy_tree(value))
+        _add(*_resolve_pointer(document, operation, "path"), deep_copy(value))
     elif name == "replace" and operation.get("path") == '""':
         if not isinstance(operation.get("value"), (dict, list)):
             raise _OperationError("the root can be replaced only by a map or a list")
-        return _copy_tree(operation["value"])
+        return deep_copy(operation["value"])
     elif name == "test" and operation.get("path") == '""':
         _test(document, operation.get("value"))
     elif name in ("add", "replace", "remove", "test"):
@@ -154,20 +155,14 @@ def _apply(document: Any, operation: Operation) -> Any:
 
 def _change(name: str, parent: Any, key: str, value: Any) -> None:
     if name == "add":
-        _add(parent, key, _copy_tree(value))
+        _add(parent, key, deep_copy(value))
     elif name == "remove":
         _remove(parent, key)
     elif name == "test":
         _test(_get(parent, key), value)
     else:
         _get(parent, key)
-        parent[_index(key, len(parent)) if isinstance(parent, list) else key] = _copy_tree(value)
-
-
-def _copy_tree(tree: Any) -> Any:
-    if isinstance(tree, dict):
-        return {key: _copy_tree(item) for key, item in tree.items()}
-    return [_copy_tree(item) for item in tree] if isinstance(tree, list) else tree
+        parent[_index(key, len(parent)) if isinstance(parent, list) else key] = deep_copy(value)
 
 
 def _resolve_pointer(document: Any, operation: Operation, name: str) -> tuple[Any, str]:

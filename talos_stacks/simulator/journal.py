@@ -8,9 +8,10 @@ from collections.abc import Callable, Iterable
 from enum import StrEnum
 from pathlib import Path
 from types import TracebackType
-from typing import IO, Any, TypedDict, Unpack, cast
+from typing import IO, TypedDict, Unpack, cast
 
 from talos_stacks.simulator.clock import Clock
+from talos_stacks.trees import map_strings
 
 REDACTED = "[redacted]"
 _PRIVATE = re.compile(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(-----END|$)", re.S)
@@ -221,7 +222,7 @@ class Journal:
     def record(self, event: JournalEvent, machine: str = "", **fields: Unpack[Details]) -> None:
         """Write an entry. A secret in it is redacted and reported as a violation."""
         entry = json.loads(json.dumps({"machine": machine, "event": event, **fields}, default=str))
-        redacted = self._redact(entry)
+        redacted = map_strings(self._redact_text, entry, keys=True)
         self._write(redacted)
         if redacted != entry:
             self.violation("secret in a log", machine, where=f"journal entry {str(event)!r}")
@@ -247,15 +248,6 @@ class Journal:
         self._file.flush()
         for watcher in self._watchers:
             watcher(entry)
-
-    def _redact(self, value: Any) -> Any:
-        if isinstance(value, str):
-            return self._redact_text(value)
-        if isinstance(value, list):
-            return [self._redact(part) for part in value]
-        if isinstance(value, dict):
-            return {self._redact_text(key): self._redact(part) for key, part in value.items()}
-        return value
 
     def _redact_text(self, text: str) -> str:
         if len(text) < _MIN_SECRET_LENGTH:

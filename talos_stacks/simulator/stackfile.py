@@ -15,6 +15,7 @@ from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.simulator import bare_metal
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.node_ranges import expand_nodes, machine_types, mapping
+from talos_stacks.trees import walk
 
 FACTORY = "https://factory.talos.dev"
 ETCD_PORTS = (2379, 2380)
@@ -277,11 +278,7 @@ def read(name: str, folder: Path) -> StackFile:
 
 def strings_in(value: Any) -> Iterator[str]:
     """Yield every string in nested mappings and lists."""
-    if isinstance(value, Mapping | list):
-        for item in value.values() if isinstance(value, Mapping) else value:
-            yield from strings_in(item)
-    elif isinstance(value, str):
-        yield value
+    return (item for _, item in walk(value) if isinstance(item, str))
 
 
 def _hosts(value: Any) -> Iterator[str]:

@@ -9,6 +9,7 @@ from pydantic import AfterValidator, Field
 from talos_stacks.findings import Path
 from talos_stacks.topology.model import Data, Model, reject
 from talos_stacks.topology.types import Flag, Name, Text, distinct, matching, text, typed
+from talos_stacks.trees import walk
 
 _VERSION = r"v?[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.+-]+)?"
 _DIGEST = r"sha256:[0-9a-f]{64}"
@@ -125,8 +126,4 @@ class Manifests(Model):
 
 def iter_strings(value: Any, path: Path = ()) -> Iterator[tuple[Path, str]]:
     """Yield every string in a chart's values, with its path."""
-    if isinstance(value, str):
-        yield path, value
-    elif isinstance(value, dict | list):
-        for key, child in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from iter_strings(child, (*path, key))
+    return ((location, item) for location, item in walk(value, path) if isinstance(item, str))

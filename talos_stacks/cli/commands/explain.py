@@ -25,6 +25,7 @@ from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.topology.node_ranges import expand_nodes
+from talos_stacks.trees import map_strings
 
 _ABOUT = """Show which file and line set a value in a node's machine config, and which values it overrode, newest
 first. For a map or a list, every value in it is explained. So are values that a patch deleted.
@@ -160,19 +161,10 @@ def _format_value(entry: Explanation, step: ValueEvent) -> str:
 
 def _safe_value(entry: Explanation, step: ValueEvent) -> Any:
     """Return a step's value with placeholders for secrets, or HIDDEN if a patch has a secret in plaintext."""
-    value = _with_placeholders(step.value)
+    value = map_strings(with_all_markers, step.value, keys=True)
     if isinstance(value, int) and entry.path[-1:] == ("permissions",):
         return emit.Verbatim(f"0o{value:o}")  # octal, as in the patches
     return HIDDEN if looks_secret(entry.path, value) and value == step.value else value
-
-
-def _with_placeholders(value: Any) -> Any:
-    """Replace internal secret markers with readable placeholders, at every depth."""
-    if isinstance(value, str):
-        return with_all_markers(value)
-    if isinstance(value, dict):
-        return {with_all_markers(key): _with_placeholders(item) for key, item in value.items()}
-    return [_with_placeholders(item) for item in value] if isinstance(value, list) else value
 
 
 def _to_json(entry: Explanation) -> dict[str, Any]:

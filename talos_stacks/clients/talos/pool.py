@@ -57,7 +57,7 @@ class ClientPool:
         self.ports = ports
         self.call_timeout = call_timeout
         self._attempts = attempts
-        self._credentials = credentials
+        self.credentials = credentials
         self._clients: dict[Hashable, Any] = {}
         self._kubernetes: dict[str, ssl.SSLContext] = {}
         self._stack = AsyncExitStack()
@@ -75,14 +75,14 @@ class ClientPool:
     @property
     def has_kubeadm_credentials(self) -> bool:
         """Whether the pool has credentials for kubeadm control planes."""
-        return self._credentials.kubeadm is not None
+        return self.credentials.kubeadm is not None
 
     async def client(self, machine: Addressable) -> Client:
         """Return a node's client. Raises CredentialsError."""
         address = str(machine.address)
         if has_talos(machine):
-            return await self._client(machine, self._credentials)
-        factory = partial(StackedEtcd, address, self._credentials, port=self.ports.talos, name=machine.name)
+            return await self._client(machine, self.credentials)
+        factory = partial(StackedEtcd, address, self.credentials, port=self.ports.talos, name=machine.name)
         return await self.cached_client((address, "kubeadm"), partial(factory, timeout=self.call_timeout))
 
     async def anonymous(self, machine: Addressable) -> Client:
@@ -105,7 +105,7 @@ class ClientPool:
     async def kubernetes_context(self, machine: Addressable) -> ssl.SSLContext:
         """Return the TLS context for a node's Kubernetes API, from that node's kubeconfig. Raises TalosError."""
         if not has_talos(machine):
-            return self._credentials.access.administrator
+            return self.credentials.access.administrator
         address = str(machine.address)
         if address not in self._kubernetes:
             kubeconfig = await (await self.client(machine)).session_kubeconfig()

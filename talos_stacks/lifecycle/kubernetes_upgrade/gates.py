@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from talos_stacks.clients.kubernetes import nodes
-from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes_images import API_SERVER, KUBELET, PROXY, SCHEDULER, Component, tag
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health import vip
@@ -25,13 +24,8 @@ class Gates:
     """Checks a node through the Talos API and through a ready API server. Client errors propagate."""
 
     def __init__(
-        self,
-        control_planes: Sequence[NodeImages],
-        credentials: Credentials,
-        client_pool: ClientPool,
-        wait_options: WaitOptions,
+        self, control_planes: Sequence[NodeImages], client_pool: ClientPool, wait_options: WaitOptions
     ) -> None:
-        self._credentials = credentials
         self._machines = [member.machine for member in control_planes]
         self._client_pool = client_pool
         self._wait_options = wait_options
@@ -40,7 +34,7 @@ class Gates:
         """Wait until all other API servers are ready, because this one may restart. Raises NotReady."""
         if member.is_control_plane:
             checks = [(machine, RUNS_KUBERNETES) for machine in self._peers(member)]
-            await wait(checks, self._credentials, wait_options=self._wait_options)
+            await wait(checks, self._client_pool.credentials, wait_options=self._wait_options)
 
     async def hand_off_vip(self, member: NodeImages, component: Component) -> None:
         """Move the VIP to another control plane if this step restarts the API server."""

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
 from talos_stacks.clients.kubernetes.deprecated import requested_removed_apis, stored_removed_resources
-from talos_stacks.clients.talos import Credentials, TalosError
+from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.kubernetes_images import arguments, images, tag
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.compatibility import SUPPORT, kubernetes_upgrade_path_error
@@ -23,17 +23,11 @@ class Preflight:
     """Queries every node and every API server, without changing anything."""
 
     def __init__(
-        self,
-        version: str,
-        members: Sequence[NodeImages],
-        credentials: Credentials,
-        client_pool: ClientPool,
-        wait_options: WaitOptions,
+        self, version: str, members: Sequence[NodeImages], client_pool: ClientPool, wait_options: WaitOptions
     ) -> None:
         self._version = version
         self._members = members
         self._control_planes = [member.machine for member in members if member.is_control_plane]
-        self._credentials = credentials
         self._client_pool = client_pool
         self._wait_options = wait_options
 
@@ -69,7 +63,7 @@ class Preflight:
     async def _check_health(self) -> list[str]:
         workers = [(member.machine, WORKER) for member in self._members if not member.is_control_plane]
         checks = [*control_plane_checks(self._control_planes), *workers]
-        unhealthy = await not_ready(checks, self._credentials, wait_options=self._wait_options)
+        unhealthy = await not_ready(checks, self._client_pool.credentials, wait_options=self._wait_options)
         return [str(error) for error in unhealthy.values()]
 
     async def _check_cluster(self, configurations: Mapping[str, str]) -> list[str]:

@@ -49,17 +49,14 @@ async def upgrade_kubernetes(
     With ``adopt``, a cluster that is already configured with the target images is not checked further.
     """
     async with operation_context(kubernetes.timeout, credentials, report) as (client_pool, wait_options):
-        await _Upgrade(kubernetes, credentials, client_pool, wait_options).run(adopt=adopt)
+        await _Upgrade(kubernetes, client_pool, wait_options).run(adopt=adopt)
 
 
 class _Upgrade:
     """The upgrade of one cluster. Nodes in maintenance mode are skipped, because they join with the target version."""
 
-    def __init__(
-        self, kubernetes: KubernetesTarget, credentials: Credentials, client_pool: ClientPool, wait_options: WaitOptions
-    ) -> None:
+    def __init__(self, kubernetes: KubernetesTarget, client_pool: ClientPool, wait_options: WaitOptions) -> None:
         self._kubernetes = kubernetes
-        self._credentials = credentials
         self._client_pool = client_pool
         self._wait_options = wait_options
 
@@ -70,11 +67,9 @@ class _Upgrade:
             return
         members = [config.member for config in configs]
         control_planes = [member for member in members if member.is_control_plane]
-        gates = Gates(control_planes, self._credentials, self._client_pool, self._wait_options)
+        gates = Gates(control_planes, self._client_pool, self._wait_options)
         if outdated:
-            checks = Preflight(
-                self._kubernetes.version, members, self._credentials, self._client_pool, self._wait_options
-            )
+            checks = Preflight(self._kubernetes.version, members, self._client_pool, self._wait_options)
             await checks.run({config.member.machine.name: config.text for config in configs})
             await self._pull(outdated)
         for component in CONTROL_PLANE:

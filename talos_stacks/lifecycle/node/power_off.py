@@ -27,7 +27,7 @@ async def prepare_power_off(
     wait_options = WaitOptions(timeout=task.timeout, backoff=FAST_BACKOFF, report=report)
     async with wait_options.client_pool(credentials) as client_pool:
         node = MachineNode(task, client_pool, wait_options)
-        node_reboot = NodeReboot(task, node, credentials, client_pool, wait_options)
+        node_reboot = NodeReboot(task, node, client_pool, wait_options)
         status = await (await client_pool.client(task.machine)).machine_status()
         is_booted = status.stage is Stage.RUNNING
         can_drain = is_booted and (status.ready or await _has_ready_node(node))

@@ -4,7 +4,7 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import TypeVar
 
-from talos_stacks.clients.talos import ApplyMode, Client, Credentials, RebootMode, TalosError
+from talos_stacks.clients.talos import ApplyMode, Client, RebootMode, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health import etcd
@@ -22,18 +22,10 @@ PowerProbe = Callable[[], Awaitable[bool | None]]
 class NodeReboot:
     """Takes one node down and waits for its next boot."""
 
-    def __init__(
-        self,
-        task: Outage,
-        node: MachineNode,
-        credentials: Credentials,
-        client_pool: ClientPool,
-        wait_options: WaitOptions,
-    ) -> None:
+    def __init__(self, task: Outage, node: MachineNode, client_pool: ClientPool, wait_options: WaitOptions) -> None:
         self._task = task
         self._machine = task.machine
         self._node = node
-        self._credentials = credentials
         self._client_pool = client_pool
         self._wait_options = wait_options
 
@@ -57,7 +49,7 @@ class NodeReboot:
                 MemberOperation.GOES_DOWN,
                 self._machine,
                 self._task.control_planes,
-                self._credentials,
+                self._client_pool.credentials,
                 wait_options=self._wait_options,
                 accept_loss=self._task.accept_quorum_loss,
             )
@@ -142,4 +134,4 @@ class NodeReboot:
     async def wait_for_reboot(self, boot: str, *, talos_drains: bool = False) -> None:
         """Wait for a new boot ID. Set ``talos_drains`` if Talos drains the Node itself before it reboots."""
         wait_options = self._node.allow_for_talos_drain(self._wait_options) if talos_drains else self._wait_options
-        await wait([(self._machine, [rebooted(boot)])], self._credentials, wait_options=wait_options)
+        await wait([(self._machine, [rebooted(boot)])], self._client_pool.credentials, wait_options=wait_options)

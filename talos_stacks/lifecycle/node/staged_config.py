@@ -18,9 +18,7 @@ async def stage_and_reboot(task: Outage, configuration: str, credentials: Creden
     """
     wait_options = WaitOptions(timeout=task.timeout, backoff=FAST_BACKOFF, report=report)
     async with wait_options.client_pool(credentials) as client_pool:
-        node_reboot = NodeReboot(
-            task, MachineNode(task, client_pool, wait_options), credentials, client_pool, wait_options
-        )
+        node_reboot = NodeReboot(task, MachineNode(task, client_pool, wait_options), client_pool, wait_options)
         client = await client_pool.client(task.machine)
         boot, status = await client.boot_id(), await client.machine_status()
         was_healthy = status.stage is Stage.RUNNING and status.ready

@@ -26,7 +26,7 @@ async def wipe(spec: Wipe, credentials: Credentials, report: Report) -> None:
         client = await client_pool.client(spec.machine)
         await _check_disks(spec, client)
         node = MachineNode(spec, client_pool, wait_options)
-        node_reboot = NodeReboot(spec, node, credentials, client_pool, wait_options)
+        node_reboot = NodeReboot(spec, node, client_pool, wait_options)
         boot = await client.boot_id()
         async with node_reboot.drained():
             with ignore_lost_connection():

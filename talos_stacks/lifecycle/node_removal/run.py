@@ -55,7 +55,7 @@ async def remove_node(membership: Membership, credentials: Credentials, report: 
     async with operation_context(membership.timeout, credentials, report) as (client_pool, wait_options):
         alone = DESTROY in os.environ or await _has_no_etcd(membership, credentials, wait_options)
         async with contextlib.nullcontext() if alone else _one_at_a_time:
-            await _Removal(membership, credentials, client_pool, wait_options, alone=alone).run()
+            await _Removal(membership, client_pool, wait_options, alone=alone).run()
 
 
 async def remove_old_name(membership: Membership, credentials: Credentials, report: Report) -> None:
@@ -86,15 +86,8 @@ class _Removal:
     """The removal of one node. ``alone`` means that no cluster remains, so the machine only needs a reset."""
 
     def __init__(
-        self,
-        membership: Membership,
-        credentials: Credentials,
-        client_pool: ClientPool,
-        wait_options: WaitOptions,
-        *,
-        alone: bool,
+        self, membership: Membership, client_pool: ClientPool, wait_options: WaitOptions, *, alone: bool
     ) -> None:
-        self._credentials = credentials
         self._membership = membership
         self._machine = membership.machine
         self._client_pool = client_pool
@@ -237,7 +230,9 @@ class _Removal:
                 labels = await labels_to_wipe(client, self._membership.labels)
                 await self._drain(leaves=leaves)
                 if leaves:
-                    await stack.enter_async_context(quorum_lock(self._machine, self._credentials, self._wait_options))
+                    await stack.enter_async_context(
+                        quorum_lock(self._machine, self._client_pool.credentials, self._wait_options)
+                    )
                     await self._etcd_member.wait_until_safe_to_leave()
                     await self._etcd_member.forfeit_leadership()
                     self._reset_wait = self._node.allow_for_talos_drain(self._wait_options)

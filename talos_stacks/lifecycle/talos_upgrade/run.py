@@ -52,7 +52,7 @@ class _Upgrade:
         self._client_pool = client_pool
         self._report = wait_options.report
         self._node = MachineNode(release, client_pool, wait_options)
-        self._node_reboot = NodeReboot(release, self._node, credentials, client_pool, wait_options)
+        self._node_reboot = NodeReboot(release, self._node, client_pool, wait_options)
         self._observer = Observer(release, client_pool, self._node, wait_options, adopt=adopt)
         self._lost_installer = False  # this update has already lost its connection to an installer once
         self._lost_image = False  # Talos has already deleted the installer image once during this update

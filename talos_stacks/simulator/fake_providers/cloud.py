@@ -88,15 +88,18 @@ class Cloud:
         return int(quotas[kind]) if kind in quotas else None
 
 
+def lab_stack() -> StackFile | None:
+    """Return the stack file of the running lab, or None outside a lab."""
+    home, stack = os.environ.get("LAB_HOME"), os.environ.get("LAB_STACK")
+    try:
+        return read(stack, Path(home) / stack / "project") if home and stack else None
+    except StackError:
+        return None
+
+
 def preexisting(extract: Callable[[StackFile], Inventory]) -> Inventory:
     """Return the preexisting resources that ``extract`` finds in the lab's stack files, or {} outside a lab."""
-    home, stack = os.environ.get("LAB_HOME"), os.environ.get("LAB_STACK")
-    if not home or not stack:
-        return {}
-    try:
-        layers = read(stack, Path(home) / stack / "project").deploy_order
-    except StackError:
-        return {}
+    layers = stack.deploy_order if (stack := lab_stack()) else ()
     return {resource_id: entry for layer in layers for resource_id, entry in extract(layer).items()}
 
 

@@ -12,6 +12,8 @@ from typing import Any, Final
 from google.protobuf.struct_pb2 import ListValue, Struct
 from google.protobuf.struct_pb2 import Value as Wire
 
+from talos_stacks.trees import walk
+
 Value = Any
 Properties = dict[str, Value]
 
@@ -116,13 +118,7 @@ def _encode(wire: Wire, value: Value) -> None:
 
 def has_unknown(value: Value) -> bool:
     """Return whether a value is or contains ``UNKNOWN``."""
-    if value is UNKNOWN:
-        return True
-    if isinstance(value, Mapping):
-        return any(has_unknown(item) for item in value.values())
-    if isinstance(value, list):
-        return any(has_unknown(item) for item in value)
-    return False
+    return any(item is UNKNOWN for _, item in walk(value))
 
 
 def without_nulls(value: Value) -> Value:

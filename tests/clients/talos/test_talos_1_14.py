@@ -53,7 +53,7 @@ async def test_kubernetes_upgrade_moves_the_vip_only_for_the_api_server(node, mo
     monkeypatch.setattr(vip, "hand_off", AsyncMock())
     members = [NodeImages(machine, True, {}) for machine in (node.machine, NodeRef("cp2", f"{node.lab.network}.12"))]
     async with WAIT_OPTIONS.client_pool(node.lab.credentials()) as client_pool:
-        await Gates(members, node.lab.credentials(), client_pool, WAIT_OPTIONS).hand_off_vip(members[0], component)
+        await Gates(members, client_pool, WAIT_OPTIONS).hand_off_vip(members[0], component)
     assert vip.hand_off.called is moves
 
 

@@ -5,7 +5,9 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
+from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.firewall_access import FirewallAccess
+from talos_stacks.components.rollout.registry import NodeRegistry
 from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
 from talos_stacks.clients.talos import TalosError
@@ -48,7 +50,8 @@ def access(lab, machine, *desired):
     applied = AppliedConfig(f"urn:pulumi:a::b::c::{machine.name}", machine.hardware.address, machine.session.text)
     configs = {CP1: pulumi.Output.from_input(config(lab, *desired))}
     credentials = AsyncMock(return_value=lab.credentials())
-    return FirewallAccess(lab_topology(), DeployedState({machine.name: applied}), configs, credentials, WaitOptions())
+    state, registry = DeployedState({machine.name: applied}), NodeRegistry(configs=configs)
+    return FirewallAccess(RolloutContext(lab_topology(), (), credentials, WaitOptions(), state, registry))
 
 
 def etcd_clients(machine):

@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock, Mock
 import pulumi
 import pytest
 from talos_stacks.components.rollout import effect_gate
+from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.effect_gate import EffectGate
 from talos_stacks.components.rollout.hardware_gate import HardwareGate
 from talos_stacks.components.rollout.health import HealthProbe
@@ -47,8 +48,9 @@ class Update:
         )
         registry = NodeRegistry(configs={name: pulumi.Output.from_input(it) for name, it in self.configs.items()})
         access = AsyncMock(return_value=lab.credentials()), WaitOptions(timeout=timeout)
-        self.hardware = HardwareGate(topology, {}, state, registry, *access)
-        self.effects = EffectGate(topology, topology.nodes, state, registry, *access)
+        context = RolloutContext(topology, topology.nodes, *access, state, registry)
+        self.hardware = HardwareGate(context)
+        self.effects = EffectGate(context)
         self.probe = HealthProbe(topology, (), *access)
 
 

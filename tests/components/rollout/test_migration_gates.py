@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 from talos_stacks.components.rollout import migration_gates, migration_preflight
+from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.migration_gates import MigrationGates
 
 from talos_stacks.clients.talos import NotReady, https
@@ -32,7 +33,7 @@ async def wait_for_vip(monkeypatch, certificates: dict[str, bytes]) -> None:
     monkeypatch.setattr(https, "certificate", certificate)
     topology = load(valid("kubeadm", use_vip))
     credentials = AsyncMock(side_effect=AssertionError("this check needs no credentials"))
-    gates = MigrationGates(topology, topology.members, credentials, WaitOptions(timeout=0.1))
+    gates = MigrationGates(RolloutContext(topology, topology.members, credentials, WaitOptions(timeout=0.1)))
     await gates.wait_for_vip_release(topology.controlplanes[0])
 
 
@@ -60,6 +61,8 @@ async def test_preflight_and_snapshot_run_once_per_update(monkeypatch):
     monkeypatch.setattr(migration_preflight, "require_preflight", require_preflight)
     monkeypatch.setattr(migration_gates, "back_up_etcd", back_up_etcd)
     topology = load(valid("kubeadm"))
-    gates = MigrationGates(topology, topology.members, AsyncMock(return_value=CREDENTIALS), WaitOptions())
+    gates = MigrationGates(
+        RolloutContext(topology, topology.members, AsyncMock(return_value=CREDENTIALS), WaitOptions())
+    )
     await asyncio.gather(*(gates.wait_until_can_join(worker) for worker in topology.workers), gates.start())
     assert steps == ["preflight through master-1", "snapshot before the migration"]

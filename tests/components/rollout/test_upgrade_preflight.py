@@ -4,6 +4,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 from talos_stacks.components.rollout import upgrade_preflight
+from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.upgrade_preflight import UpgradePreflight
 
 from talos_stacks.clients.talos import NotReady
@@ -40,9 +41,8 @@ class FakeCluster:
 
 async def run_preflight(drain_timeout: int = 0) -> list[str]:
     topology = lab_topology(rollout={"drain": {"timeout": drain_timeout}})
-    return await UpgradePreflight(
-        topology, topology.controlplanes, {}, AsyncMock(return_value=CREDENTIALS), WaitOptions()
-    ).run()
+    context = RolloutContext(topology, topology.controlplanes, AsyncMock(return_value=CREDENTIALS), WaitOptions())
+    return await UpgradePreflight(context).run()
 
 
 async def test_upgrade_does_not_start_if_no_control_plane_can_reboot(monkeypatch):

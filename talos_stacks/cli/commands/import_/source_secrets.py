@@ -9,6 +9,7 @@ from typing import Any
 from talos_stacks.cli.errors import CliError
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.migration.talos import KnownSecrets
+from talos_stacks.trees import map_strings
 
 Secret = tuple[str, str]
 """A name and a value. A name has several values if the tool may change the value on its way into a config."""
@@ -38,11 +39,7 @@ class SourceSecrets:
 
     def mask_json(self, value: Any) -> Any:
         """Return a copy of JSON data without secrets in its strings."""
-        if isinstance(value, dict):
-            return {key: self.mask_json(item) for key, item in value.items()}
-        if isinstance(value, list):
-            return [self.mask_json(item) for item in value]
-        return self.mask(value) if isinstance(value, str) else value
+        return map_strings(self.mask, value)
 
     @contextmanager
     def masked_errors(self) -> Iterator[None]:

@@ -5,11 +5,12 @@ their ports and pool memberships.
 """
 
 import uuid
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.fake_providers import cloud
+from talos_stacks.trees import values_under
 
 
 def preexisting() -> cloud.Inventory:
@@ -44,7 +45,8 @@ def from_cluster(cluster: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
         },
         **{group: {"kind": "security group", "name": group} for group in platform.get("securityGroups") or ()},
     }
-    resources |= {f"zone {zone}": {"kind": "zone", "name": zone} for zone in _zones(cluster)}
+    zones = filter(None, values_under("availabilityZone", cluster))
+    resources |= {f"zone {zone}": {"kind": "zone", "name": zone} for zone in zones}
     for node in cluster.get("nodes") or ():
         port = {"kind": "port", "name": node.get("name"), **_address_attributes(node.get("address"))}
         resources[node.get("port")] = {**port, "uses": [*subnets]}
@@ -80,15 +82,6 @@ def _server(node: Mapping[str, Any], reused_port: str | None, subnet: str | None
         }
         resources[_derived_id(server, "member")] = member
     return resources
-
-
-def _zones(section: Any) -> Iterator[str]:
-    """Yield each ``availabilityZone`` in a part of the stack file, at any depth."""
-    if isinstance(section, Mapping):
-        yield from filter(None, [section.get("availabilityZone")])
-        section = list(section.values())
-    for item in section if isinstance(section, list) else ():
-        yield from _zones(item)
 
 
 def _address_attributes(addresses: Any) -> dict[str, Any]:

@@ -13,8 +13,9 @@ from typing import Any
 
 import yaml
 
+from talos_stacks.simulator.fake_providers.cloud import lab_stack
 from talos_stacks.simulator.fake_providers.resource import ProviderError
-from talos_stacks.simulator.stackfile import StackError, read
+from talos_stacks.trees import values_under
 
 DESCRIPTION = "LAB_PROXMOX_SITE"
 """The environment variable with the path of the site description."""
@@ -157,20 +158,9 @@ def _declared_shared() -> frozenset[str]:
 
 def _values_of(key: str, value: object) -> Iterator[str]:
     """Yield each value that a key has in a part of a stack file."""
-    if isinstance(value, Mapping):
-        yield from [value[key]] if isinstance(value.get(key), str) else []
-        value = list(value.values())
-    if isinstance(value, list):
-        for item in value:
-            yield from _values_of(key, item)
+    return (item for item in values_under(key, value) if isinstance(item, str))
 
 
 def _lab_cluster() -> Mapping[str, Any]:
     """Return the cluster in the lab's stack file, or {} outside a lab."""
-    home, stack = os.environ.get("LAB_HOME"), os.environ.get("LAB_STACK")
-    if not home or not stack:
-        return {}
-    try:
-        return read(stack, Path(home) / stack / "project").cluster
-    except StackError:
-        return {}
+    return stack.cluster if (stack := lab_stack()) else {}

@@ -18,55 +18,43 @@ class Host(Protocol):
     @property
     def name(self) -> str:
         """The Node's name."""
-        ...
 
     @property
     def address(self) -> str:
         """The Node's address."""
-        ...
 
     @property
     def authority(self) -> bytes:
         """The CAs that issue the API server certificates, in PEM."""
-        ...
 
     @property
     def token(self) -> str:
         """The bootstrap token."""
-        ...
 
     @property
     def has_pod_network(self) -> bool:
         """Whether the node has a pod network without a CNI pod."""
-        ...
 
     def servers(self) -> Sequence[tuple[str, int]]:
         """Return the API servers to try, in order."""
-        ...
 
     def server_name(self) -> str | None:
         """Return the name to verify API server certificates against, or None for the host that is connected to."""
-        ...
 
     def node(self) -> dict[str, Any]:
         """Return the desired Node, including labels that a kubelet may not set itself."""
-        ...
 
     def static_pods(self) -> Iterator[dict[str, Any]]:
         """Yield the static pods."""
-        ...
 
     async def label_node(self) -> None:
         """Set the Node labels that only an admin may set."""
-        ...
 
     def on_joined(self) -> None:
         """Handle the registration of the Node."""
-        ...
 
     def record(self, event: JournalEvent) -> None:
         """Write an event of this machine to the journal."""
-        ...
 
 
 class TalosHost:

@@ -15,11 +15,9 @@ class Host(Protocol):
     @property
     def name(self) -> str:
         """The machine's name in the lab."""
-        ...
 
     def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
         """Write to the journal."""
-        ...
 
 
 class MembershipRecorder:

@@ -1,0 +1,33 @@
+"""What the gates and steps of one update have in common."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.topology import KubeadmNode, Node, Topology
+
+from ..state.deployed import DeployedState
+from .health import GetCredentials
+from .registry import NodeRegistry
+
+
+@dataclass(frozen=True, repr=False)
+class RolloutContext:
+    """One update. ``control_planes`` includes those that are leaving. ``schematics`` has each node's schematic ID."""
+
+    topology: Topology
+    control_planes: Sequence[Node | KubeadmNode]
+    credentials: GetCredentials
+    wait_options: WaitOptions
+    state: DeployedState = field(default_factory=DeployedState)
+    registry: NodeRegistry = field(default_factory=NodeRegistry)
+    schematics: Mapping[str, str] = field(default_factory=dict)
+
+
+class RolloutPart:
+    """The base class of the gates and steps that the hooks of an update run."""
+
+    def __init__(self, context: RolloutContext) -> None:
+        self._topology, self._control_planes = context.topology, context.control_planes
+        self._credentials, self._wait_options = context.credentials, context.wait_options
+        self._state, self._registry, self._schematics = context.state, context.registry, context.schematics
