@@ -36,6 +36,20 @@ INTEGRATION = (
     "tests/simulator/simulation/test_base_revision.py",
     "tests/pulumi_cli/test_language_host.py",
     "tests/e2e/",
+    # Each of these tests runs several updates.
+    "tests/components/platforms/test_openstack.py",
+    "tests/components/platforms/test_proxmox_changes.py",
+    "tests/components/platforms/test_replacements.py",
+    "tests/components/platforms/test_shared_site.py",
+    "tests/components/platforms/test_successors.py",
+    "tests/components/rollout/test_firewall_access.py",
+    "tests/components/rollout/test_migration_order.py",
+    "tests/components/test_library.py",
+    "tests/components/test_reboots.py",
+    "tests/components/test_scaleway_changes.py",
+    "tests/contract/providers/test_fakes.py",
+    "tests/pulumi_cli/test_entrypoint.py",
+    "tests/pulumi_cli/test_recover.py",
     # These wait for a real etcd to elect leaders and change members.
     "tests/cli/test_reset_wipe.py",
     "tests/cli/test_etcd.py",
@@ -44,7 +58,13 @@ INTEGRATION = (
     "tests/simulator/machine/test_etcd.py",
     "tests/simulator/machine/test_cluster.py",
     "tests/simulator/machine/test_service_accounts.py",
+    "tests/health/test_cluster.py",
+    "tests/health/test_conditions.py",
     "tests/health/test_etcd.py",
+    "tests/health/test_running_configuration.py",
+    "tests/lifecycle/node/test_staged_config.py",
+    "tests/lifecycle/node/test_uncordon.py",
+    "tests/migration/talos/test_operation.py",
     "tests/lifecycle/talos_upgrade/test_image_pulls.py",
     "tests/lifecycle/kubeadm_removal/test_run.py",
     "tests/lifecycle/node_removal/test_run.py",
@@ -54,21 +74,20 @@ INTEGRATION = (
     "tests/lifecycle/talos_upgrade/test_failures.py",
     "tests/lifecycle/talos_upgrade/test_two_control_planes.py",
     "tests/lifecycle/talos_upgrade/test_run.py",
-    # Many cases, each of which renders a stack.
+    # Many generated cases.
     "tests/cli/test_diff_fuzz.py",
     "tests/cli/test_diff_secrets.py",
     "tests/migration/talos/test_projects.py",
     "tests/migration/talos/test_round_trip.py",
     "tests/components/test_every_key.py",
     "tests/fuzz/",
+    "tests/health/test_quorum.py::test_check_matches_model",
+    "tests/machineconfig/templates/test_sandbox.py::test_random",
     "tests/machineconfig/test_fuzz.py",
     "tests/machineconfig/test_mutations.py",
     "tests/topology/test_junk.py",
 )
-FAST = (
-    "tests/e2e/test_bring_up.py",
-    "tests/e2e/test_upgrade.py",
-)
+FAST = ("tests/e2e/test_bring_up.py",)
 
 REAL_KUBERNETES = (
     "tests/simulator/machine/test_kubernetes.py",
