@@ -12,7 +12,10 @@ def lazy_exports(package: str, source: str) -> Callable[[str], Any]:
     def get_export(name: str) -> Any:
         # `from package import submodule` probes the attribute before it imports the submodule.
         if not name.startswith("_") and find_spec(f"{package}.{name}") is None:
-            exports = import_module(source)
+            try:
+                exports = import_module(source)
+            except AttributeError as error:  # `from package import name` would discard it and its traceback.
+                raise ImportError(f"cannot import {source}: {error}") from error
             if hasattr(exports, name):
                 return getattr(exports, name)
         raise AttributeError(f"module {package!r} has no attribute {name!r}")

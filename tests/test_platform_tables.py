@@ -64,7 +64,9 @@ def every_platform(kind):
         ),
         "PLATFORMS in talos_stacks/simulator/image_factory/images.py": kind.settings.image_platform in images.PLATFORMS,
         "PLATFORMS in the simulator's machine/hardware.py": kind.settings.image_platform in hardware.PLATFORMS,
-        f"docs/how-to/{kind.kind}.md, listed in mkdocs.yml": f"how-to/{kind.kind}.md" in text("mkdocs.yml"),
+        f"docs/how-to/{kind.kind}.md, listed in mkdocs.yml and docs/index.md": all(
+            f"how-to/{kind.kind}.md" in text(path) for path in ("mkdocs.yml", "docs/index.md")
+        ),
         "_PLATFORMS in tests/e2e/support/small.py": kind.kind in small._PLATFORMS,
         "platforms in tests/components/key_changes.yaml": (
             kind.kind in yaml.safe_load(text("tests/components/key_changes.yaml"))["platforms"]
@@ -77,6 +79,8 @@ def platforms_with_provider(kind):
     """Return whether each place that the platforms with a Pulumi provider need has this one."""
     name, package, distribution = kind.module_name, kind.provider.package, kind.provider.distribution
     return {
+        # Without it, a node gets no network settings.
+        "default_interface in its settings": kind.settings.default_interface,
         f"check in talos_stacks/cli/commands/doctor/platforms/{name}.py": member(
             f"talos_stacks.cli.commands.doctor.platforms.{name}", "check"
         ),
@@ -94,9 +98,13 @@ def platforms_with_provider(kind):
         "requirements.txt (make lock)": re.search(f"^{distribution}==", text("requirements.txt"), re.M),
         "the SDK's contract in importlinter.toml": has_sdk_contract(kind),
         "tools/release/Dockerfile": f"plugin {package} {distribution} " in text("tools/release/Dockerfile"),
-        "KINDS and _PROVIDERS in tests/components/platforms/sites.py": (
-            kind.kind in sites.KINDS and kind.kind in sites._PROVIDERS
+        "KINDS, SECRETS and _PROVIDERS in tests/components/platforms/sites.py": (
+            kind.kind in sites.KINDS and kind.kind in sites._PROVIDERS and set(kind.secrets) <= set(sites.SECRETS)
         ),
+        **{
+            f"the tables at the top of tests/{path}": f'"{kind.kind}":' in text(f"tests/{path}")
+            for path in ("cli/test_new.py", "components/test_options.py", "e2e/test_machine_lifecycle.py")
+        },
         f"tests/contract/providers/recorded/{name}/": (ROOT / "tests/contract/providers/recorded" / name).is_dir(),
     }
 
@@ -113,7 +121,7 @@ def test_every_table_has_the_platform(kind):
 
 
 def test_unlisted_platform_is_missing_everywhere():
-    settings = type("NewSettings", (), {"image_platform": "new"})
+    settings = type("NewSettings", (), {"image_platform": "new", "default_interface": None})
     provider = PulumiProvider("new", "pulumi-new", "new:index/droplet:Droplet")
     kind = PlatformKind("new", settings, type("NewNode", (), {}), "cloud", provider=provider)
     assert missing_places(kind) == [*every_platform(kind), *platforms_with_provider(kind)]

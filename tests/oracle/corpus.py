@@ -5,10 +5,11 @@ import json
 import os
 from collections.abc import Iterator
 from dataclasses import replace
+from itertools import combinations_with_replacement, product
 from pathlib import Path
 from textwrap import dedent
 
-from talos_stacks.compatibility import NEWEST_TALOS
+from talos_stacks.compatibility import LIBRARIES, NEWEST_TALOS, OLDEST_GENERATOR
 from talos_stacks.machineconfig.generation import generate_args as arguments_of
 from talos_stacks.machinery import ConfigError, GenerateArgs, generate_configuration
 from talos_stacks.machinery.pki import generate_secrets
@@ -33,6 +34,10 @@ from tests.oracle.variations import variations
 WANT = os.environ.get("WANT", "")
 TESTS = Path(__file__).parents[1]
 DOCUMENTS = Path(__file__).parent / "documents.yaml"
+_GENERATORS = [talos for talos in LIBRARIES if talos >= OLDEST_GENERATOR]
+_GENERATOR_PAIRS = [(str(old), str(LIBRARIES[new])) for old, new in combinations_with_replacement(_GENERATORS, 2)]
+"""Each contract, with each release that can run it."""
+_DOCUMENT_CONTRACTS = [str(talos) for talos in _GENERATORS[1:]]
 
 
 def recorded_cases() -> list[GenerateCase | ParseCase]:
@@ -75,7 +80,7 @@ def document_cases() -> list[GenerateCase | ParseCase]:
     secrets = generate_secrets("v1.6")  # this contract's keys are fast to generate and parse
     pairs: list[GenerateCase | ParseCase] = []
     for kind, extra_documents in (("controlplane", DOCUMENTS.read_text(encoding="utf-8")), ("worker", "")):
-        args = replace(texts.arguments(machine_type=kind, talos_version="v1.14"), machine_secrets=secrets)
+        args = replace(texts.arguments(machine_type=kind, talos_version=str(NEWEST_TALOS)), machine_secrets=secrets)
         (answer,) = query_library(COMPARED_RELEASES[-1], [GenerateCase(kind, args).question])
         whole = answer["text"] + extra_documents
         pairs.append(ParseCase(kind, whole, COMPARED_RELEASES[-1]))
@@ -100,7 +105,7 @@ def encryption_cases() -> list[GenerateCase | ParseCase]:
     secrets = generate_secrets("v1.6")
     pairs: list[GenerateCase | ParseCase] = []
     for mode in ("none", "reads", "writes"):
-        for contract, runs in (("v1.13", "v1.13.9"), ("v1.13", "v1.14.1"), ("v1.14", "v1.14.1")):
+        for contract, runs in _GENERATOR_PAIRS:
             args = replace(texts.arguments(talos_version=contract), runs=runs, encryption=mode, machine_secrets=secrets)
             text = generate_configuration(args)
             pairs += parse_cases(f"{mode} {contract} {runs}", text)
@@ -126,8 +131,7 @@ def patch_cases(location: str, *patches: str) -> list[GenerateCase]:
         for kind, version in (
             ("controlplane", "v1.13"),
             ("worker", "v1.11"),
-            ("controlplane", "v1.14"),
-            ("worker", "v1.14"),
+            *product(("controlplane", "worker"), _DOCUMENT_CONTRACTS),
         )
     ]
 
@@ -167,7 +171,8 @@ def random_cases(seed: int, count: int) -> list[GenerateCase | ParseCase]:
     for number in range(count):
         variants = patches(seed, number)
         location = f"random {seed}/{number}"
-        pairs += with_parse_cases([patch_cases(location, *variants)[number % 4]])
+        cases = patch_cases(location, *variants)
+        pairs += with_parse_cases([cases[number % len(cases)]])
         pairs.append(ParseCase(f"{location} read", variants[0], COMPARED_RELEASES[-1]))
         pairs += standalone_cases(location, documents(seed, number))
     return pairs

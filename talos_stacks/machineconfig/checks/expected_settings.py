@@ -346,7 +346,7 @@ def _volumes(facts: NodeFacts) -> Iterator[Setting]:
     if facts.ephemeral:
         selector = {"diskSelector": {"match": facts.disk_expression(facts.ephemeral)}}
         form = _document("VolumeConfig/EPHEMERAL", selector, "provisioning")
-        yield _setting("ephemeral", "platform/scaleway/45-ephemeral", form)
+        yield _setting("ephemeral", f"platform/{facts.topology.platform.kind}/45-ephemeral", form)
 
 
 def _certificates(facts: NodeFacts) -> Iterator[Setting]:
