@@ -1,1 +1,1 @@
-"""Benchmarks that run in the lab. Each compares with a floor: a lower bound for any Pulumi program of that size."""
+"""Benchmarks that run in the lab. Each compares with a lower bound or with another tool."""

@@ -1,4 +1,4 @@
-"""Measure one cluster size: its creation, then its preview against the floors."""
+"""Measure one cluster size: its creation, then its preview against the baseline."""
 
 import json
 from collections.abc import Callable
@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from statistics import median
 
 from talos_stacks.simulator.journal import read
-from tools.bench import floors
+from tools.bench import baseline
 from tools.bench.chain import CriticalPath, creation_path
 from tools.bench.processes import Cost, Usage
 from tools.bench.stage import BenchLab, bench_lab
@@ -19,21 +19,15 @@ LARGEST_CREATION = 200
 
 @dataclass
 class Previews:
-    """The previews of a running cluster and of both floors. Each list has one entry per round."""
+    """The previews of a running cluster and of the baseline. Each list has one entry per round."""
 
     cluster: list[Cost] = field(default_factory=list)
-    bare: list[Cost] = field(default_factory=list)
-    mixed: list[Cost] = field(default_factory=list)
+    baseline: list[Cost] = field(default_factory=list)
 
     @property
     def ratio(self) -> float:
-        """The preview time relative to the floor of components."""
-        return wall(self.cluster) / wall(self.bare)
-
-    @property
-    def ratio_to_mixed(self) -> float:
-        """The preview time relative to the floor that has as many custom resources as the cluster."""
-        return wall(self.cluster) / wall(self.mixed)
+        """The preview time relative to the baseline."""
+        return wall(self.cluster) / wall(self.baseline)
 
 
 @dataclass(frozen=True)
@@ -91,7 +85,7 @@ def measure(nodes: int, rounds: int, log: Log, *, has_creation: bool) -> Measure
         state = _state_size(stage.state_file.read_bytes())
         if rounds:
             previews = _measure_previews(stage, state, rounds)
-            log(f"{nodes} nodes: preview {wall(previews.cluster):.1f} s, floor {wall(previews.bare):.1f} s")
+            log(f"{nodes} nodes: preview {wall(previews.cluster):.1f} s, baseline {wall(previews.baseline):.1f} s")
         return Measurement(nodes, state, creation, previews)
 
 
@@ -107,17 +101,13 @@ def _state_size(checkpoint: bytes) -> StateSize:
 
 
 def _measure_previews(stage: BenchLab, state: StateSize, rounds: int) -> Previews:
-    """The cluster and the floors alternate, so that background load affects them equally."""
-    bare = floors.bare_project(stage.folder / "bare", floors.components(state.resources))
-    mixed = floors.bare_project(
-        stage.folder / "mixed", floors.mixed(state.resources, state.custom, stage.topology["imageFactory"])
-    )
-    for project in (bare, mixed):
-        stage.pulumi("stack", "init", project=project)
-        stage.set_up(project)
+    """The cluster and the baseline alternate, so that background load affects them equally."""
+    factory = stage.topology["imageFactory"]
+    project = baseline.write_project(stage.folder / "baseline", state.resources, state.custom, factory)
+    stage.pulumi("stack", "init", project=project)
+    stage.set_up(project)
     previews = Previews()
     for _ in range(rounds):
-        previews.bare.append(stage.preview(bare))
-        previews.mixed.append(stage.preview(mixed))
+        previews.baseline.append(stage.preview(project))
         previews.cluster.append(stage.preview())
     return previews

@@ -22,7 +22,7 @@ from talos_stacks.cli.project.revisions import tree
 from tools import ROOT
 from tools.bench import render_report
 from tools.bench.render_projects import write_project, write_talhelper_project
-from tools.bench.render_report import CHECK_NODES, RENDER_GOALS, Comparison, Usage
+from tools.bench.render_report import CHECK_NODES, RENDER_NODES, Comparison, Usage
 from tools.bench.sections import DOCUMENT
 from tools.bench.topologies import STACK
 
@@ -106,7 +106,7 @@ def _measure(part: str, options: argparse.Namespace, folder: Path) -> str:
     if talhelper is None:
         raise CommandError(f"cannot find {options.talhelper}; run `make bench`, which builds it, or use --talhelper")
     talhelper, rounds = str(Path(talhelper).resolve()), options.rounds or 5
-    results = [measure_render(folder, nodes, talhelper, rounds) for nodes in options.nodes or RENDER_GOALS]
+    results = [measure_render(folder, nodes, talhelper, rounds) for nodes in options.nodes or RENDER_NODES]
     version = subprocess.run([talhelper, "--version"], capture_output=True, text=True, check=False).stdout.split()[-1]
     return render_report.render_table(results, version, rounds)
 
@@ -134,7 +134,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="tools.bench.render", description=__doc__)
-    parser.add_argument("nodes", nargs="*", type=int, help="cluster sizes (default: those that have a goal)")
+    parser.add_argument("nodes", nargs="*", type=int, help="cluster sizes (default: those in the manual)")
     parser.add_argument("--only", choices=_PARTS, help="measure one command")
     parser.add_argument("--talhelper", default="talhelper", metavar="FILE", help="the program (default: on PATH)")
     parser.add_argument("--against", metavar="REVISION", help="also measure `check` of this Git revision")

@@ -1,4 +1,4 @@
-"""Format the results of the rendering benchmark, and compare them with the goals."""
+"""Format the results of the rendering benchmark."""
 
 import os
 import platform
@@ -9,11 +9,8 @@ from typing import NamedTuple
 
 from tools.bench.sections import replace_section
 
-RENDER_GOALS = {13: 1.0, 200: 0.3}
-"""The most wall time for `render`, relative to talhelper, by number of nodes."""
+RENDER_NODES = (13, 200)
 CHECK_NODES = 2000
-_CHECK_GOALS = {CHECK_NODES: 0.5}
-"""The most CPU time for `check`, relative to the revision before nodes shared work."""
 
 
 class Usage(NamedTuple):
@@ -40,13 +37,13 @@ class Comparison:
 def render_table(results: Sequence[Comparison], talhelper_version: str, rounds: int) -> str:
     """Return the comparison with talhelper as Markdown."""
     head = ("`talos-stacks render`", f"talhelper {talhelper_version}", "ratio of wall time")
-    return _table(head, (_row(result, "wall", RENDER_GOALS) for result in results), rounds)
+    return _table(head, (_row(result, "wall") for result in results), rounds)
 
 
 def check_table(results: Sequence[Comparison], revision: str | None, rounds: int) -> str:
-    """Return the comparison with an earlier revision as Markdown."""
-    head = ("`talos-stacks check`", f"revision {revision}" if revision else "earlier revision", "ratio of CPU time")
-    return _table(head, (_row(result, "cpu", _CHECK_GOALS) for result in results), rounds)
+    """Return the results of `check` as Markdown, compared with a revision if there is one."""
+    head = ("`talos-stacks check`", *((f"revision {revision}", "ratio of CPU time") if revision else ()))
+    return _table(head, (_row(result, "cpu") for result in results), rounds)
 
 
 def write(part: str, table: str, document: Path) -> None:
@@ -54,16 +51,15 @@ def write(part: str, table: str, document: Path) -> None:
     replace_section(document, f"<!-- {part}: written by make bench -->", f"<!-- end of {part} -->", table)
 
 
-def _row(result: Comparison, measure: str, goals: dict[int, float]) -> tuple[str, ...]:
+def _row(result: Comparison, measure: str) -> tuple[str, ...]:
     if result.theirs is None:
-        return f"{result.nodes:,}", str(result.ours), "not measured", "", ""
-    ratio, goal = getattr(result.ours, measure) / getattr(result.theirs, measure), goals.get(result.nodes)
-    verdict = "" if goal is None else f"{goal}: {'met' if ratio <= goal else 'missed'}"
-    return f"{result.nodes:,}", str(result.ours), str(result.theirs), f"**{ratio:.2f}**", verdict
+        return f"{result.nodes:,}", str(result.ours)
+    ratio = getattr(result.ours, measure) / getattr(result.theirs, measure)
+    return f"{result.nodes:,}", str(result.ours), str(result.theirs), f"**{ratio:.2f}**"
 
 
 def _table(head: Sequence[str], rows: Iterable[Sequence[str]], rounds: int) -> str:
     runs = "one run" if rounds == 1 else f"medians of {rounds}"
     machine = f"Python {platform.python_version()}, {os.cpu_count()} cores, load average {os.getloadavg()[0]:.1f}"
-    lines = [("nodes", *head, "goal"), ("---:",) * (len(head) + 2), *rows]
+    lines = [("nodes", *head), ("---:",) * (len(head) + 1), *rows]
     return "\n".join([f"{machine}; {runs}.", "", *(f"| {' | '.join(line)} |" for line in lines)])

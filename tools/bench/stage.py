@@ -19,7 +19,7 @@ from tools.bench import processes, topologies
 from tools.bench.processes import Cost
 
 BARE = "bare"
-"""The stack name of the floor programs."""
+"""The stack name of the baseline program."""
 _UP = ("up", "--yes", "--skip-preview")
 _QUIET = ("--non-interactive", "--suppress-outputs", "--suppress-progress", "--color=never")
 

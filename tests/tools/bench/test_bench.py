@@ -79,18 +79,8 @@ def measured(nodes: int, *, up: float = 0, preview: float = 0) -> Measurement:
     """Return a measurement with the given ratios. A part without a ratio was not measured."""
     uses = {"engine": Usage(1.0, 640.0), "program": Usage(1.0, 141.0)}
     creation = Creation(Cost(up, uses), CriticalPath(0.5, 0.5)) if up else None
-    previews = Previews([Cost(preview, uses)], [Cost(1.0)], [Cost(1.0)]) if preview else None
+    previews = Previews([Cost(preview, uses)], [Cost(1.0)]) if preview else None
     return Measurement(nodes, StateSize(0, 0, 0), creation, previews)
-
-
-def test_goals_are_compared_with_measurements_of_200_nodes(tmp_path: Path) -> None:
-    document = tmp_path / "performance.md"
-    report.write(document, [measured(50, up=9, preview=9), measured(200, up=1.97, preview=1.53)], speed=20)
-    assert [line for line in document.read_text().splitlines() if line.startswith("| at most")] == [
-        "| at most 2 times the critical path | 1.97 | yes |",
-        "| at most 600 MB per process | 640 | no |",
-        "| at most 1.4 times the floor | 1.53 | no |",
-    ]
 
 
 def test_measuring_one_part_keeps_the_other_table(tmp_path: Path) -> None:
@@ -98,7 +88,7 @@ def test_measuring_one_part_keeps_the_other_table(tmp_path: Path) -> None:
     report.write(document, [measured(13, up=3, preview=4)], speed=20)
     report.write(document, [measured(500, preview=5)], speed=20)
     text = document.read_text()
-    assert "**3.00**" in text and "**4.00**" not in text and "**5.00**" in text and "goal" not in text
+    assert "**3.00**" in text and "**4.00**" not in text and "**5.00**" in text
 
 
 def test_upgrade_critical_path_is_longest_sequence_of_machines() -> None:

@@ -14,12 +14,11 @@ PROSE = "# Performance\n\nHandwritten text.\n"
 USAGE = r"[0-9.]+ s \([0-9.]+ s CPU, [0-9]+ MB\)"
 
 
-def test_ratios_are_compared_with_the_goals() -> None:
+def test_render_compares_wall_time_and_check_compares_cpu_time() -> None:
     ours, theirs = Usage(wall=1, cpu=3, memory=80), Usage(wall=2, cpu=4, memory=60)
-    table = render_report.render_table([Comparison(nodes, ours, theirs) for nodes in (13, 50, 200)], "3.1.16", 5)
-    assert "| 13 | 1.00 s (3.00 s CPU, 80 MB) | 2.00 s (4.00 s CPU, 60 MB) | **0.50** | 1.0: met |" in table
-    assert "| **0.50** |  |\n| 200 |" in table and table.endswith("| **0.50** | 0.3: missed |")
-    assert render_report.check_table([Comparison(2000, ours, theirs)], "v0.1.0", 1).endswith("**0.75** | 0.5: missed |")
+    table = render_report.render_table([Comparison(13, ours, theirs)], "3.1.16", 5)
+    assert table.endswith("| 13 | 1.00 s (3.00 s CPU, 80 MB) | 2.00 s (4.00 s CPU, 60 MB) | **0.50** |")
+    assert render_report.check_table([Comparison(2000, ours, theirs)], "v0.1.0", 1).endswith("| **0.75** |")
 
 
 def test_one_part_replaces_only_its_own_section(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -31,7 +30,7 @@ def test_one_part_replaces_only_its_own_section(tmp_path: Path, monkeypatch: pyt
     assert render.main(["4", "--only", "check", "--write"]) == 0
     text = document.read_text()
     assert text.startswith(PROSE) and "old render table" in text and "old check table" not in text
-    assert re.search(rf"\| 4 \| {USAGE} \| not measured \|", text)
+    assert re.search(rf"\| 4 \| {USAGE} \|\n", text)
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Generate the floors: Pulumi programs that register a given number of resources and do nothing else."""
+"""Generate the baseline: a Pulumi program that registers as many resources as a cluster has, and does nothing else."""
 
 import sys
 from pathlib import Path
@@ -7,40 +7,29 @@ import yaml
 
 from tools.bench.stage import BARE
 
-_COMPONENTS = """\
+_PROGRAM = """\
 import pulumi
-
-for number in range({count}):
-    pulumi.ComponentResource("bench:index:Trivial", f"trivial-{{number}}")
-"""
-_CUSTOM = """\
 from pulumiverse_talos import Provider, imagefactory
 
+for number in range({components}):
+    pulumi.ComponentResource("bench:index:Trivial", f"trivial-{{number}}")
+
 options = pulumi.ResourceOptions(provider=Provider("talos", image_factory_url="{factory}"))
-for number in range({count}):
+for number in range({schematics}):
     imagefactory.Schematic(f"schematic-{{number}}", schematic="{{}}", opts=options)
 """
 
 
-def components(count: int) -> str:
-    """Return a program that registers ``count`` components without properties."""
-    return _COMPONENTS.format(count=count)
-
-
-def mixed(resources: int, custom: int, factory: str) -> str:
-    """Return a program with trivial resources, of which ``custom`` belong to the Talos provider.
+def write_project(folder: Path, resources: int, custom: int, factory: str) -> Path:
+    """Write a project with trivial resources, of which ``custom`` belong to the Talos provider.
 
     Those are empty schematics, the provider's cheapest resource.
     """
-    return components(resources - custom) + _CUSTOM.format(count=custom - 1, factory=factory)
-
-
-def bare_project(folder: Path, program: str) -> Path:
-    """Write a Pulumi project that runs ``program``."""
     folder.mkdir()
     runtime = {"name": "python", "options": {"toolchain": "pip", "virtualenv": sys.prefix}}
     project = {"name": f"bench-{folder.name}", "runtime": runtime, "main": "__main__.py"}
     (folder / "Pulumi.yaml").write_text(yaml.safe_dump(project))
     (folder / f"Pulumi.{BARE}.yaml").write_text("config: {}\n")
+    program = _PROGRAM.format(components=resources - custom, schematics=custom - 1, factory=factory)
     (folder / "__main__.py").write_text(program)
     return folder
