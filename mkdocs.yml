@@ -17,7 +17,7 @@ theme:
   name: material
   font: false # system fonts, instead of a request to Google
   features: [content.code.copy, navigation.sections, navigation.footer, search.highlight]
-plugins: [search]
+plugins: [search, offline] # offline: search also works without a web server
 markdown_extensions:
   - sane_lists
   - tables
@@ -84,6 +84,7 @@ nav:
       - explanation/architecture.md
       - explanation/rollouts.md
       - explanation/security.md
+      - explanation/comparison.md
       - explanation/decisions/index.md
   - Releases:
       - reference/changelog.md
