@@ -1052,7 +1052,7 @@ class TopologyArgs:
     architecture: Literal["amd64", "arm64"] | None = None
     """The CPU architecture of the nodes. An image can override it."""
     secrets: SecretsArgs | None = None
-    """The source of the machine secrets. By default, new ones are generated."""
+    """The source of the machine secrets. If omitted, it is `{ generate: true }`."""
     endpoint: str | None = None
     """The URL of the Kubernetes API, including the port. Defaults to port 6443 on the VIP or, without one, on the
     only control plane node."""

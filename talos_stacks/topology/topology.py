@@ -78,7 +78,7 @@ class Topology(Model):
     architecture: Architecture = "amd64"
     """The CPU architecture of the nodes. An image can override it."""
     secrets: Secrets = Field(default_factory=lambda: Secrets(generate=True))
-    """The source of the machine secrets. By default, new ones are generated."""
+    """The source of the machine secrets. If omitted, it is `{ generate: true }`."""
     endpoint_given: EndpointValue | None = Field(default=None, alias="endpoint")
     """The URL of the Kubernetes API, including the port. Defaults to port 6443 on the VIP or, without one, on the only
     control plane node."""
