@@ -26,7 +26,7 @@ class ConfigImpactReporter:
         self._warned: set[str] = set()
         self._nodes_by_effect: defaultdict[Effect, list[str]] = defaultdict(list)
         self.hook = pulumi.ResourceHook(
-            "what is not read again", self._compare, pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)
+            "report config impact", self._compare, pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)
         )
 
     def summarize_after(self, applies: Iterable[pulumi.Resource]) -> None:

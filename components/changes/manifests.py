@@ -21,7 +21,7 @@ _ORPHANED = "Talos before 1.13 kept no inventory, so this stays in Kubernetes"
 def manifest_hooks() -> pulumi.ResourceHookBinding:
     """Return the hook that reports a change of the Manifests resource. It also runs in a preview, and never fails."""
     options = pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)
-    hook = pulumi.ResourceHook("what becomes of manifests", _report, options)
+    hook = pulumi.ResourceHook("report manifest changes", _report, options)
     return pulumi.ResourceHookBinding(before_create=[hook], before_update=[hook])
 
 

@@ -39,4 +39,6 @@ def replacement_hooks(topology: Topology, existing: Collection[str]) -> pulumi.R
             pulumi.log.info(describe_replacement(topology, args.name))
 
     options = pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)
-    return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("a machine is replaced", report, options)])
+    return pulumi.ResourceHookBinding(
+        before_create=[pulumi.ResourceHook("report machine replacement", report, options)]
+    )

@@ -60,7 +60,7 @@ class ResourceImporter:
             self._rejections.reject(map(str, check_unchanged(name, location, args, keys, harmless)))
 
         options = pulumi.ResourceHookOptions(on_dry_run=True)
-        hook = pulumi.ResourceHook(f"{name} is adopted as it is", reject_changes, options)
+        hook = pulumi.ResourceHook(f"import check for {name}", reject_changes, options)
         return prepend_hook(hook, other_hooks or pulumi.ResourceHookBinding())
 
     def fail_preview_on_changes(self, machines: Iterable[pulumi.Resource]) -> None:

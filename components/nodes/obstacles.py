@@ -17,7 +17,7 @@ class ObstacleCheck:
         self._module, self._platform = module, platform
         self.rejections = Rejections("these machines cannot be changed, so their nodes were left as they are:")
         options = pulumi.ResourceHookOptions(on_dry_run=True)
-        self.hook = pulumi.ResourceHook("ask the platform before a change", self.check_update, options)
+        self.hook = pulumi.ResourceHook("platform preflight", self.check_update, options)
 
     async def check_update(self, update: pulumi.ResourceHookArgs) -> None:
         """Reject an update that the platform would not accept, or that would detach a disk."""

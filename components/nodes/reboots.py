@@ -25,7 +25,7 @@ class RebootWarnings:
         self._causes = causes
         self._nodes_by_key: defaultdict[str, list[str]] = defaultdict(list)
         options = pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)
-        self.hook = pulumi.ResourceHook("what reboots a machine", self._record, options)
+        self.hook = pulumi.ResourceHook("report machine reboots", self._record, options)
 
     def warn_after_preview(self, machines: Iterable[pulumi.Resource]) -> None:
         """At the end of a preview, warn which stack file keys reboot which machines."""

@@ -51,7 +51,7 @@ class ReplacementGuard:
         self.rejections = Rejections("a provider wants to replace machines, which would erase their nodes:")
         self._ignored: dict[tuple[str, str], Collection[str]] = {}
         options = pulumi.ResourceHookOptions(on_dry_run=True)
-        self._hook = pulumi.ResourceHook("reject a replacement by the provider", self._reject, options)
+        self._hook = pulumi.ResourceHook("replacement check", self._reject, options)
 
     def transform(self, args: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTransformationResult | None:
         """Guard a resource. A shared one may be replaced, but deleting it first would take the machines with it."""

@@ -33,10 +33,10 @@ class RelayEndpoints:
         self._relay, self._trust, self._state = relay, trust, state
         self._targets = replace_targets()
         self._replaced_urns: set[str] = set()
-        record = pulumi.ResourceHook("a resource is new", self._record, pulumi.ResourceHookOptions(on_dry_run=True))
+        record = pulumi.ResourceHook("record new resource", self._record, pulumi.ResourceHookOptions(on_dry_run=True))
         self.replacement_hooks = pulumi.ResourceHookBinding(before_create=[record])
         """For Memberships and Releases, with which an apply is replaced. Only Pulumi knows of a replacement."""
-        guard = pulumi.ResourceHook("the relay is used", self._require_relay)
+        guard = pulumi.ResourceHook("relay check", self._require_relay)
         self.apply_hooks = pulumi.ResourceHookBinding(before_create=[guard], before_update=[guard])
         self.kubeconfig_hooks = pulumi.ResourceHookBinding(before_create=[guard])
 

@@ -3,6 +3,9 @@
 Hooks run in the program's process, and these never run in a preview. There is a gate before each change as well as
 after it. If the gate after a change fails, Pulumi still records the change as done. The next update's gate then finds
 the node still down, before it touches another one.
+
+Never rename an error hook. When a deletion fails, Pulumi calls the hooks that the state names, and fails for one that
+is not registered. It takes the names of all other hooks here from the running program.
 """
 
 import asyncio
@@ -115,26 +118,29 @@ class Rollout:
     def machine_gates(self) -> pulumi.ResourceHookBinding:
         """The gates around a change for which the platform reboots the machine, such as its memory size."""
         return pulumi.ResourceHookBinding(
-            before_update=[pulumi.ResourceHook("a machine may change", self._before_machine_change)],
-            after_update=[pulumi.ResourceHook("a machine is back", self._after_machine_change)],
+            before_update=[pulumi.ResourceHook("health gate before machine change", self._before_machine_change)],
+            after_update=[pulumi.ResourceHook("health gate after machine change", self._after_machine_change)],
             on_error=[pulumi.ErrorHook("a machine failed", self._on_machine_error)],
         )
 
     def configuration_gates(self, report_impact: pulumi.ResourceHook) -> pulumi.ResourceHookBinding:
         """Return the gates around a node's first config and each later one. ``report_impact`` precedes a change."""
         return pulumi.ResourceHookBinding(
-            before_create=[pulumi.ResourceHook("a node may join", self._before_join)],
-            before_update=[report_impact, pulumi.ResourceHook("a node may change", self._before_config_change)],
-            after_create=[pulumi.ResourceHook("a node has joined", self._after_join)],
-            after_update=[pulumi.ResourceHook("a node is back", self._after_config_change)],
+            before_create=[pulumi.ResourceHook("health gate before join", self._before_join)],
+            before_update=[
+                report_impact,
+                pulumi.ResourceHook("health gate before config change", self._before_config_change),
+            ],
+            after_create=[pulumi.ResourceHook("health gate after join", self._after_join)],
+            after_update=[pulumi.ResourceHook("health gate after config change", self._after_config_change)],
             on_error=[pulumi.ErrorHook("a node failed", self._on_error)],
         )
 
     @cached_property
     def release_gates(self) -> pulumi.ResourceHookBinding:
         """The gates around a Talos upgrade. Creating the Release of an existing node can be an upgrade too."""
-        before = pulumi.ResourceHook("a machine may be upgraded", self._before_upgrade)
-        after = pulumi.ResourceHook("a machine is upgraded", self._after_change)
+        before = pulumi.ResourceHook("health gate before upgrade", self._before_upgrade)
+        after = pulumi.ResourceHook("health gate after upgrade", self._after_change)
         return pulumi.ResourceHookBinding(
             before_create=[before],
             before_update=[before],
@@ -145,7 +151,7 @@ class Rollout:
 
     def kubeadm_removal_gate(self) -> pulumi.ResourceHookBinding:
         """Return the gate before a kubeadm node is removed, which is the first step if its address is reused."""
-        hook = pulumi.ResourceHook("a machine may go", lambda _: self._migration.start())
+        hook = pulumi.ResourceHook("health gate before kubeadm node removal", lambda _: self._migration.start())
         return pulumi.ResourceHookBinding(before_create=[hook])
 
     def bootstrap_gate(self) -> pulumi.ResourceHookBinding:
@@ -155,7 +161,7 @@ class Rollout:
             if not await self.etcd_exists():
                 await self.probe.wait_until_installed(self._topology.bootstrap)
 
-        return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("a node is installed", wait)])
+        return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("wait for installation", wait)])
 
     def cluster_gate(
         self, then: Callable[[Credentials, WaitOptions], Awaitable[None]] | None = None
@@ -168,7 +174,7 @@ class Rollout:
             if then:
                 await then(await self._credentials(), self._wait_options)
 
-        return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("the cluster is healthy", wait)])
+        return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("wait for cluster health", wait)])
 
     async def etcd_exists(self) -> bool | None:
         """Return whether the cluster has etcd, or None if that is unknown. The nodes are queried once per update.

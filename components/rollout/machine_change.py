@@ -97,5 +97,5 @@ def describe_stopped_machine(node: Node) -> str:
     """Describe a machine that a change has left off."""
     return (
         f"{node.name}: its machine was stopped for this change, and the platform does not report it as running again;"
-        " start it there, or run `pulumi up --refresh`"
+        " start it there, or run `talos-stacks up --refresh`"
     )

@@ -12,8 +12,7 @@ _REGROUPED = {
     ("cli", "cli.configs"): ("compare difference render_input render_output rendered_configs secrets_file"),
     ("cli", "cli.output"): ("confirm diagram html_report table terminal"),
     ("simulator", "simulator.rehearsal"): (
-        "base bringup canary html_summary narrative outcome progress replay report restore starting_point timeline "
-        "update"
+        "base bringup canary html_summary narrative outcome replay report restore starting_point timeline update"
     ),
     ("simulator", "simulator.lab"): (
         "certificates exec history inputs lifecycle passphrase plugins project server simulation"
@@ -36,6 +35,7 @@ MODULES = {
         for (old, new), names in _REGROUPED.items()
         for name in names.split()
     },
+    "talos_stacks.simulator.progress": "talos_stacks.cli.output.progress",
     "adoption": "talos_stacks.migration.talos",
     "bench": "tools.bench",
     "cli": "talos_stacks.cli",

@@ -17,11 +17,18 @@ from talos_stacks.pulumi_cli.tools import PULUMI, ToolError, ensure_tool
 
 NODE_COMMANDS = ("up", "update", "destroy", "refresh")
 """Pulumi commands that contact the nodes, and so need a gateway's ports to be open."""
+_ADDED_COMMANDS = """Commands that talos-stacks adds to those of Pulumi, which follow:
+  plan     save what the next update will do
+  apply    run exactly the update that `plan` saved
+  recover  make a stack usable again after an interrupted update
+"""
 _LOCKING_COMMANDS = (*NODE_COMMANDS, "apply", "import", "state")
 
 
 def main(arguments: Sequence[str]) -> int:
     """Replace this process with Pulumi, or return an exit code if the command needs work before or after it."""
+    if [*arguments] in ([], ["-h"], ["--help"], ["help"]):
+        print(_ADDED_COMMANDS, flush=True)  # noqa: T201
     try:
         executable = ensure_tool(PULUMI, lambda line: print(line, file=sys.stderr))  # noqa: T201
     except ToolError as error:

@@ -51,6 +51,11 @@ def holders_in_files(locks: Iterable[bytes]) -> list[LockHolder]:
     return [_parse_file(content) for content in locks]
 
 
+def current_holders(stack: PulumiStack) -> list[LockHolder]:
+    """Return the holders of a stack's lock, or none if only Pulumi can read the backend."""
+    return holders_in_files(_read_locks(stack))
+
+
 def require_dead_holders(stack: PulumiStack, holders: Sequence[LockHolder], force: bool) -> None:
     """Raise PulumiError unless every holder is dead. ``force`` assumes that for holders that cannot be checked."""
     for holder in holders:
@@ -70,7 +75,7 @@ def require_dead_holders(stack: PulumiStack, holders: Sequence[LockHolder], forc
 
 def require_unlocked(stack: PulumiStack) -> None:
     """Raise PulumiError if the stack is locked. Pulumi's own error advises removing the lock, whoever holds it."""
-    if holders := holders_in_files(_read_locks(stack)):
+    if holders := current_holders(stack):
         require_dead_holders(stack, holders, force=False)
         raise PulumiError(
             f"the stack is currently locked by an update that was killed: {holders[0].text}; nothing was changed."

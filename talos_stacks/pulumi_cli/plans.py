@@ -88,10 +88,11 @@ def _summarize(stack: PulumiStack, flags: Sequence[str]) -> dict[str, Any]:
         for step in preview.get("steps") or ()
         if step["op"] != "same"
     )
-    return {_STEPS_KEY: steps, "files": _digest(find_project(), stack.short_name)}
+    return {_STEPS_KEY: steps, "files": digest_files(find_project(), stack.short_name)}
 
 
-def _digest(folder: Path, stack: str) -> str:
+def digest_files(folder: Path, stack: str) -> str:
+    """Return a digest of a stack's file and of the patches."""
     files = [folder / f"Pulumi.{stack}.yaml", *sorted((folder / "patches").rglob("*"))]
     digests = {
         file.relative_to(folder).as_posix(): hashlib.sha256(file.read_bytes()).hexdigest()

@@ -103,9 +103,13 @@ class PulumiStack:
         """The name without an organization and a project."""
         return self.name.rpartition("/")[2]
 
+    def setting(self, key: str) -> str:
+        """Return a top-level value of the stack file, or "" if it has none."""
+        return _top_level_value(_project_folder(self.folder) / f"Pulumi.{self.short_name}.yaml", key)
+
     def creation_options(self) -> list[str]:
         """Return the options for creating the stack. Without them, Pulumi deletes the stack file's encrypted key."""
-        provider = _top_level_value(_project_folder(self.folder) / f"Pulumi.{self.short_name}.yaml", "secretsprovider")
+        provider = self.setting("secretsprovider")
         return ["--secrets-provider", provider] if provider else []
 
     def run(

@@ -2,6 +2,8 @@
 
 STACK = "pulumi:pulumi:Stack"
 PROVIDER_PREFIX = "pulumi:providers:"
+NODE_PACKAGES = frozenset({"pulumi", "talos", "talos-lifecycle", "talos-stacks"})
+"""The packages whose resources are reported by their effect on nodes, rather than as platform resources."""
 
 # Components
 BARE_METAL_NODE = "talos-stacks:bare-metal:Node"

@@ -3,20 +3,16 @@
 import base64
 import binascii
 import json
-import re
 from collections.abc import Callable, Iterable
 from enum import StrEnum
 from pathlib import Path
 from types import TracebackType
 from typing import IO, TypedDict, Unpack, cast
 
+from talos_stacks.private_keys import REDACTED, redact_private_keys
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.trees import map_strings
 
-REDACTED = "[redacted]"
-_PRIVATE = re.compile(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(-----END|$)", re.S)
-_BASE64 = re.compile(r"LS0tLS1CRUdJTi[A-Za-z0-9+/=]*")
-_KEY_LINE = re.compile(r"^(\s*)(?:[A-Za-z0-9+/]{64}|[A-Za-z0-9+/]{2,63}={1,2})$")  # a line of a PEM body
 _MIN_SECRET_LENGTH = 8  # characters; anything shorter would match by chance
 
 
@@ -153,11 +149,6 @@ def read(path: Path) -> list[Entry]:
     return Reader(path).read()
 
 
-def redact_keys(line: str) -> str:
-    """Remove private keys from one line of a program's output, even if the line is from the middle of a key."""
-    return _KEY_LINE.sub(rf"\g<1>{REDACTED}", _redact_private_keys(line))
-
-
 class Reader:
     """Reads a journal while it grows."""
 
@@ -255,11 +246,7 @@ class Journal:
         for secret in self._secrets:
             if secret in text:
                 text = text.replace(secret, REDACTED)
-        return _redact_private_keys(text)
-
-
-def _redact_private_keys(text: str) -> str:
-    return _BASE64.sub(lambda match: REDACTED if _is_private(match[0]) else match[0], _PRIVATE.sub(REDACTED, text))
+        return redact_private_keys(text)
 
 
 def _decode(value: str) -> str:
@@ -271,7 +258,3 @@ def _decode(value: str) -> str:
 
 def _decoded_lines(value: str) -> tuple[str, ...]:
     return tuple(line for line in _decode(value).splitlines() if len(line) >= 32 and not line.startswith("-----"))
-
-
-def _is_private(value: str) -> bool:
-    return "PRIVATE KEY" in _decode(value[: len(value) // 4 * 4])

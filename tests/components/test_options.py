@@ -227,36 +227,40 @@ def test_vm_depends_on_providers_of_its_dependents(resources: Requests) -> None:
         assert providers <= urn_suffixes(request.dependencies)
 
 
-MACHINE_CHANGE = ("ask the platform before a change", "what reboots a machine", "a machine may change")
+MACHINE_CHANGE = ("platform preflight", "report machine reboots", "health gate before machine change")
 
 
 @pytest.mark.parametrize(
     ("kind", "moment", "hooks"),
     [
-        ("Membership", "before_create", ["a resource is new", "a machine is replaced"]),
-        ("ConfigurationApply", "before_create", ["the relay is used", "a node may join"]),
-        ("ConfigurationApply", "before_update", ["the relay is used", "what is not read again", "a node may change"]),
-        ("ConfigurationApply", "after_create", ["a node has joined"]),
-        ("ConfigurationApply", "after_update", ["a node is back"]),
+        ("Membership", "before_create", ["record new resource", "report machine replacement"]),
+        ("ConfigurationApply", "before_create", ["relay check", "health gate before join"]),
+        (
+            "ConfigurationApply",
+            "before_update",
+            ["relay check", "report config impact", "health gate before config change"],
+        ),
+        ("ConfigurationApply", "after_create", ["health gate after join"]),
+        ("ConfigurationApply", "after_update", ["health gate after config change"]),
         ("ConfigurationApply", "on_error", ["a node failed"]),
-        ("Release", "before_create", ["a resource is new", "a machine may be upgraded"]),
-        ("Release", "before_update", ["a machine may be upgraded"]),
-        ("Release", "after_create", ["a machine is upgraded"]),
-        ("Release", "after_update", ["a machine is upgraded"]),
+        ("Release", "before_create", ["record new resource", "health gate before upgrade"]),
+        ("Release", "before_update", ["health gate before upgrade"]),
+        ("Release", "after_create", ["health gate after upgrade"]),
+        ("Release", "after_update", ["health gate after upgrade"]),
         ("Release", "on_error", ["an upgrade failed"]),
         ("VmLegacy", "before_update", [*MACHINE_CHANGE]),
-        ("VmLegacy", "after_update", ["a machine is back"]),
+        ("VmLegacy", "after_update", ["health gate after machine change"]),
         ("VmLegacy", "on_error", ["a machine failed"]),
-        ("Server", "before_update", ["what becomes of an Instance", *MACHINE_CHANGE]),
-        ("Server", "after_update", ["a machine is back"]),
+        ("Server", "before_update", ["volume removal check", *MACHINE_CHANGE]),
+        ("Server", "after_update", ["health gate after machine change"]),
         ("Server", "on_error", ["a machine failed"]),
-        ("Manifests", "before_create", ["what becomes of manifests"]),
-        ("Manifests", "before_update", ["what becomes of manifests"]),
+        ("Manifests", "before_create", ["report manifest changes"]),
+        ("Manifests", "before_update", ["report manifest changes"]),
         ("Instance", "before_update", [*MACHINE_CHANGE]),
-        ("Instance", "after_update", ["a machine is back"]),
+        ("Instance", "after_update", ["health gate after machine change"]),
         ("Instance", "on_error", ["a server is in error", "a machine failed"]),
-        ("Bootstrap", "before_create", ["a node is installed"]),
-        ("Kubeconfig", "before_create", ["the relay is used", "the cluster is healthy"]),
+        ("Bootstrap", "before_create", ["wait for installation"]),
+        ("Kubeconfig", "before_create", ["relay check", "wait for cluster health"]),
     ],
 )
 def test_health_gate_hooks_surround_each_change(kind: str, moment: str, hooks: list[str], resources: Requests) -> None:

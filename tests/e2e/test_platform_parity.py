@@ -27,7 +27,7 @@ PLATFORM_FIELDS = {
     "cluster.inlineManifests": "the cloud controller manager",
 }
 """The only machine config fields that may depend on the platform."""
-MACHINE_GATES = {"a machine may change", "a machine is back", "a machine failed"}
+MACHINE_GATES = {"health gate before machine change", "health gate after machine change", "a machine failed"}
 """The hooks around a change that reboots a VM."""
 WITHOUT_VMS = {"bare-metal"}
 """Platforms on which the program neither creates nor deletes machines."""

@@ -58,7 +58,7 @@ class Preflight:
                 await self._check([self._servers[args.name]], [self._servers[args.name]])
 
         options = pulumi.ResourceHookOptions(on_dry_run=True)
-        return pulumi.ResourceHook("a server can be created again", check_in_preview, options)
+        return pulumi.ResourceHook("server preflight", check_in_preview, options)
 
     async def _check(self, servers: Iterable[DeployedServer], replaced: Iterable[DeployedServer]) -> None:
         checks = (self._check_flavor, self._check_zone, self._check_port)

@@ -63,7 +63,7 @@ class Preflight:
                 self._check([], [node], [])
 
         options = pulumi.ResourceHookOptions(on_dry_run=True)
-        hook = pulumi.ResourceHook(f"{node.name} fits its new host", check_in_preview, options)
+        hook = pulumi.ResourceHook(f"host capacity check for {node.name}", check_in_preview, options)
         return pulumi.ResourceHookBinding(before_create=[hook])
 
     def _check(self, created: list[ProxmoxNode], replaced: list[ProxmoxNode], kept: list[ProxmoxNode]) -> None:

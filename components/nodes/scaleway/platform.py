@@ -72,7 +72,7 @@ class Platform(pulumi.ComponentResource):
 def _volume_removal_hook() -> pulumi.ResourceHook:
     """Return the hook that all Instances share. Its error fails a preview, and stops an update before the change."""
     return pulumi.ResourceHook(
-        "what becomes of an Instance", reject_volume_removal, pulumi.ResourceHookOptions(on_dry_run=True)
+        "volume removal check", reject_volume_removal, pulumi.ResourceHookOptions(on_dry_run=True)
     )
 
 

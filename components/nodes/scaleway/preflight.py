@@ -70,7 +70,7 @@ def replacement_hook(topology: Topology, deployed: Deployed, config: pulumi.Conf
             if errors:
                 raise _error(f"cannot replace {args.name}", errors)
 
-    return pulumi.ResourceHook("an Instance can be created", check, pulumi.ResourceHookOptions(on_dry_run=True))
+    return pulumi.ResourceHook("Instance preflight", check, pulumi.ResourceHookOptions(on_dry_run=True))
 
 
 def _error(summary: str, errors: Iterable[Finding]) -> pulumi.RunError:

@@ -1,12 +1,10 @@
 """Run a command inside a lab."""
 
-import signal
 import subprocess
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
-from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.processes import forward_signals_to
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.run import Run
@@ -34,25 +32,9 @@ def execute(run: Run, command: list[str]) -> int:
         return _wait(process)
 
 
-def stream(run: Run, command: list[str], on_line: Callable[[str], None]) -> int:
-    """Run a command like ``execute``, and pass each line of its stdout and stderr to ``on_line``.
-
-    After Ctrl-C the result is INTERRUPTED, even if the command has finished its work.
-    """
-    interrupts: list[int] = []
-    with _spawn(run, command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process, forward_signals_to(process):
-        signal.signal(signal.SIGINT, lambda number, _: interrupts.append(number))
-        for line in process.stdout or ():
-            on_line(line.decode(errors="replace").rstrip("\r\n"))
-        code = _wait(process)
-    return INTERRUPTED if interrupts else code
-
-
-def _spawn(
-    run: Run, command: list[str], stdout: int | None = None, stderr: int | None = None
-) -> subprocess.Popen[bytes]:
+def _spawn(run: Run, command: list[str]) -> subprocess.Popen[bytes]:
     try:
-        return subprocess.Popen(wrap_command(run, command), env=run.environment(), stdout=stdout, stderr=stderr)
+        return subprocess.Popen(wrap_command(run, command), env=run.environment())
     except OSError as error:
         raise LabError(f"{command[0]}: {error.strerror}") from error
 

@@ -6,6 +6,7 @@ import time
 from dataclasses import dataclass, replace
 from shlex import quote
 
+from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.lock_holders import holders_in_files
@@ -24,7 +25,7 @@ from talos_stacks.simulator.rehearsal import html_summary, report
 from talos_stacks.simulator.rehearsal.base import NO_TARGET, Base, NoBase, check_out, digest_working_tree
 from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Stage
 from talos_stacks.simulator.rehearsal.starting_point import RunningLab, StartingPoint, choose
-from talos_stacks.simulator.rehearsal.update import PULUMI_WRAPPER, UpdateResult, deploy
+from talos_stacks.simulator.rehearsal.update import deploy
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackError, StackFile, read
 

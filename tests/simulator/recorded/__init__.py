@@ -10,11 +10,11 @@ from concurrent.futures import Future
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.cli.output.progress.engine_output import EngineOutput
 from talos_stacks.simulator import journal
 from talos_stacks.simulator.journal import Entry
 from talos_stacks.simulator.rehearsal import html_summary
 from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Stage
-from talos_stacks.simulator.rehearsal.progress.engine_output import EngineOutput
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
 from tests.checkout import ROOT

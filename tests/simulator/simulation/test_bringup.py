@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.simulator import control
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.machine.invariants import TWO_DOWN
 from talos_stacks.simulator.rehearsal import bringup, html_summary, report
-from talos_stacks.simulator.rehearsal.update import UpdateResult
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
 from tests.pipelines.gitlab import commit, git

@@ -3,7 +3,7 @@
 import argparse
 
 from talos_stacks.cli.commands.preview import json_format, markdown, pulumi_preview, text
-from talos_stacks.cli.commands.preview.changes import Preview, build_preview
+from talos_stacks.cli.commands.preview.changes import summarize
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
@@ -51,12 +51,7 @@ def run(options: argparse.Namespace) -> int:
     """Combine Pulumi's preview with the machine configs in the state, and print the result."""
     stack = selected_stack(options)
     digest = pulumi_preview.run_preview(stack, *(["--refresh"] if options.refresh else []))
-    try:
-        stack_state = state.read(stack)
-    except CliError:  # a new stack has no state, and a failed preview has the reason in its diagnostics
-        summary = Preview.of(stack.name, digest)
-    else:
-        summary = build_preview(stack, digest, stack_state, query_nodes=options.refresh)
+    summary = summarize(stack, digest, query_nodes=options.refresh)
     if options.output == "json":
         print_json(json_format.to_json(summary))
     else:

@@ -12,18 +12,19 @@ from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.deployed import running_configs
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials
 from talos_stacks.cli.deployed.state import State
+from talos_stacks.cli.deployed.state import read as read_state
+from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.impact import Impact, effects
+from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node, port_forwards
 
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
 _SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"
-_NODE_PACKAGES = frozenset({"pulumi", "talos", "talos-lifecycle", "talos-stacks"})
-"""The packages whose resources are reported by their effect on nodes, rather than as platform resources."""
 _IMAGE_PATHS = frozenset(".".join((*component.path, "image")) for component in COMPONENTS)
 """The machine config paths that the Kubernetes upgrade resource manages."""
 
@@ -77,7 +78,7 @@ class Preview:
     @classmethod
     def of(cls, stack: str, digest: PulumiPreview) -> Self:
         """Create a preview from Pulumi's steps alone, without machine config changes."""
-        applies = [step for step in digest.steps if step.kind == _APPLY]
+        applies = sorted((step for step in digest.steps if step.kind == _APPLY), key=lambda step: step.name)
         return cls(
             stack,
             digest.errors,
@@ -95,7 +96,7 @@ class Preview:
             tuple(step.name for step in applies if step.op == "replace"),
             tuple(step.name for step in applies if step.op == "delete"),
             manifests=any(step.kind in (_MANIFESTS, _SECRETS) for step in digest.steps),
-            resources=tuple(step for step in digest.steps if step.package not in _NODE_PACKAGES),
+            resources=tuple(step for step in digest.steps if step.package not in tokens.NODE_PACKAGES),
             notes=digest.notes,
             talos_access=tuple(
                 row for step in digest.steps if step.kind == _TALOS_ACCESS for row in _access_rows(step)
@@ -115,6 +116,15 @@ class Preview:
             self.edited,
         )
         return any((*node_changes, self.unreachable, self.manifests, self.talos_access, self.resources))
+
+
+def summarize(stack: StackFile, digest: PulumiPreview, *, query_nodes: bool = False) -> Preview:
+    """Create a preview, with the machine config changes if the stack has a cluster in its state."""
+    try:
+        state = read_state(stack)
+    except CliError:  # a new stack has no state, and a failed preview has the reason in its diagnostics
+        return Preview.of(stack.name, digest)
+    return build_preview(stack, digest, state, query_nodes=query_nodes)
 
 
 def build_preview(stack: StackFile, digest: PulumiPreview, state: State, *, query_nodes: bool = False) -> Preview:

@@ -1,6 +1,6 @@
 """Errors, warnings and requests are found in Pulumi's output."""
 
-from talos_stacks.simulator.rehearsal.progress.engine_output import EngineOutput
+from talos_stacks.cli.output.progress.engine_output import EngineOutput
 from tests.simulator.recorded import engine_lines, parse
 
 ROW = " ~  talos-lifecycle:index:Release w1 updating (11s) [diff: ~version]; "

@@ -1,0 +1,91 @@
+"""Get a stack ready for an update: create it if it is missing, and recover it if its last update was killed."""
+
+import getpass
+import os
+import sys
+
+from talos_stacks.cli.deployed import backend, labs
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.pulumi_cli import recover
+from talos_stacks.pulumi_cli.lock_holders import current_holders, require_dead_holders
+from talos_stacks.pulumi_cli.port_forwards import close_leftover_ports
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.stack_errors import NO_STACK, explain_error
+from talos_stacks.pulumi_state import StateIndex
+
+_PASSPHRASE = "PULUMI_CONFIG_PASSPHRASE"  # noqa: S105 - the name of a variable
+
+
+def prepare(stack: StackFile, target: PulumiStack, *, yes: bool) -> StateIndex:
+    """Return the state of a stack that exists and that no update holds. Raises CliError and PulumiError."""
+    holders = current_holders(target)
+    require_dead_holders(target, holders, force=False)
+    _ask_for_passphrase(stack, target)
+    try:
+        deployment = None if holders else target.deployment()
+    except PulumiError as error:
+        if not NO_STACK.search(str(error)):
+            raise CliError(explain_error(str(error), stack.name) or str(error)) from None
+        _create(stack, target, yes=yes)
+        deployment = {}
+    if deployment is None or deployment.get("pending_operations"):
+        recover_dead_update(target, yes=yes)
+        deployment = target.deployment()
+    return StateIndex.of_deployment(deployment)
+
+
+def recover_dead_update(target: PulumiStack, *, yes: bool) -> None:
+    """Do what `recover` does. Raises PulumiError if the update may still be running."""
+    _require_terminal(f"the last update of {target.name} did not finish, and was not recovered", yes=yes)
+    actions = recover.recover(target, force=False)
+    print_result("\n    ".join([f"==> recovered {target.name} from an update that did not finish", *actions]))
+    close_leftover_ports(target)  # the user may yet decline the update
+
+
+def _require_terminal(refusal: str, *, yes: bool) -> None:
+    """Raise CliError if nobody has confirmed the update and nobody can be asked."""
+    if not yes and not sys.stdin.isatty():
+        raise CliError(f"{refusal}, because there is no terminal to ask in; confirm with --yes")
+
+
+def ask(question: str, refusal: str, *, yes: bool) -> None:
+    """Require --yes, or that the user answers yes. Raises CliError with ``refusal`` otherwise."""
+    _require_terminal(refusal, yes=yes)
+    if not yes:
+        sys.stdout.flush()
+        sys.stderr.write(f"{question} [y/N] ")
+        sys.stderr.flush()
+        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+            raise CliError(refusal)
+
+
+def _ask_for_passphrase(stack: StackFile, target: PulumiStack) -> None:
+    """Ask once, as Pulumi would, because none of the Pulumi commands that follow can."""
+    if sys.stdin.isatty() and target.setting("encryptionsalt") and not _has_passphrase():
+        os.environ[_PASSPHRASE] = getpass.getpass(f"Passphrase of {stack.name}: ")
+
+
+def _has_passphrase() -> bool:
+    return _PASSPHRASE in os.environ or f"{_PASSPHRASE}_FILE" in os.environ
+
+
+def _create(stack: StackFile, target: PulumiStack, *, yes: bool) -> None:
+    url = target.backend_url()
+    missing = f"stack {stack.name} does not exist in {url}"
+    if target.setting("encryptionsalt") or target.setting("encryptedkey"):
+        # A second state for the same machines would have other secrets.
+        raise CliError(
+            f"{missing}, but {stack.path.name} has the key of an existing stack; log in to its backend, or list the"
+            f" backups of a lost state with `talos-stacks recover --stack {stack.name}`. If the stack is new, create it"
+            f" with `talos-stacks pulumi stack init {stack.name}`{labs.running_lab_hint(stack)}"
+        )
+    if not (url.startswith("http") or target.creation_options() or _has_passphrase()):
+        raise CliError(
+            f"{missing}, and creating it needs a passphrase for its secrets; choose one, keep it safe, and set"
+            f" {_PASSPHRASE} or {_PASSPHRASE}_FILE"
+        )
+    ask(f"Stack {stack.name} does not exist in {url}. Create it?", f"{missing} and was not created", yes=yes)
+    backend.create_stack(stack)
+    print_result(f"==> created stack {stack.name} in {url}; commit {stack.path.name}")

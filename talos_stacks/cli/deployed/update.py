@@ -1,0 +1,103 @@
+"""Run ``pulumi up``, show its progress and keep its output. Real stacks and rehearsals share this."""
+
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import IO
+
+from talos_stacks.cli.output import progress
+from talos_stacks.cli.output.progress.rows import Row
+from talos_stacks.private_keys import redact_keys
+from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.processes import forward_signals_to
+
+PULUMI_WRAPPER = (sys.executable, "-P", "-m", "talos_stacks.pulumi_cli")
+"""Runs Pulumi with a language host, after checking the lock and with a gateway's ports open."""
+_STOPPING = "Stopping; wait while Pulumi saves the state. Press Ctrl-C again to stop at once."
+_ABANDONING = "Stopping at once; the next update will recover the stack."
+
+
+@dataclass(frozen=True)
+class UpdateResult:
+    """The exit code of an update, why it failed, its warnings, and how far each node got."""
+
+    code: int
+    cause: str = ""
+    warnings: tuple[str, ...] = ()
+    rows: tuple[Row, ...] = ()
+
+
+def run_update(
+    pulumi: Sequence[str],
+    options: Sequence[str],
+    title: str,
+    log: Path,
+    environment: Mapping[str, str],
+    *,
+    folder: Path | None = None,
+    verbose: bool = False,
+    brief: bool = False,
+    known_warnings: tuple[str, ...] = (),
+) -> UpdateResult:
+    """Run ``PULUMI up OPTIONS`` without a preview or a prompt, and append its output to ``log``.
+
+    After Ctrl-C or SIGTERM the code is INTERRUPTED, even if Pulumi has finished its work. ``progress.View`` and
+    ``progress.follow`` describe the last three arguments.
+    """
+    log.touch(mode=0o600)
+    interrupts: list[int] = []
+    with (
+        log.open("a", encoding="utf-8", buffering=1) as log_file,
+        _event_file(log.with_suffix(f".{os.getpid()}.events")) as events,
+        progress.follow(events, title, verbose=verbose, brief=brief) as view,
+    ):
+        view.known_warnings = known_warnings
+        log_file.write(f"{title}\n")
+        flags = ["--yes", "--skip-preview", "--non-interactive", "--color", "never", "--event-log", events.name]
+        process = subprocess.Popen(
+            [*pulumi, "up", *options, *flags],
+            cwd=folder,
+            env={**environment, "PULUMI_DEBUG_COMMANDS": "true"},  # enables --event-log
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+        )
+
+        def on_interrupt(number: int, _: object) -> None:
+            interrupts.append(number)
+            if number == signal.SIGTERM:  # the terminal sends SIGINT to Pulumi too
+                process.terminate()
+            view.announce_stop(_ABANDONING if interrupts[1:] else _STOPPING)
+
+        with process, forward_signals_to(process):
+            signal.signal(signal.SIGINT, on_interrupt)
+            signal.signal(signal.SIGTERM, on_interrupt)
+            for output in process.stdout or ():
+                if events.tell():  # Pulumi has opened the file, so a kill need not leave it behind
+                    Path(events.name).unlink(missing_ok=True)
+                line = output.decode(errors="replace").rstrip("\r\n")
+                with suppress(OSError):  # a full disk or a closed pipe must not kill Pulumi in the middle of a step
+                    log_file.write(f"{redact_keys(line)}\n")
+                with suppress(OSError):
+                    view.engine_line(line)
+    if interrupts:
+        return UpdateResult(INTERRUPTED, "interrupted", view.warnings, view.rows)
+    if (code := process.returncode) < 0:
+        return UpdateResult(128 - code, f"Pulumi was killed by {signal.Signals(-code).name}", view.warnings, view.rows)
+    cause = "\n".join(view.errors) or f"Pulumi exited with {code}"
+    return UpdateResult(code, cause if code else "", view.warnings, view.rows)
+
+
+@contextmanager
+def _event_file(path: Path) -> Iterator[IO[bytes]]:
+    """Create a private file for Pulumi's events, in which Pulumi masks secrets, and delete it afterwards."""
+    path.touch(mode=0o600)
+    try:
+        with path.open("rb") as file:
+            yield file
+    finally:
+        path.unlink(missing_ok=True)

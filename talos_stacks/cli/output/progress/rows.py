@@ -1,0 +1,149 @@
+"""Derive what each node is doing from Pulumi's events: its steps, and the messages of the program and the provider.
+
+The events are those of ``pulumi up --event-log``. Source: Pulumi v3.274.1, sdk/go/common/apitype/events.go.
+"""
+
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple, TypeAlias
+
+from talos_stacks.pulumi_state import tokens, urn_name, urn_type
+
+Event: TypeAlias = Mapping[str, Any]
+CLUSTER = "cluster"
+"""The row for steps that belong to no single node."""
+
+
+class Step(NamedTuple):
+    """The description of a step while it runs and after it. A gated step first waits for its rollout slot."""
+
+    running: str
+    done: str
+    is_gated: bool = False
+
+
+_OPERATIONS = {"create-replacement": "create", "delete-replaced": "delete"}
+_NODE_STEPS = {
+    **{(machine, "create"): Step("creating the machine", "machine created") for machine in tokens.MACHINES},
+    **{(machine, "update"): Step("changing the machine", "machine changed", True) for machine in tokens.MACHINES},
+    **{(machine, "delete"): Step("deleting the machine", "machine deleted") for machine in tokens.MACHINES},
+    (tokens.RELEASE, "update"): Step("upgrading", "runs Talos {version}", True),
+    (tokens.CONFIGURATION_APPLY, "create"): Step("configuring", "configured"),
+    (tokens.CONFIGURATION_APPLY, "update"): Step("reconfiguring", "reconfigured", True),
+    (tokens.MEMBERSHIP, "delete"): Step("leaving the cluster", "left the cluster"),
+    (tokens.DEPARTURE, "create"): Step("leaving the kubeadm cluster", "left the kubeadm cluster"),
+}
+_CLUSTER_STEPS = {
+    (tokens.BOOTSTRAP, "create"): Step("bootstrapping etcd", "etcd bootstrapped"),
+    (tokens.KUBECONFIG, "create"): Step("waiting until all nodes are healthy", "healthy"),
+    (tokens.KUBERNETES, "update"): Step("checking and upgrading Kubernetes", "runs Kubernetes {version}"),
+    (tokens.MANIFESTS, "update"): Step("applying the manifests", "manifests applied"),
+    (tokens.ROTATION, "update"): Step("rotating secrets", "secrets rotated"),
+}
+_VERBS = {
+    "create": ("creating", "created"),
+    "update": ("updating", "updated"),
+    "delete": ("deleting", "deleted"),
+    "import": ("importing", "imported"),
+}
+_ABOUT_NODE = re.compile(r"(?P<name>[^\s:]+)(?P<address> \([0-9a-f.:]+\))?: (?:.*?next: )?(?P<text>.+)")
+_HEARTBEAT = re.compile(r"still (?P<text>.+?) after \d+ s(?:; (?P<detail>.+))?")
+
+
+@dataclass
+class Row:
+    """The progress of a node, of the cluster or of another resource. Times are seconds since the update began."""
+
+    name: str
+    done: list[str] = field(default_factory=list)
+    running: dict[str, Step] = field(default_factory=dict)
+    """The steps that Pulumi has begun, by URN."""
+    activity: str = ""
+    """What the latest message says that the node does or waits for."""
+    detail: str = ""
+    """What a long wait has last observed."""
+    reporter: str = ""
+    """The URN that the latest message came with, or "" if the program has sent it."""
+    since: float = 0.0
+    """When the activity, or else the step, began."""
+    started: float = 0.0
+    """When the step began, not counting its time in the queue."""
+    unfinished: str = ""
+    """What was going on when a step ended with an error."""
+
+    @property
+    def current(self) -> str:
+        """What is going on, or "" if the row is idle or queued."""
+        return self.activity or next((step.running for step in self.running.values() if not step.is_gated), "")
+
+    @property
+    def wait(self) -> str:
+        """What is going on, and what that wait has last observed."""
+        return f"{self.current}; {self.detail}" if self.activity and self.detail else self.current
+
+
+class Progress:
+    """The rows of one update, in the order in which they appeared."""
+
+    def __init__(self) -> None:
+        self.rows: dict[str, Row] = {}
+        self._owners: dict[str, Row] = {}  # by the URN of a step
+        self._errors: set[str] = set()  # URNs
+
+    def observe(self, event: Event, now: float) -> Iterator[tuple[Row, str, float | None]]:
+        """Apply an event. Yield the row and text of a new activity, or of a finished step with its duration."""
+        if begun := event.get("resourcePreEvent"):
+            self._begin(begun["metadata"], now)
+        elif ended := event.get("resOutputsEvent") or event.get("resOpFailedEvent"):
+            yield from self._end(ended["metadata"]["urn"], now, has_failed="resOpFailedEvent" in event)
+        elif diagnostic := event.get("diagnosticEvent"):
+            urn = diagnostic.get("urn", "")
+            if diagnostic["severity"] == "error":
+                self._errors.add(urn)  # if the gate after a change fails, Pulumi still reports the step as done
+            elif diagnostic["severity"] == "info" and (about := _ABOUT_NODE.match(diagnostic["message"])):
+                yield from self._report(about, urn, now)
+
+    def _row(self, name: str) -> Row:
+        return self.rows.setdefault(name, Row(name))
+
+    def _begin(self, metadata: Event, now: float) -> None:
+        urn, operation = metadata["urn"], _OPERATIONS.get(metadata["op"]) or str(metadata["op"])
+        name, token, state = urn_name(urn), urn_type(urn), metadata.get("new") or metadata.get("old") or {}
+        if step := _CLUSTER_STEPS.get((token, operation)):
+            name = CLUSTER
+        elif not (step := _NODE_STEPS.get((token, operation))):
+            if operation not in _VERBS or not state.get("custom") or token.partition(":")[0] in tokens.NODE_PACKAGES:
+                return
+            kind, (running, done) = token.rpartition(":")[2], _VERBS[operation]
+            step = Step(f"{running} the {kind}", f"{kind} {done}")
+        row = self._owners[urn] = self._row(name)
+        row.running[urn] = step._replace(done=step.done.format(version=(state.get("inputs") or {}).get("version")))
+        row.activity, row.since, row.started = "", now, now
+
+    def _end(self, urn: str, now: float, *, has_failed: bool) -> Iterator[tuple[Row, str, float]]:
+        if owner := self._owners.pop(urn, None):
+            current, step = owner.current, owner.running.pop(urn)
+            if has_failed or urn in self._errors:
+                owner.unfinished = f"{step.running}: {current}" if owner.activity else current
+            else:
+                owner.done.append(step.done)
+                yield owner, step.done, now - owner.started
+        for row in self.rows.values():  # a gate also waits for nodes that have no step of their own
+            if row is owner or row.reporter == urn or (owner and not row.reporter and not row.running):
+                row.activity = ""
+
+    def _report(self, about: re.Match[str], urn: str, now: float) -> Iterator[tuple[Row, str, None]]:
+        if not about["address"] and about["name"] not in self.rows:
+            return
+        row, heartbeat = self._row(about["name"]), _HEARTBEAT.fullmatch(about["text"])
+        for other in self.rows.values():
+            if urn and other.reporter == urn and other is not row:  # one resource works through the nodes
+                other.activity = ""
+        if not row.current:
+            row.started = now
+        text, row.detail = (heartbeat["text"], heartbeat["detail"] or "") if heartbeat else (about["text"], "")
+        row.reporter = urn
+        if text != row.activity:
+            row.activity, row.since = text, now
+            yield row, text, None

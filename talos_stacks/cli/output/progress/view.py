@@ -1,0 +1,122 @@
+"""Combine Pulumi's events and output into the view that suits the output stream."""
+
+import contextlib
+import json
+import os
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from typing import IO
+
+from talos_stacks.cli.output.html_report import format_seconds
+from talos_stacks.cli.output.progress.engine_output import EngineOutput
+from talos_stacks.cli.output.progress.live import LiveDisplay
+from talos_stacks.cli.output.progress.plain import PlainDisplay
+from talos_stacks.cli.output.progress.rows import Progress, Row
+from talos_stacks.cli.output.terminal import colorize, printable
+from talos_stacks.private_keys import redact_keys
+
+_REFRESH_SECONDS = 0.2
+
+
+class View:
+    """The progress of one update. Its methods may be called from different threads."""
+
+    def __init__(self, events: IO[bytes], stream: IO[str], *, verbose: bool, brief: bool) -> None:
+        self._events, self._stream, self._verbose, self._brief = events, stream, verbose, brief
+        is_live = stream.isatty() and os.environ.get("TERM") != "dumb" and not verbose
+        self._display = (LiveDisplay if is_live else PlainDisplay)(stream, brief=brief)
+        self._output, self._progress = EngineOutput(), Progress()
+        self._partial_event = b""
+        self._started = time.monotonic()
+        self._lock = threading.Lock()
+        self._announcements: list[str] = []
+        self._is_quiet = False
+        self.known_warnings: tuple[str, ...] = ()
+        """Warnings that the user has already read, and that are not printed again."""
+
+    @property
+    def errors(self) -> tuple[str, ...]:
+        """The errors that explain a failure. The view has not printed them, unless it is verbose."""
+        return self._output.errors
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """The distinct warnings."""
+        return self._output.warnings
+
+    @property
+    def rows(self) -> tuple[Row, ...]:
+        """The progress of each node."""
+        return tuple(self._progress.rows.values())
+
+    def engine_line(self, line: str) -> None:
+        """Handle a line of Pulumi's output."""
+        line = redact_keys(line)
+        with self._lock:
+            notice = self._output.feed(line)
+            if self._verbose:
+                self._display.print(printable(line, self._stream))
+            elif notice and not self._is_hidden(notice.text, is_warning=notice.is_warning):
+                before, prefix, text = printable(notice.text, self._stream).partition("warning:")
+                self._display.print(f"{before}{colorize(prefix, 'yellow', self._stream)}{text}")
+
+    def announce_stop(self, line: str) -> None:
+        """Queue a line, and from now on hide Pulumi's remarks about cancelled calls. Safe in a signal handler."""
+        self._is_quiet = True
+        self._announcements.append(line)
+
+    def refresh(self, *, is_last: bool = False) -> None:
+        """Show the new events."""
+        with self._lock:
+            while self._announcements:
+                self._display.print(self._announcements.pop(0))
+            elapsed = time.monotonic() - self._started
+            *lines, self._partial_event = (self._partial_event + self._events.read()).split(b"\n")
+            for line in lines:
+                for row, text, seconds in self._progress.observe(json.loads(line), elapsed):
+                    if not self._verbose:
+                        duration = "" if seconds is None else f" ({format_seconds(seconds)})"
+                        width = max(map(len, self._progress.rows))
+                        self._display.observe(f"{row.name:{width}}  {text}{duration}", elapsed)
+            if is_last:
+                self._display.finish(self.rows)
+            elif not self._verbose:
+                self._display.refresh(self.rows, self._output.activity, elapsed)
+
+    def _is_hidden(self, text: str, *, is_warning: bool) -> bool:
+        if self._is_quiet and (text.startswith("^C") or "rpc error" in text or "Note that terminating" in text):
+            return True
+        warning = text.removeprefix("warning: ").strip()
+        return is_warning and (self._brief or any(warning in known for known in self.known_warnings))
+
+
+@contextlib.contextmanager
+def follow(events: IO[bytes], title: str, *, verbose: bool = False, brief: bool = False) -> Iterator[View]:
+    """Print a title, and show an update on stdout while the block runs.
+
+    Args:
+        events: The file to which Pulumi appends its events.
+        title: The first line.
+        verbose: Print Pulumi's output instead of the view.
+        brief: The update is only a preparation, so leave neither its steps nor its warnings in the output.
+    """
+    stream, done = sys.stdout, threading.Event()
+    stream.write(f"{printable(title, stream)}\n")
+    stream.flush()
+    view = View(events, stream, verbose=verbose, brief=brief)
+
+    def refresh_until_done() -> None:
+        with contextlib.suppress(OSError):  # a closed stream also fails the last refresh, in the caller's thread
+            while not done.wait(_REFRESH_SECONDS):
+                view.refresh()
+
+    thread = threading.Thread(target=refresh_until_done, daemon=True)
+    thread.start()
+    try:
+        yield view
+    finally:
+        done.set()
+        thread.join()
+        view.refresh(is_last=True)

@@ -1,0 +1,24 @@
+"""Remove private keys from text, whether they are PEM or base64 of PEM."""
+
+import base64
+import re
+
+REDACTED = "[redacted]"
+_PRIVATE = re.compile(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY-----.*?(-----END|$)", re.S)
+_BASE64 = re.compile(r"LS0tLS1CRUdJTi[A-Za-z0-9+/=]*")
+_KEY_LINE = re.compile(r"^(\s*)(?:[A-Za-z0-9+/]{64}|[A-Za-z0-9+/]{2,63}={1,2})$")  # a line of a PEM body
+
+
+def redact_keys(line: str) -> str:
+    """Remove private keys from one line of a program's output, even if the line is from the middle of a key."""
+    return _KEY_LINE.sub(rf"\g<1>{REDACTED}", redact_private_keys(line))
+
+
+def redact_private_keys(text: str) -> str:
+    """Remove the private keys that begin in a text."""
+    return _BASE64.sub(lambda match: REDACTED if _is_private(match[0]) else match[0], _PRIVATE.sub(REDACTED, text))
+
+
+def _is_private(value: str) -> bool:
+    value = value.partition("=")[0]
+    return b"PRIVATE KEY" in base64.b64decode(value[: len(value) // 4 * 4])

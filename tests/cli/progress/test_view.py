@@ -1,0 +1,137 @@
+"""The progress view, in a pipe and on terminals of several sizes.
+
+``interrupted.jsonl`` has, without unchanged resources and unused fields, Pulumi's events for a Talos upgrade that was
+stopped with Ctrl-C at its second node.
+"""
+
+import io
+import os
+import re
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.cli.output.progress import View, follow
+from talos_stacks.cli.output.progress.plain import PlainDisplay
+from talos_stacks.cli.output.progress.rows import Progress
+from talos_stacks.pulumi_state import tokens
+
+EVENTS = Path(__file__).with_name("interrupted.jsonl").read_bytes()
+URN = f"urn:pulumi:t::talos-stacks::{tokens.RELEASE}::w1"
+STEP = {"metadata": {"op": "update", "urn": URN, "new": {"inputs": {"version": "v1.13.10"}}}}
+
+
+class Terminal(io.TextIOBase):
+    """An ASCII terminal that applies the view's control sequences. ``rows`` includes those that have scrolled away."""
+
+    encoding = "ascii"
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, columns: int, lines: int) -> None:
+        self.rows: list[str] = []
+        self._lines = lines
+        monkeypatch.setenv("TERM", "xterm")
+        monkeypatch.setenv("NO_COLOR", "1")
+        monkeypatch.setattr(os, "get_terminal_size", lambda _: os.terminal_size((columns, lines)))
+
+    def isatty(self) -> bool:
+        return True
+
+    def fileno(self) -> int:
+        return 1
+
+    def write(self, text: str) -> int:
+        drawn = re.fullmatch(r"\r(?:\x1b\[(\d+)A)?\x1b\[J([^\x1b]*)\x1b\[\?7l([^\x1b]*)\x1b\[\?7h", text)
+        assert drawn and text.isascii(), text
+        up = int(drawn[1] or 0)
+        assert up < self._lines, "the cursor cannot reach rows that have scrolled away"
+        self.rows[len(self.rows) - up :] = (drawn[2] + drawn[3]).splitlines()
+        return len(text)
+
+
+def printed(capsys: pytest.CaptureFixture[str]) -> list[str]:
+    return [re.sub(r"^ +\d+:\d\d  ", "", line) for line in capsys.readouterr().out.splitlines()]
+
+
+def observed(*events: dict[str, object]) -> Progress:
+    """Return the progress after an upgrade of w1 has begun, and one event has followed each second."""
+    progress = Progress()
+    for second, event in enumerate([{"resourcePreEvent": STEP}, *events]):
+        list(progress.observe(event, second))
+    return progress
+
+
+def message(text: str, severity: str = "info") -> dict[str, object]:
+    return {"diagnosticEvent": {"urn": URN, "message": text, "severity": severity}}
+
+
+def test_pipe_gets_one_line_for_each_wait_and_finished_step(capsys: pytest.CaptureFixture[str]) -> None:
+    with follow(io.BytesIO(EVENTS), "==> title") as view:
+        pass
+    lines = printed(capsys)
+    reboot = lines.index("t-controlplane-01  waiting for the node to come back from its reboot")
+    assert any(line.startswith("t-controlplane-01  runs Talos v1.13.10 (") for line in lines[reboot:])
+    assert lines[-1] == "t-controlplane-03  reboot into the installed version"
+    unfinished = {row.name: row.unfinished for row in view.rows if row.unfinished}
+    assert unfinished == {"t-controlplane-03": "upgrading: reboot into the installed version"}
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ({}, ["warning: odd"]),
+        ({"brief": True}, []),
+        ({"verbose": True}, ["Updating (t):", "warning: odd", "error: no"]),
+    ],
+)
+def test_options_select_how_much_is_printed(
+    options: dict[str, bool], expected: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    with follow(io.BytesIO(EVENTS if options else b""), "==> title", **options) as view:
+        for line in ("Updating (t):", "warning: odd", "error: no"):
+            view.engine_line(line)
+    assert printed(capsys) == ["==> title", *expected]
+    assert (view.errors, view.warnings) == (("no",), ("odd",))
+
+
+def test_cancelled_calls_and_confirmed_warnings_are_hidden(capsys: pytest.CaptureFixture[str]) -> None:
+    with follow(io.BytesIO(), "==> title") as view:
+        view.known_warnings = ("w1: odd",)
+        view.announce_stop("Stopping")
+        for line in ("warning: odd", "^C received; cancelling.", "warning: rpc error: code = Canceled"):
+            view.engine_line(line)
+    assert printed(capsys) == ["==> title", "Stopping"]
+
+
+def test_long_silence_prints_what_each_node_waits_for_and_how_long() -> None:
+    waits = (
+        message("w1 (10.0.0.1): waiting for etcd"),
+        message("w1: still waiting for etcd after 30 s; last seen: down"),
+    )
+    display, rows = PlainDisplay(stream := io.StringIO(), brief=True), [*observed(*waits).rows.values()]
+    for elapsed in (59, 60, 61):
+        display.refresh(rows, "", elapsed)
+    assert stream.getvalue() == "   1:00  w1  waiting for etcd; last seen: down (59 s)\n"
+
+
+def test_step_whose_health_gate_fails_is_not_finished() -> None:
+    events = message("w1: waiting for etcd"), message("after hook failed", "error"), {"resOutputsEvent": STEP}
+    row = observed(*events).rows["w1"]
+    assert (row.done, row.unfinished, row.current) == ([], "upgrading: waiting for etcd", "")
+
+
+@pytest.mark.parametrize(("columns", "lines"), [(120, 40), (40, 7), (24, 2)])
+def test_live_table_fits_and_leaves_only_the_result(
+    columns: int, lines: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    terminal, shown = Terminal(monkeypatch, columns, lines), set[str]()
+    with (tmp_path / "events").open("wb", buffering=0) as writer, (tmp_path / "events").open("rb") as reader:
+        view = View(reader, terminal, verbose=False, brief=False)
+        view.engine_line("warning: caf\u00e9 \x1b[31m")
+        for start in range(0, len(EVENTS), 100):  # most reads end in the middle of an event
+            writer.write(EVENTS[start : start + 100])
+            view.refresh()
+            assert max(map(len, terminal.rows[1:])) < columns
+            shown.update(terminal.rows)
+        view.refresh(is_last=True)
+    assert any(re.search(r"controlplane-01 +\d:\d\d  upgrad", row) for row in shown) is (lines > 2)
+    assert terminal.rows == ["warning: caf? ?[31m", "    t-controlplane-01  runs Talos v1.13.10, reconfigured"]

@@ -1,0 +1,159 @@
+"""What `talos-stacks up` does before and after the update, with a fake Pulumi."""
+
+import io
+import json
+import os
+import socket
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.cli.deployed.update import UpdateResult
+from talos_stacks.cli.output.progress.rows import Row
+from talos_stacks.pulumi_cli.processes import current_user
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_state import StateIndex, tokens
+from tests.cli.support import Run
+
+JOIN = {"op": "create", "urn": f"urn:pulumi:lab::talos-stacks::{tokens.CONFIGURATION_APPLY}::lab-worker-01"}
+
+
+@dataclass
+class Updates:
+    """The options of each update so far, and the results of the next ones."""
+
+    options: list[Sequence[str]] = field(default_factory=list)
+    results: list[UpdateResult] = field(default_factory=list)
+
+    def run(self, _: object, options: Sequence[str], *__: object, **___: object) -> UpdateResult:
+        self.options.append(options)
+        return self.results.pop(0) if self.results else UpdateResult(0)
+
+
+class Keyboard(io.StringIO):
+    """A terminal at which the user does something else, and then answers."""
+
+    def __init__(self, answer: str, meanwhile: Callable[[], object] = lambda: None) -> None:
+        super().__init__()
+        self._answer, self._meanwhile = answer, meanwhile
+
+    def isatty(self) -> bool:
+        return True
+
+    def readline(self, *_: object) -> str:  # type: ignore[override]
+        self._meanwhile()
+        return self._answer
+
+
+@pytest.fixture(autouse=True)
+def updates(checkout: Path, fake_pulumi: Path, monkeypatch: pytest.MonkeyPatch) -> Updates:
+    """An empty stack whose preview has one step."""
+    for name, output in {"whoami": {"url": "gs://state"}, "stack": {}, "preview": {"steps": [JOIN]}}.items():
+        (fake_pulumi / name).write_text(json.dumps(output))
+    updates = Updates()
+    monkeypatch.setattr("talos_stacks.cli.commands.up.run_update", updates.run)
+    monkeypatch.setattr("sys.stdin", io.StringIO("y\n"))
+    for name in ("CI", "PULUMI_CONFIG_PASSPHRASE_FILE", "no_grpc_proxy"):
+        monkeypatch.setenv(name, "")  # so that it is restored
+        monkeypatch.delenv(name)
+    monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "words")
+    return updates
+
+
+def test_change_without_a_terminal_is_shown_but_not_applied(run: Run, updates: Updates) -> None:
+    code, out, err = run("up")
+    assert (code, updates.options) == (1, [])
+    assert "1. Nodes that join\n   lab-worker-01\n" in out and "no terminal to ask in; confirm with --yes" in err
+
+
+@pytest.mark.parametrize(("answer", "code"), [("y\n", 0), ("YES\n", 0), ("\n", 1), ("no\n", 1), ("", 1)])
+def test_only_yes_confirms(answer: str, code: int, run: Run, updates: Updates, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.stdin", Keyboard(answer))
+    result, _, err = run("up")
+    assert (result, len(updates.options), err.count("[y/N]")) == (code, 1 - code, 1)
+
+
+@pytest.mark.parametrize("file", ["checkout/patches/all/80-new.yaml", "engine/preview"])
+def test_change_during_the_question_is_not_applied(
+    file: str, run: Run, updates: Updates, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", lambda: (tmp_path / file).write_text("{}")))
+    code, _, err = run("up")
+    assert (code, updates.options) == (1, []) and "lab has changed since this preview" in err
+
+
+def test_options_reach_the_preview_and_the_update(run: Run, updates: Updates, fake_pulumi: Path) -> None:
+    assert run("up", "--yes", "--parallel", "4", "--continue-on-error", "--refresh")[0] == 0
+    assert updates.options == [["--stack", "lab", "--parallel", "4", "--continue-on-error", "--refresh"]]
+    assert "preview --json --parallel 4 --refresh --stack lab" in (fake_pulumi / "arguments").read_text()
+
+
+def test_every_unusable_option_is_rejected(run: Run, updates: Updates) -> None:
+    code, _, err = run("up", "--show-secrets", "--logflow", "--skip-preview")
+    assert (code, updates.options) == (1, [])
+    assert all(text in err for text in ("must not contain secrets", "--logflow lets", "add --yes"))
+
+
+def test_failed_machine_change_is_refreshed(run: Run, updates: Updates, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(StateIndex, "needs_refresh", True)
+    assert "refreshes the state" in run("up", "--yes")[1]
+    assert updates.options == [["--stack", "lab", "--refresh"]]
+
+
+@pytest.mark.parametrize(
+    ("options", "key", "error"),
+    [(["--yes"], "", ""), ([], "", "was not created"), (["--yes"], "encryptionsalt: v1\n", "key of an existing stack")],
+)
+def test_missing_stack_is_created_only_if_confirmed_and_new(
+    options: list[str],
+    key: str,
+    error: str,
+    run: Run,
+    checkout: Path,
+    fake_pulumi: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def fail(_: PulumiStack) -> None:
+        raise PulumiError("error: no stack named 'lab' found")
+
+    monkeypatch.setattr(PulumiStack, "deployment", fail)
+    file = checkout / "Pulumi.lab.yaml"
+    file.write_text(key + file.read_text())
+    code, _, err = run("up", *options)
+    assert bool(code) is bool(error) and error in err
+    assert ("stack select --create" in (fake_pulumi / "arguments").read_text()) is not bool(error)
+
+
+@pytest.mark.parametrize(
+    ("host", "command", "error"),
+    [("", "", ""), ("", "pulumi up", "still running"), ("other", "", "recover --stack lab --force")],
+)
+def test_lock_that_only_pulumi_can_read_is_removed_only_if_its_holder_is_dead(
+    host: str, command: str, error: str, run: Run, updates: Updates, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    holder = f"created by {current_user().name}@{host or socket.gethostname()} (pid {os.getpid() + 1}) at noon"
+    updates.results.append(UpdateResult(1, f"the stack is currently locked by 1 lock(s). `pulumi cancel`\n  {holder}"))
+    monkeypatch.setattr("talos_stacks.pulumi_cli.lock_holders.command_line", lambda _: command)
+    monkeypatch.setattr("talos_stacks.pulumi_cli.recover.recover", lambda *_, **__: ["lock removed"])
+    code, out, err = run("up", "--yes")
+    assert (code, len(updates.options), "lock removed" in out) == ((1, 1, False) if error else (0, 2, True))
+    assert error in err and "cancel" not in out + err
+
+
+def test_failure_names_the_progress_the_cause_and_the_next_command(run: Run, updates: Updates) -> None:
+    rows = Row("w1", ["configured"]), Row("w2", ["configured"]), Row("w3", unfinished="configuring")
+    updates.results.append(UpdateResult(255, 'after hook "health gate after join" failed: w3: is down', rows=rows))
+    code, out, _ = run("up", "--yes", "--refresh")
+    finished, unfinished, _, cause, resume = out.splitlines()[-5:]
+    assert (code, finished, unfinished) == (1, "  finished      w1, w2: configured", "  not finished  w3: configuring")
+    assert cause == "error: w3: is down" and resume.endswith("resume with: talos-stacks up --stack lab --refresh")
+
+
+def test_only_the_newest_logs_are_kept_where_git_ignores_them(run: Run, checkout: Path) -> None:
+    (folder := checkout / ".engine/logs/lab").mkdir(parents=True)
+    for year in range(2000, 2025):
+        (folder / f"{year}.log").touch()
+    run("up", "--yes")
+    assert min(folder.iterdir()).name == "2006.log" and (folder.parent / ".gitignore").read_text() == "*\n"

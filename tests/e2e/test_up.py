@@ -1,0 +1,85 @@
+"""`talos-stacks up` creates a cluster, and finishes an upgrade after a failure, Ctrl-C and a kill."""
+
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.support.killing import orphaned_processes
+from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal
+from tests.e2e.support.upgrades import installations, set_talos_version
+from tests.waiting import eventually
+
+pytestmark = pytest.mark.stack
+
+CONTROL_PLANE, WORKER = "controlplane-01", "worker-01"
+
+
+@pytest.fixture
+def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Rehearsal]:
+    monkeypatch.setenv("CI", "")  # in CI, no lock is known to be stale
+    rehearsal = Rehearsal(tmp_path)
+    disk = {"busPath": "/pci0000:00/0000:00:05.0/virtio2"}
+    rehearsal.topology["nodes"] = [
+        {"name": CONTROL_PLANE, "role": "controlplane", "address": "127.0.10.11", "installDisk": disk},
+        {"name": WORKER, "role": "worker", "address": "127.0.10.21", "installDisk": disk},
+    ]
+    rehearsal.write()
+    rehearsal.start()
+    yield rehearsal
+    rehearsal.down()
+
+
+@contextmanager
+def waiting_for_worker(cluster: Rehearsal) -> Iterator["subprocess.Popen[str]"]:
+    """Start an update in its own process group, and read its output until it waits for the worker."""
+    command = ["env", "--default-signal=INT", sys.executable, "-m", "talos_stacks.cli", "up", "--yes"]
+    streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    with cluster.spawn(*command, "--project", str(cluster.project), **streams, text=True, start_new_session=True) as up:
+        try:
+            assert any(line.split()[1:3] == [WORKER, "waiting"] for line in up.stdout)
+            yield up
+        finally:
+            with suppress(ProcessLookupError):
+                os.killpg(up.pid, signal.SIGKILL)
+
+
+def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster: Rehearsal) -> None:
+    assert f"{CONTROL_PLANE}, {WORKER}: configured" in cluster.cli("up", "--yes")
+
+    since = set_talos_version(cluster, "v1.13.10")
+    cluster.fault(WORKER, "image-missing")
+    failed = cluster.cli("up", "--yes", fails=True)
+    assert "each node is drained, upgraded and rebooted" in failed and "hook" not in failed
+    assert f"{WORKER} (127.0.10.21): cannot pull" in failed and "resume with: talos-stacks up --stack lab" in failed
+    cluster.clear(WORKER, "image-missing")
+
+    cluster.fault(WORKER, "never-back")
+    with waiting_for_worker(cluster) as up:
+        assert "an update of lab is still running" in cluster.cli("up", "--yes", fails=True)
+        os.killpg(up.pid, signal.SIGINT)
+        interrupted = up.stdout.read()
+        assert up.wait(LONGEST_RUN) == 130
+    assert (
+        f"{CONTROL_PLANE}: runs Talos v1.13.10" in interrupted and f"not finished  {WORKER}: upgrading" in interrupted
+    )
+    assert "To resume, run: talos-stacks up --stack lab" in interrupted and "error" not in interrupted
+
+    with waiting_for_worker(cluster) as up:
+        os.killpg(up.pid, signal.SIGKILL)
+    eventually(lambda: not orphaned_processes(cluster), what="the exit of the killed update's processes")
+    cluster.clear(WORKER, "never-back")
+    cluster.power(WORKER, "cycle")
+    resumed = cluster.cli("up", "--yes")
+    assert "==> recovered lab" in resumed and "The update of lab succeeded" in resumed
+    assert installations(cluster, since) == {(CONTROL_PLANE, "v1.13.10"): 1, (WORKER, "v1.13.10"): 1}
+    assert cluster.steps() == {} and cluster.journal("violation") == []
+
+    logs = [*(cluster.project / ".engine/logs/lab").glob("*.log")]
+    assert len(logs) == 5 and {log.stat().st_mode & 0o777 for log in logs} == {0o600}
+    assert not any(key in log.read_text() for log in logs for key in ("PRIVATE KEY", "LS0tLS1CRUdJTi"))
