@@ -21,7 +21,7 @@ def check_contract(change: StackChange) -> Iterator[Finding]:
 
 
 def check_subnets(change: StackChange) -> Iterator[Finding]:
-    """Reject different pod or service subnets. All nodes have the same, so one control plane is compared."""
+    """Reject a change of the pod or service subnets."""
     network = change.topology.network
     subnets = {"podSubnets": network.pod_subnets, "serviceSubnets": network.service_subnets}
     for old, node in [(old, node) for old, node in change.existing_nodes if old.is_controlplane][:1]:

@@ -64,7 +64,7 @@ def check_version_steps(change: StackChange) -> Iterator[Finding]:
 
 
 def check_applied_arguments(change: StackChange) -> Iterator[Finding]:
-    """Reject a Talos version whose etcd does not start with the applied config, because Talos is upgraded first."""
+    """Reject a Talos upgrade if its etcd cannot start with the current config, which changes only afterward."""
     findings = []
     for member in _members(change):
         if member.old_talos and member.new_talos and member.old_talos.contract != member.new_talos.contract:

@@ -31,7 +31,7 @@ def check_up_to(change: StackChange) -> Iterator[Finding]:
 
 
 def check_versions(change: StackChange) -> Iterator[Finding]:
-    """Reject upgrades: the kubeadm nodes would stay behind, and the next node would join a mixed-version cluster."""
+    """Reject upgrades during a kubeadm migration, because the kubeadm nodes would keep the old version."""
     migration, state, versions = change.topology.migration, change.state, change.topology.versions
     if not migration or all(node.name in state.removed_kubeadm_nodes for node in migration.kubeadm.nodes):
         return
@@ -44,7 +44,7 @@ def check_versions(change: StackChange) -> Iterator[Finding]:
 
 
 def check_vip_handover(change: StackChange) -> Iterator[Finding]:
-    """Require a separate update for the last kubeadm control plane, because the Talos nodes get the VIP in it."""
+    """Require a separate update to remove the last kubeadm control plane, because that moves the VIP to Talos."""
     migration, vip = change.topology.migration, change.topology.network.vip
     if not migration or vip is None or any(old.is_controlplane for old in migration.left):
         return

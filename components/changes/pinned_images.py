@@ -84,7 +84,7 @@ def check_schematic_kept(change: StackChange) -> Iterator[Finding]:
 
 
 def check_own_installers(change: StackChange) -> Iterator[Finding]:
-    """Warn that another ``installer`` with the same version upgrades nothing, because a node does not report it."""
+    """Warn that a new ``installer`` takes effect only with the next Talos version."""
     topology = change.topology
     affected: dict[str, list[Node]] = defaultdict(list)
     for old, node in change.existing_nodes:

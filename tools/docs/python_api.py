@@ -5,6 +5,7 @@ import inspect
 from collections.abc import Iterator
 from importlib import import_module
 from types import ModuleType
+from typing import Any, cast
 
 from tools.docs.formatting import prose, table
 
@@ -78,7 +79,12 @@ def blocks() -> Iterator[str]:
     for package in PACKAGES:
         yield f"## {package}"
         yield _summary(import_module(package))
-        yield table(["Name", "Description"], (_row(name, value) for name, value in exports(package).items()))
+        values = {name: inspect.unwrap(cast(Any, value)) for name, value in exports(package).items()}
+        values.pop("annotations", None)  # from __future__
+        described = {name for name, value in values.items() if inspect.isfunction(value) or inspect.isclass(value)}
+        yield table(["Name", "Description"], (_row(name, values[name]) for name in sorted(described)))
+        if others := sorted(values.keys() - described):
+            yield f"Constants and type aliases: {', '.join(f'`{name}`' for name in others)}."
 
 
 def _row(name: str, value: object) -> tuple[str, str]:
@@ -91,8 +97,6 @@ def _row(name: str, value: object) -> tuple[str, str]:
             for parameter in signature.parameters.values()
         )
         name += str(inspect.Signature(list(names))).replace("Ellipsis", "...")
-    elif not inspect.isclass(value):
-        return f"`{name}`", "A constant or type alias."
     return f"`{name}`", _summary(value)
 
 

@@ -117,7 +117,7 @@ UNCHECKED = (
         " platform.{insecure,kind,loadBalancer,loadBalancerPool,network.*,pciMappings,placementGroups.*,pool}"
         " platform.{privateNetwork,project,region,rootVolume.*,routesPods,securityGroups,serverGroups.*}"
         " platform.{sharedDatastores,talosApi.*,user.*,vipPort,vlan,vpc,zone}",
-        "They ask the platform, whose provider reads them back.",
+        "They configure the platform, and a refresh verifies them.",
     ),
     Effect(
         "program settings",

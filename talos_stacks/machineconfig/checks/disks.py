@@ -86,7 +86,7 @@ class _NodeDisks:
 
 
 def check_disk_selectors(final: FinalConfig) -> Iterator[Finding]:
-    """Reject a disk selector that cannot match, or that gives a whole-disk volume a disk that is already in use."""
+    """Reject a disk selector that cannot match, or that selects a disk in use for a whole-disk volume."""
     node = _NodeDisks(final)
     for volume in node.volumes:
         for message, hint in _selector_errors(node, volume):

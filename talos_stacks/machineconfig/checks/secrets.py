@@ -42,7 +42,7 @@ def check_machine_secrets(node_patches: NodePatches) -> Iterator[Finding]:
 
 
 def check_kubernetes_secrets(final: FinalConfig) -> Iterator[Finding]:
-    """Reject a config without the Kubernetes CA, or a control plane's without the other keys of its API server."""
+    """Reject a config that lacks the Kubernetes CA or, on a control plane node, another key of the API server."""
     for name in ("ca", "aggregatorCA", "serviceAccount") if final.node.is_controlplane else ("ca",):
         if not final.find("cluster", name):
             kind = document_paths_of(("cluster", name, "key"))[0][0]

@@ -44,7 +44,7 @@ def check_replaces(topology: Topology) -> Iterator[Finding]:
 
 
 def check_control_plane_replaced(topology: Topology) -> Iterator[Finding]:
-    """Require a Talos control plane node to replace one of kubeadm's, or the stack could not query the cluster."""
+    """Require at least one Talos control plane node that replaces a kubeadm one, to give access to the cluster."""
     if topology.kubeadm and not any(node.is_controlplane and node.replaces for node in topology.nodes):
         message = "has no control plane machine that a node replaces"
         yield Finding.at(_SECTION, NOTHING, message, "set `replaces: NAME` on a node with the role controlplane")
@@ -101,7 +101,7 @@ def check_server_ids(topology: Topology) -> Iterator[Finding]:
 
 
 def check_imported_secrets(topology: Topology) -> Iterator[Finding]:
-    """Require imported, unrotated secrets, because nodes can join only with the cluster's own CAs."""
+    """Require imported, unrotated secrets for a kubeadm migration, because nodes need the cluster's own CAs."""
     if topology.kubeadm and topology.secrets.generate:
         message, hint = "creates new CAs, with which no node can join", "use importFrom with the cluster's PKI"
         yield Finding.at(("secrets", "generate"), True, message, hint)
@@ -111,7 +111,7 @@ def check_imported_secrets(topology: Topology) -> Iterator[Finding]:
 
 
 def check_migration_encryption(topology: Topology) -> Iterator[Finding]:
-    """Reject encrypting Secrets, because the kubeadm API servers do not have Talos's key."""
+    """Reject encrypting Secrets during a migration, because the kubeadm API servers do not have Talos's key."""
     mode = topology.api_server.encryption
     if topology.kubeadm and mode == "writes":
         message = "encrypts Secrets that the kubeadm API servers could not read"
@@ -120,7 +120,7 @@ def check_migration_encryption(topology: Topology) -> Iterator[Finding]:
 
 
 def check_no_bootstrap(topology: Topology) -> Iterator[Finding]:
-    """Reject bootstrap settings, because bootstrapping next to an existing etcd would create a second cluster."""
+    """Reject bootstrap settings during a kubeadm migration, because a bootstrap would create a second cluster."""
     if topology.kubeadm is None:
         return
     hint = "remove it: the cluster in the `kubeadm` section is already running"

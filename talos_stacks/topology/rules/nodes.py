@@ -39,7 +39,7 @@ def check_control_plane_count(topology: Topology) -> Iterator[Finding]:
 
 
 def check_accept_quorum_loss(topology: Topology) -> Iterator[Finding]:
-    """Allow ``acceptQuorumLoss`` only with two control plane nodes. One always may go down, and three keep quorum."""
+    """Allow ``acceptQuorumLoss`` only with two control plane nodes, because it has no effect with any other number."""
     count = len(topology.controlplanes)
     if topology.rollout.accept_quorum_loss and count != 2:
         message = f"applies only to exactly 2 control plane nodes, but the cluster has {count}"

@@ -59,7 +59,7 @@ def check_contract(topology: Topology) -> Iterator[Finding]:
 
 
 def check_encryption_mode(topology: Topology) -> Iterator[Finding]:
-    """Reject read-only encryption before Talos 1.14, where an API server always encrypts with a key that it has."""
+    """Reject `encryption: reads` before Talos 1.14, because earlier versions cannot use a key only to decrypt."""
     mode, talos = topology.api_server.encryption, topology.versions.talos
     if mode == "reads" and not topology.versions.encryption_in_steps:
         since = encrypts_in_steps.contract

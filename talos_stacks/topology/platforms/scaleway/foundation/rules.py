@@ -31,7 +31,7 @@ def check_existing_resources(foundation: Foundation) -> Iterator[Finding]:
 
 
 def check_new_gateway(foundation: Foundation) -> Iterator[Finding]:
-    """Require both addresses of a new gateway: the user reserves the public one, and the stack the private one."""
+    """Require a public and a private address for a new gateway."""
     gateway, network = foundation.gateway, foundation.network
     if not gateway or not network or gateway.id:
         return
