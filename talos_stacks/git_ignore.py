@@ -39,6 +39,7 @@ def _append_rule(file: Path, name: str) -> None:
     if rule in lines and not any(line.startswith(b"!") for line in lines[lines.index(rule) :]):
         return
     added = [rule] if _HEADING in lines else [_HEADING, rule]
+    file.touch(mode=0o600)
     with file.open("ab") as stream:
         stream.write(b"\n" * (content[-1:] not in (b"", b"\n")) + b"\n".join(added) + b"\n")
 

@@ -53,6 +53,11 @@ def is_project(folder: Path) -> bool:
     return bool(is_ours) and not re.search("^main:", text, re.M)
 
 
+def no_project_message() -> str:
+    """Return the error for a command that needs a project and runs outside of one."""
+    return f"there is no project in {Path.cwd()} or above it; create one with `talos-stacks new`"
+
+
 def find_project() -> Path:
     """Return the nearest project at or above the working directory, or ``DATA`` if there is none.
 

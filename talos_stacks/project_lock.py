@@ -62,7 +62,7 @@ def read_lock(project: Path) -> ProjectLock | None:
         return None
     except OSError as error:
         raise _invalid(f"cannot be read: {error.strerror}") from None
-    except ValueError as error:
+    except (ValueError, RecursionError) as error:
         raise _invalid("is not valid JSON", getattr(error, "lineno", None)) from None
     if not isinstance(values, dict):
         raise _invalid("is not a JSON object")

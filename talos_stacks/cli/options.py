@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stack import StackRef
-from talos_stacks.project import default_stack, find_project, is_project, stack_names
+from talos_stacks.project import default_stack, find_project, is_project, no_project_message, stack_names
 
 if TYPE_CHECKING:  # the YAML modules are imported late, so that `status` can start Pulumi first
     from talos_stacks.cli.project.stackfile import StackFile
@@ -126,7 +126,7 @@ def project_folder(options: argparse.Namespace) -> Path:
         raise CliError(f"{options.project} is not a talos-stacks project: it needs a Pulumi.yaml named talos-stacks")
     folder = options.project or _nearest_project()
     if not is_project(folder):
-        raise CliError(f"there is no project in {Path.cwd()} or above it; create one with `talos-stacks new`")
+        raise CliError(no_project_message())
     return Path(folder)
 
 

@@ -76,7 +76,7 @@ def changed_since(lock: ProjectLock | None) -> list[str]:
 
 def is_package_folder(root: Path) -> bool:
     """Return whether ``root`` is the folder of the built-in patches itself, as in a checkout."""
-    return root.resolve() == BUILT_IN_ROOT.resolve()
+    return root.exists() and root.resolve() == BUILT_IN_ROOT.resolve()
 
 
 def uses_built_in_patches(root: Path, lock: ProjectLock | None) -> bool:

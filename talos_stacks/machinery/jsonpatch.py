@@ -38,7 +38,7 @@ def read_operations(text: str, fallback: Any) -> list[Operation] | None:
     """Parse a JSON patch, or return None if the text is not one. ``fallback`` is the text parsed as YAML."""
     try:
         json.loads(text)
-    except ValueError:
+    except (ValueError, RecursionError):
         value = _tree_from_yaml(fallback)
     else:
         value = _parse_json(text)

@@ -102,9 +102,8 @@ def _list(key: str, values: Sequence[Any], indent: str) -> Iterator[str]:
         return
     yield key
     for value in values:
-        rows = list(
-            _entry("", value, f"{indent}  ") if not isinstance(value, Mapping) else block(value, f"{indent}    ")
-        )
+        is_block = isinstance(value, Mapping) and value
+        rows = list(block(value, f"{indent}    ") if is_block else _entry("", value, f"{indent}  "))
         yield f"{indent}  - {rows[0].strip()}"
         yield from rows[1:]
 

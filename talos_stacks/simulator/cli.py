@@ -7,9 +7,10 @@ from importlib.metadata import version
 from pathlib import Path
 
 from talos_stacks.cli.commands import lab, rehearse
-from talos_stacks.project import find_project
+from talos_stacks.project import find_project, is_project, no_project_message
 from talos_stacks.simulator import settings
 from talos_stacks.simulator.commands import HANDLERS, USER_ERRORS
+from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.run import STACK_NAME
 
 _DESCRIPTION = "An alias of `talos-stacks rehearse` and `talos-stacks lab` that takes the stack as an argument."
@@ -22,7 +23,10 @@ def main(arguments: list[str] | None = None) -> int:
     """
     options = parser().parse_args(arguments)
     try:
-        options.home = settings.home()
+        is_outside = not is_project(find_project())
+        if is_outside and options.project == find_project() and settings.HOME not in os.environ:
+            raise LabError(no_project_message())
+        options.home = settings.home(options.project if is_outside else None)
         return HANDLERS[options.action](options)
     except USER_ERRORS as error:
         sys.stderr.write(f"{error}\n")

@@ -12,6 +12,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.simulator import control
 from talos_stacks.simulator.settings import HOME, home
 
@@ -135,6 +136,7 @@ class Run:
     def create(self) -> None:
         """Create the lab's folder, accessible only by its owner, and generate its passphrase."""
         self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+        keep_out_of_git(self.folder)
         for name in ("state", "home", "bin", "project", "logs"):
             (self.folder / name).mkdir(exist_ok=True)
         self.socket.parent.mkdir(exist_ok=True, mode=0o700)

@@ -78,6 +78,7 @@ def test_token_file_is_private_and_the_token_is_not_printed(
     assert file.stat().st_mode & 0o777 == 0o600
     assert load(file.read_text())[0]["stringData"]["token-secret"] == TOKEN[7:]
     assert sorted(path.name for path in file.parent.iterdir()) == [
+        ".gitignore",
         "bootstrap-token.yaml",
         "cilium-values.yaml",
         "health-probe.yaml",

@@ -79,3 +79,5 @@ def test_only_values_that_were_read_cause_pending_changes() -> None:
     assert pending(version="v1.12.0") == [f"install {version}"]
     assert pending(version=version, schematic="")[0].startswith("install schematic")
     assert pending(active=final.replace("36", "35"))[0].startswith("change Kubernetes")
+    state.configurations[node.name] = ""
+    assert pending() == []

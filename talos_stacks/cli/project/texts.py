@@ -1,5 +1,6 @@
 """Read text files named on the command line."""
 
+import sys
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
@@ -11,3 +12,13 @@ def read_text_file(path: Path) -> str:
         return path.read_text(encoding="utf-8-sig")
     except UnicodeDecodeError:
         raise CliError(f"{path} is not UTF-8 text; convert it to UTF-8") from None
+
+
+def read_input(name: str) -> str:
+    """Return the text of a file, or of standard input for ``-``. Raises CliError if it is not UTF-8."""
+    if name != "-":
+        return read_text_file(Path(name))
+    try:
+        return sys.stdin.read().encode().decode("utf-8-sig")  # depending on the locale, either step can fail
+    except UnicodeError:
+        raise CliError("standard input is not UTF-8 text; convert it to UTF-8") from None

@@ -3,12 +3,13 @@
 import posixpath
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from ipaddress import ip_network
 from typing import Any, TypeVar
 
 from talos_stacks.findings import Finding, FindingsError, Location, did_you_mean, join_names, show
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.spellings import normalize_host
+from talos_stacks.migration.kubeadm.spellings import normalize_host, normalize_subnet
 
 T = TypeVar("T", str, bool, dict[str, Any], list[Any])
 SECTIONS = {
@@ -99,6 +100,12 @@ class ClusterConfiguration:
         self.image_repository = self.text("imageRepository") or "registry.k8s.io"
         self.pod_subnet = self.text("networking", "podSubnet")
         self.service_subnet = self.text("networking", "serviceSubnet") or "10.96.0.0/12"
+        for key, subnets in (("podSubnet", self.pod_subnet), ("serviceSubnet", self.service_subnet)):
+            try:
+                for subnet in subnets.split(",") if subnets else ():
+                    ip_network(normalize_subnet(subnet))
+            except ValueError:
+                self._reject(("networking", key), f"{show(subnets)} is not a list of subnets")
         self.dns_domain = self.text("networking", "dnsDomain") or "cluster.local"
         self.cert_sans = tuple(normalize_host(str(name)) for name in self._get(list, "apiServer", "certSANs"))
         self.has_proxy = not self._get(bool, "proxy", "disabled")

@@ -79,6 +79,8 @@ def _convert_extra_args(existing: SourceCluster, out: ConversionBuilder) -> None
     """Convert the kubeletExtraArgs from ``kubeadm init`` and ``kubeadm join``. They apply to all nodes."""
     for document in (*existing.all("InitConfiguration"), *existing.all("JoinConfiguration")):
         extra_args = (document.value.get("nodeRegistration") or {}).get("kubeletExtraArgs") or {}
+        if not isinstance(extra_args, Mapping):
+            document.require({"nodeRegistration": {"kubeletExtraArgs": [{"name!": str}]}})
         pairs = (
             extra_args.items()
             if isinstance(extra_args, Mapping)
@@ -122,7 +124,7 @@ def _convert_cluster_dns(document: Object, config: ClusterConfiguration, out: Co
     """Keep a custom DNS address. kubeadm and Talos both default to the tenth address of the service subnet."""
     servers = list(map(str, document.value["clusterDNS"]))
     subnets = [ip_network(normalize_subnet(item)) for item in config.service_subnet.split(",")]
-    if set(servers) <= {str(subnet[10]) for subnet in subnets}:
+    if set(servers) <= {str(subnet.network_address + 10) for subnet in subnets}:
         out.carry(document.location("clusterDNS"), ", ".join(servers), "is also Talos's default")
         return
     out.patch(NODES, ("machine", "kubelet", "clusterDNS"), servers)

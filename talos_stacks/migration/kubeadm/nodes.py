@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 from ipaddress import ip_address
 from typing import Any
 
+from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder, node_patch
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
@@ -66,7 +67,11 @@ def address_of(node: Object) -> str:
     """Return a Node's internal IPv4 address, or "" if it has none."""
     addresses = (node.value.get("status") or {}).get("addresses") or ()
     internal = (str(entry["address"]) for entry in addresses if entry.get("type") == "InternalIP")
-    return next((address for address in internal if ip_address(address).version == 4), "")
+    try:
+        return next((address for address in internal if ip_address(address).version == 4), "")
+    except ValueError:
+        problem, hint = "has an InternalIP that is not an IP address", f"correct it in the Node {_name(node)}"
+        raise FindingsError([Finding(node.location("status", "addresses"), problem, hint)]) from None
 
 
 def _labels_of(node: Object) -> Mapping[str, str]:
@@ -138,6 +143,7 @@ def _convert_taints(node: Object, out: ConversionBuilder) -> None:
     custom = [dict(taint) for taint in _taints_of(node) if taint["key"] != _CONTROL_PLANE]
     if not custom:
         return
+    node.require({"spec": {"taints": [{"effect!": str}]}})
     location, file = node.location("spec", "taints"), node_patch(_name(node))
     shown = ", ".join(f"{taint['key']}={taint.get('value', '')}:{taint['effect']}" for taint in custom)
     if is_control_plane(node):

@@ -7,8 +7,11 @@ from typing import Any
 
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.values import get
 from talos_stacks.machinery.yaml.load import compose, value_of
+from talos_stacks.migration.kubeadm.object_shapes import ANY_OBJECT, SHAPES
 from talos_stacks.migration.kubeadm.spellings import normalize_booleans
+from talos_stacks.migration.shapes import Shape, shape_errors
 
 COREFILE = "Corefile"
 CERTIFICATE = "PEM certificate"
@@ -32,9 +35,16 @@ class Object:
         """Return the location of a value in the input."""
         return Location(file=self.file, path=path)
 
+    def require(self, shape: Shape) -> None:
+        """Raise FindingsError for each value that does not have its shape."""
+        name = get(self.value, "metadata", "name")
+        hint = f"correct it in the {self.kind}{f' {name}' if isinstance(name, str) else ''}, or export that again"
+        if errors := dict(shape_errors(self.value, shape)):
+            raise FindingsError(Finding(self.location(*path), problem, hint) for path, problem in errors.items())
+
 
 def read_texts(texts: Mapping[str, str]) -> tuple[Object, ...]:
-    """Parse file contents, keyed by file name. Raises FindingsError for invalid YAML, without quoting a value."""
+    """Parse file contents, keyed by file name. Raises FindingsError for invalid files, without quoting a value."""
     objects: list[Object] = []
     errors = []
     for file, text in texts.items():
@@ -46,6 +56,8 @@ def read_texts(texts: Mapping[str, str]) -> tuple[Object, ...]:
         except ConfigError as error:
             problem, hint = error.problems[0], "pass an unmodified copy of the file"
             errors.append(Finding(Location(file, problem.line), f"is not valid YAML: {problem.message}", hint))
+        except FindingsError as error:
+            errors += error.findings
     if errors:
         raise FindingsError(errors)
     return tuple(objects)
@@ -62,6 +74,8 @@ def read_value(file: str, value: object) -> Iterator[Object]:
     if not isinstance(value, Mapping) or not value.get("kind"):
         return
     kind = str(value["kind"])
+    for shape in (ANY_OBJECT, SHAPES.get(kind, {})):
+        Object(file, value).require(shape)
     if kind.endswith("List") and isinstance(value.get("items"), list):
         for item in (entry for entry in value["items"] if isinstance(entry, Mapping)):
             # The API omits the kind of list items.
@@ -91,10 +105,10 @@ def _config_map(value: Mapping[str, Any]) -> Iterator[Object]:
         return
     for key, text in (value.get("data") or {}).items():
         if key == COREFILE:
-            yield Object(_describe("ConfigMap", value), {"kind": COREFILE, "text": text})
+            yield Object(_describe("ConfigMap", value), {"kind": COREFILE, "text": text or ""})
         elif key != "kubeconfig.conf" and isinstance(text, str):
             yield from read_texts({f"ConfigMap {name}": text})
 
 
 def _describe(kind: str, value: Mapping[str, Any]) -> str:
-    return f"{kind} {value['metadata']['name']}"
+    return f"{kind} {value['metadata'].get('name', '')}".strip()

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.findings import Location
+from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.configuration import SECTIONS, Variable, Volume, flag_name
 from talos_stacks.migration.kubeadm.objects import Object
 
@@ -70,7 +71,7 @@ def _components(pod: Object) -> Iterator[StaticPod]:
             parse_arguments(words[1:]),
             tuple(_variables(pod, container)),
             tuple(_volumes(pod, container, spec)),
-            container.get("resources") or {},
+            {kind: amounts for kind in ("limits", "requests") if (amounts := get(container, "resources", kind))},
             str((metadata.get("annotations") or {}).get(_ADDRESS, "")),
         )
 

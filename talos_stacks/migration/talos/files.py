@@ -39,7 +39,11 @@ def machines_in(texts: Mapping[str, str], said: Sequence[NodeSpec] = ()) -> tupl
         name = configs[file].hostname or PurePath(file).name.partition(".")[0]
         kind = known[name].machine_type if name in known else ""
         if kind in base_configs:
-            machines.append(_machine(file, _apply_patch(base_configs[kind], texts[file]), known, name))
+            try:
+                machines.append(_machine(file, _apply_patch(base_configs[kind], texts[file]), known, name))
+            except ConfigError as error:
+                hint = f"correct it, so that it applies to {kind}.yaml"
+                errors += [Finding(Location(file, problem.line), problem.message, hint) for problem in error.problems]
         elif kind:
             errors.append(
                 Finding(Location(file=file), f"is a patch for {name}, but {kind}.yaml is missing", _BASE_CONFIG_HINT)

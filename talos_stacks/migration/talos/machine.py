@@ -4,16 +4,16 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Network, ip_network
 from typing import Any
 
-from talos_stacks.findings import Finding, Location
+from talos_stacks.findings import Finding, Location, show
 from talos_stacks.machineconfig.link_settings import LinkSettings, link_settings
-from talos_stacks.machinery import Configuration
+from talos_stacks.machinery import ConfigError, Configuration
+from talos_stacks.machinery.generate import check_cluster_endpoint
 from talos_stacks.versions import ImageRef, Version, image_version, read_version
 
 _IPV4 = re.compile(r"([0-9]{1,3}\.){3}[0-9]{1,3}")
-_IPV4_SUBNET = re.compile(rf"{_IPV4.pattern}/[0-9]{{1,2}}")
 
 
 @dataclass(frozen=True)
@@ -104,7 +104,7 @@ class Machine:
     def kubelet_networks(self) -> list[IPv4Network]:
         """The IPv4 subnets that the kubelet may pick its address from."""
         subnets = self.configuration.find("machine", "kubelet", "nodeIP", "validSubnets") or ()
-        return [IPv4Network(subnet, strict=False) for subnet in subnets if _IPV4_SUBNET.fullmatch(subnet)]
+        return [one for subnet in subnets if "/" in subnet and isinstance(one := _parse_subnet(subnet), IPv4Network)]
 
     @property
     def cluster(self) -> str:
@@ -136,8 +136,8 @@ class Machine:
         location = Location(file=self.source)
         if not self.name:
             yield Finding(location, "has no hostname", "pass --control-plane NAME=ADDRESS or --worker NAME=ADDRESS")
-        if self.is_control_plane and not self.cluster:
-            yield Finding(location, "cluster.clusterName is missing or empty", "set it to the cluster's name")
+        if self.is_control_plane:
+            yield from self._cluster_errors()
         if not self.address:
             label = self.name or "NAME"
             yield Finding(
@@ -146,9 +146,32 @@ class Machine:
                 f"pass --control-plane {label}=ADDRESS or --worker {label}=ADDRESS",
             )
 
+    def _cluster_errors(self) -> Iterator[Finding]:
+        """Yield an error for each invalid value that the stack file takes from a control plane's config."""
+        location = Location(file=self.source)
+        if not self.cluster:
+            yield Finding(location, "cluster.clusterName is missing or empty", "set it to the cluster's name")
+        try:
+            check_cluster_endpoint(self.configuration.endpoint)
+        except ConfigError:
+            message = "cluster.controlPlane.endpoint is missing or invalid"
+            yield Finding(location, message, "set it to the cluster's endpoint, such as https://10.0.0.10:6443")
+        for key in ("podSubnets", "serviceSubnets"):
+            for subnet in self.configuration.find("cluster", "network", key) or ():
+                if not _parse_subnet(subnet):
+                    message = f"cluster.network.{key}: {show(subnet)} is not a subnet"
+                    yield Finding(location, message, "use the form 10.244.0.0/16")
+
     @cached_property
     def _links(self) -> list[LinkSettings]:
         return list(link_settings(self.configuration))
+
+
+def _parse_subnet(text: str) -> IPv4Network | IPv6Network | None:
+    try:
+        return ip_network(text, strict=False)
+    except ValueError:
+        return None
 
 
 def node_name(host: str) -> str:

@@ -9,6 +9,7 @@ from pathlib import Path
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project import revisions
 from talos_stacks.findings import FindingsError, join_names
+from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.machineconfig.built_in import changed_since
 from talos_stacks.project import PACKAGE
 from talos_stacks.project_lock import read_lock
@@ -85,6 +86,7 @@ def _find(stack: StackFile, target: str, folder: Path) -> Base | NoBase:
         if not revisions.has_file(project, commit, stack.path.name):
             return NoBase(f"{name} has no stack {stack.name}")
         folder.mkdir(mode=0o700, parents=True)
+        keep_out_of_git(folder)  # it gets copies of the files that Git ignores
         copy = revisions.check_out(project, commit, folder)
         _redirect_external_links(project, copy, folder)
         _add_ignored_files(project, copy, folder)

@@ -5,6 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.lab.exec import execute
@@ -28,6 +29,7 @@ def rehearse_restore(
     run.home.mkdir(parents=True, exist_ok=True)
     plaintext = run.home / f".{run.stack}.snapshot"
     plaintext.unlink(missing_ok=True)  # left by a killed rehearsal
+    keep_out_of_git(plaintext)
     try:
         _decrypt(stack, snapshot, identity, plaintext)
         code = bringup.up(run, stack, log, snapshot=str(plaintext), verbose=verbose)

@@ -9,7 +9,7 @@ from talos_stacks.cli.commands.comment.host import GitHostClient, GitHostError, 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.output.terminal import print_progress
-from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.cli.project.texts import read_input
 
 _ABOUT = """Post a text as a comment on the pull or merge request that the current CI pipeline runs for. An
 existing comment with the same first line is updated instead, so each stack has one comment.
@@ -36,7 +36,7 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Post the text, or update what an earlier pipeline posted."""
-    text = sys.stdin.read() if options.file == "-" else read_text_file(Path(options.file))
+    text = read_input(options.file)
     try:
         with client_for_ci(os.environ) as host:
             print_progress(_post(host, text, options.issue))

@@ -1,17 +1,42 @@
 """Read resource attributes from an OpenTofu or Terraform state."""
 
+import json
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, NoReturn
 
 from talos_stacks.migration.yaml_writer import Blank
 
 Attributes = Mapping[str, Any]
 
 
+class MissingAttributeError(Exception):
+    """A resource lacks an attribute that the import needs."""
+
+
+class _Instance(dict[str, Any]):
+    """The attributes of a resource instance that are not null."""
+
+    def __init__(self, resource: Attributes, instance: Attributes) -> None:
+        super().__init__(without_none(instance["attributes"]))
+        self._address = address_of(resource, instance)
+
+    def __missing__(self, key: str) -> NoReturn:
+        raise MissingAttributeError(f"{self._address}: {key} is missing")
+
+
+def address_of(resource: Attributes, instance: Attributes) -> str:
+    """Return the address of a resource instance, without its module."""
+    key = f"[{json.dumps(instance['index_key'])}]" if "index_key" in instance else ""
+    return f"{resource['type']}.{resource['name']}{key}"
+
+
 def instances_of(kind: str, resources: Iterable[Attributes]) -> list[Attributes]:
-    """Return the attributes of every instance of a resource type, including data sources."""
+    """Return the attributes of every instance of a resource type, including data sources.
+
+    Indexing them raises MissingAttributeError.
+    """
     return [
-        instance["attributes"]
+        _Instance(resource, instance)
         for resource in resources
         if resource["type"] == kind
         for instance in resource["instances"]

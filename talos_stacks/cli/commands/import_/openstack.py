@@ -11,10 +11,17 @@ from talos_stacks.cli.commands.import_.attributes import (
     volumes_blank,
     without_none,
 )
+from talos_stacks.migration.shapes import Shape
 from talos_stacks.migration.talos import Machine, VirtualMachine
 from talos_stacks.migration.yaml_writer import Blank
 
 KIND = "openstack_compute_instance_v2"
+SHAPES: Shape = {
+    KIND: {"network": [{}], "block_device": [{}]},
+    "openstack_networking_port_v2": {"all_fixed_ips": [str], "fixed_ip": [{"subnet_id": str}]},
+    "openstack_networking_subnet_v2": {"id": str},
+    "openstack_compute_volume_attach_v2": {"volume_id": str},
+}
 _URL = Blank("the URL of the identity service, such as https://cloud.example.net:5000/v3", "https://fill-in:5000/v3")
 _UNKNOWN = "0" * 32
 _CREDENTIAL = Blank("the id of an application credential, or set platform.user instead", _UNKNOWN)
@@ -27,10 +34,12 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine
     """Return the settings for the server with a machine's name or address, or None if there is none."""
     address = str(machine.address)
     servers = instances_of(KIND, resources)
-    server = next((item for item in servers if item["name"] == machine.name or item["access_ip_v4"] == address), None)
+    server = next(
+        (item for item in servers if item["name"] == machine.name or item.get("access_ip_v4") == address), None
+    )
     if server is None:
         return None
-    nics = (item for item in server["network"] if item.get("fixed_ip_v4") == address)
+    nics = (item for item in server.get("network", ()) if item.get("fixed_ip_v4") == address)
     nic: Attributes = next(nics, {})
     ports = instances_of("openstack_networking_port_v2", resources)
     port = next((item for item in ports if address in (item.get("all_fixed_ips") or ())), {})
@@ -42,7 +51,7 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine
     platform = {
         "kind": "openstack",
         "authUrl": _URL,
-        "region": server["region"],
+        "region": server.get("region"),
         "applicationCredential": _CREDENTIAL,
         "network": {"id": port.get("network_id") or nic.get("uuid") or _NETWORK, "subnet": subnet or _SUBNET},
         "vipPort": vip_port.get("id"),

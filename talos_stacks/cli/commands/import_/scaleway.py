@@ -9,10 +9,22 @@ from talos_stacks.cli.commands.import_.attributes import (
     volumes_blank,
     without_none,
 )
+from talos_stacks.migration.shapes import Shape
 from talos_stacks.migration.talos import Machine, VirtualMachine
 from talos_stacks.migration.yaml_writer import Blank
 
 KIND = "scaleway_instance_server"
+SHAPES: Shape = {
+    KIND: {
+        "id": str,
+        "private_network": [{"pn_id": str, "pnic_id": str}],
+        "private_ips": [{"id!": str, "address!": str}],
+        "additional_volume_ids": [str],
+        "root_volume": [{}],
+    },
+    "scaleway_instance_private_nic": {"id": str, "server_id": str, "private_network_id": str},
+    "scaleway_ipam_ip": {"id": str, "address": str},
+}
 _UNKNOWN = "00000000-0000-0000-0000-000000000000"
 _GATEWAY = Blank("the public address of the network's gateway, as `scw vpc-gw gateway list` shows it", "192.0.2.1")
 _NETWORK = Blank("the id of its private network, as `scw vpc private-network list` shows it", _UNKNOWN)
@@ -41,7 +53,7 @@ def virtual(machine: Machine, resources: Sequence[Attributes]) -> VirtualMachine
     }
     node = {
         "type": server["type"],
-        "rootVolume": {"size": root["size_in_gb"], "type": root["volume_type"]},
+        "rootVolume": without_none({"size": root.get("size_in_gb"), "type": root.get("volume_type")}),
         "volumes": volumes_blank(map(_bare_id, server.get("additional_volume_ids") or ())),
         "adopt": {
             "id": _bare_id(server["id"]),

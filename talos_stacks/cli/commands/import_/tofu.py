@@ -4,20 +4,24 @@ import argparse
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.commands.import_ import openstack, proxmox, scaleway
-from talos_stacks.cli.commands.import_.attributes import instances_of
+from talos_stacks.cli.commands.import_.attributes import MissingAttributeError, address_of, instances_of
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, first_ipv4, import_machines
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
-from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.cli.project.texts import read_input
+from talos_stacks.findings import format_path
 from talos_stacks.machinery import ConfigError, parse_configuration
+from talos_stacks.migration.shapes import Shape, shape_errors
 from talos_stacks.migration.talos import Machine
+from talos_stacks.migration.talos.stack import check_machines
 
 _APPLY = "talos_machine_configuration_apply"
 _PLATFORMS = (openstack, proxmox, scaleway)
+_STATE: Shape = {"resources!": [{"type!": str, "name!": str, "instances!": [{"attributes!": {}}]}]}
+_HINT = "pass the unencrypted output of `tofu state pull`"
 _ABOUT = f"""Read an OpenTofu or Terraform state, as `tofu state pull` prints it from any backend. Each
 {_APPLY} resource in it becomes a node.
 
@@ -43,20 +47,37 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Read the state and create the stack."""
-    path = Path("/dev/stdin" if options.file == "-" else options.file)
     try:
-        state = json.loads(read_text_file(path))
-        machines = list(_read_machines(state["resources"]))
-    except (ValueError, LookupError, TypeError):
-        hint = "pass the unencrypted output of `tofu state pull`"
-        raise CliError(f"{options.file} is not a state with resources; {hint}") from None
+        state = json.loads(read_input(options.file))
+    except (ValueError, RecursionError):
+        state = None
+    if any(shape_errors(state, _STATE)):
+        raise CliError(f"{options.file} is not a state with resources; {_HINT}")
+    resources = state["resources"]
+    if errors := [f"{options.file}: {error}; {_HINT}" for error in _attribute_errors(resources, adopt=options.adopt)]:
+        raise CliError("\n".join(errors))
+    machines = list(_read_machines(resources))
     if not machines:
         raise CliError(f"{options.file} has no {_APPLY}")
-    return import_machines(options, _add_vms(options.file, machines, state["resources"]) if options.adopt else machines)
+    try:
+        machines = _add_vms(options.file, machines, resources) if options.adopt else machines
+    except MissingAttributeError as error:
+        raise CliError(f"{options.file}: {error}; {_HINT}") from None
+    return import_machines(options, machines)
+
+
+def _attribute_errors(resources: Sequence[dict[str, Any]], *, adopt: bool) -> Iterator[str]:
+    shapes = {kind: shape for module in _PLATFORMS if adopt for kind, shape in module.SHAPES.items()}
+    shapes[_APPLY] = {"machine_configuration!": str}
+    for resource in resources:
+        for instance in resource["instances"]:
+            for path, problem in shape_errors(instance["attributes"], shapes.get(resource["type"], {})):
+                yield f"{address_of(resource, instance)}: {format_path(path)} {problem}"
 
 
 def _add_vms(file: str, machines: Sequence[Machine], resources: Sequence[dict[str, Any]]) -> list[Machine]:
     """Add each machine's VM settings. Raises CliError if a VM is not in the state."""
+    check_machines(machines)
     platform = next((module for module in _PLATFORMS if instances_of(module.KIND, resources)), None)
     if platform is None:
         raise CliError(f"{file} has none of {', '.join(module.KIND for module in _PLATFORMS)}; omit --adopt")
@@ -69,10 +90,9 @@ def _add_vms(file: str, machines: Sequence[Machine], resources: Sequence[dict[st
 def _read_machines(resources: list[dict[str, Any]]) -> Iterator[Machine]:
     for resource in resources:
         for instance in resource["instances"] if resource["type"] == _APPLY else ():
-            key = f"[{json.dumps(instance['index_key'])}]" if "index_key" in instance else ""
-            source, attributes = f"{_APPLY}.{resource['name']}{key}", instance["attributes"]
+            source, attributes = address_of(resource, instance), instance["attributes"]
             try:
                 configuration = parse_configuration(attributes["machine_configuration"])
             except ConfigError as error:
                 raise CliError(f"{source}: {error}") from None
-            yield Machine(source, configuration, said_address=first_ipv4(attributes["node"]))
+            yield Machine(source, configuration, said_address=first_ipv4(attributes.get("node")))

@@ -86,7 +86,7 @@ def _patch_secrets(config: Mapping[str, Any], folder: Path) -> Iterator[Secret]:
 
 
 def _patch_files(root: Path) -> Iterator[Path]:
-    for level in _PATCH_FOLDERS:
+    for level in _PATCH_FOLDERS if root.is_dir() else ():
         for parent, _, names in sorted(os.walk(root / level, followlinks=True)):
             yield from (Path(parent, name) for name in sorted(names) if _PATCH_NAME.search(name))
 

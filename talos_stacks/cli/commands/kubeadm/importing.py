@@ -11,6 +11,7 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.cli.project.texts import read_input
 from talos_stacks.machinery import Bundle, ConfigError, read_secrets_yaml
 from talos_stacks.machinery.authority import describe_ca
 from talos_stacks.machinery.importing import SecretsImportError
@@ -94,7 +95,7 @@ def _read_archive() -> dict[str, str]:
 
 def _read_token(source: str) -> str:
     if source == "-":
-        return getpass.getpass("bootstrap token: ") if sys.stdin.isatty() else sys.stdin.read()
+        return getpass.getpass("bootstrap token: ") if sys.stdin.isatty() else read_input(source)
     if not Path(source).exists():  # the argument may be the token itself, so it is not shown
         raise CliError(
             "the file named by --token does not exist; if you passed the token itself, it is now in the shell's"

@@ -1,7 +1,6 @@
 """`talos-stacks kubeadm preflight`: check whether a kubeadm cluster is ready to migrate."""
 
 import argparse
-import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
@@ -13,7 +12,7 @@ from talos_stacks.cli.commands.kubeadm.reading import STDIN
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, add_output_option
 from talos_stacks.cli.output.terminal import colorize, print_json, print_progress, print_result
-from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.cli.project.texts import read_input
 from talos_stacks.cli.project.write_files import write_all
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.migration.kubeadm.preflight import (
@@ -131,7 +130,7 @@ def _read_token_option(options: argparse.Namespace) -> tuple[str, str] | None:
         return None
     if options.token == STDIN and STDIN in options.sources:
         raise CliError("standard input can provide the token or a file, not both")
-    text = sys.stdin.read() if options.token == STDIN else read_text_file(Path(options.token))
+    text = read_input(options.token)
     token = read_token(text)
     if token is None:
         raise CliError("--token does not contain a bootstrap token, which is six characters, a dot and sixteen more")

@@ -1,18 +1,18 @@
 """Read a kubeadm cluster's objects from files or from its API, for the I/O-free migration package."""
 
 import asyncio
-import sys
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
-from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.cli.project.texts import read_input, read_text_file
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.kubeadm import read
 from talos_stacks.clients.talos import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.generate import host_problem
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.objects import Object, from_api, read_texts
 
@@ -26,7 +26,7 @@ def from_files(sources: Sequence[str]) -> tuple[Object, ...]:
     texts: dict[str, str] = {}
     for source in sources:
         if source == STDIN:
-            texts["standard input"] = sys.stdin.read()
+            texts["standard input"] = read_input(STDIN)
         for path in () if source == STDIN else _files(Path(source)):
             texts[str(path)] = read_text_file(path)
     return read_texts(texts)
@@ -56,9 +56,12 @@ def from_cluster(kubeconfig: Path, lists: Mapping[str, Mapping[str, str]]) -> tu
 def _client(kubeconfig: Path) -> Client:
     text = read_text_file(kubeconfig)
     try:
-        return Client(_server_url(text), Identity.of(text).context())
+        url, context = _server_url(text), Identity.of(text).context()
     except (CredentialsError, ConfigError, LookupError, TypeError, ValueError):
         raise CliError(f"{kubeconfig} has no embedded CA and client certificate; {_KUBECONFIG_HINT}") from None
+    if problem := host_problem(url):
+        raise CliError(f"{kubeconfig}: the cluster's server is invalid: {problem}; {_KUBECONFIG_HINT}")
+    return Client(url, context)
 
 
 def _server_url(kubeconfig: str) -> str:

@@ -50,7 +50,7 @@ def run(options: argparse.Namespace) -> int:
     """Collect and validate the answers, write the files, and print the next steps."""
     folder: Path = options.folder
     exists = is_project(folder)
-    if not exists and folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
+    if not exists and (folder.exists() or folder.is_symlink()) and (not folder.is_dir() or any(folder.iterdir())):
         raise CliError(f"{folder} is neither empty nor a project; choose a new folder")
     if options.empty:
         if exists:

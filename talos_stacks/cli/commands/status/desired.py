@@ -101,7 +101,7 @@ class DesiredState:
             yield "apply its first machine config"
         elif report.maintenance:
             yield f"apply its machine config again, with --refresh and {RECONFIGURE}={node.name}"
-        elif not self._is_same(node, final, self.state.configurations[node.name]):
+        elif (applied := self.state.configurations[node.name]) and not self._is_same(node, final, applied):
             yield "update its machine config"
 
     def certificate_expiries(self) -> dict[str, datetime]:

@@ -1,0 +1,49 @@
+"""The parts of each kind of object that the migration reads. ``ClusterConfiguration`` checks itself."""
+
+from talos_stacks.migration.shapes import Shape
+
+_METADATA: Shape = {"labels": {}, "annotations": {}}
+_PROBE: Shape = {"httpGet": {}, "exec": {"command": [object]}}
+_CONTAINER: Shape = {
+    "name": str,
+    "command": [object],
+    "args": [object],
+    "env": [{}],
+    "volumeMounts": [{}],
+    **dict.fromkeys(("livenessProbe", "readinessProbe", "startupProbe"), _PROBE),
+    "resources": {"requests": {}, "limits": {}},
+    "securityContext": {"capabilities": {"add": [str]}},
+}
+_POD: Shape = {
+    "metadata": _METADATA,
+    "spec": {"containers": [_CONTAINER], "initContainers": [_CONTAINER], "volumes": [{"hostPath": {}}]},
+}
+_WORKLOAD: Shape = {"spec": {"template": _POD, "replicas": int, "updateStrategy": {}}}
+_SELECTOR_TERMS: Shape = [{"matchExpressions": [{"values": [object]}]}]
+
+ANY_OBJECT: Shape = {"metadata": _METADATA}
+SHAPES: Shape = {
+    "AdmissionConfiguration": {"plugins": [{"name!": str}]},
+    "ConfigMap": {"data": {"Corefile": str}},
+    "CronJob": {"spec": {"jobTemplate": _WORKLOAD}},
+    "EncryptionConfiguration": {"resources!": [{"providers!": [{"*": {"keys": [{}]}}]}]},
+    "IPPool": {"spec": {}},
+    "KubeletConfiguration": {"clusterDNS": [str]},
+    "Node": {
+        "metadata!": {"name!": str},
+        "spec": {"taints": [{"key!": str}]},
+        "status": {"nodeInfo": {}, "addresses": [{"address!": str}], "conditions": [{}]},
+    },
+    "NodeEvidence": {"reaches": {}},
+    "PersistentVolume": {
+        "spec": {"claimRef": {}, "nodeAffinity": {"required": {"nodeSelectorTerms": _SELECTOR_TERMS}}}
+    },
+    "Pod": _POD,
+    "PodDisruptionBudget": {
+        "spec": {"selector": {"matchLabels": {}}},
+        "status": {"expectedPods": int, "desiredHealthy": int},
+    },
+    "Secret": {"data": {}, "stringData": {}},
+    **dict.fromkeys(("DaemonSet", "Deployment", "Job", "StatefulSet"), _WORKLOAD),
+    **{kind: {"nodeRegistration": {}} for kind in ("InitConfiguration", "JoinConfiguration")},
+}
