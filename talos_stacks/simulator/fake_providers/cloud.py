@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.machines import Machines
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.store import Store
@@ -30,7 +30,7 @@ class Cloud:
 
     def __init__(
         self,
-        machines: Machines,
+        machines: SimulatorClient,
         store: Store | None = None,
         preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = dict,
     ) -> None:

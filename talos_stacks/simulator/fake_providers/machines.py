@@ -2,33 +2,14 @@
 
 import asyncio
 from collections.abc import Mapping
-from typing import Any, Protocol
+from typing import Any
 
 from talos_stacks.simulator import control
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 
 
-class Machines(Protocol):
-    """The operations on simulated machines, which are identified by UUID."""
-
-    async def create(self, hardware: Mapping[str, Any]) -> None:
-        """Create a machine and start booting it."""
-
-    async def delete(self, uuid: str) -> None:
-        """Delete a machine if it exists."""
-
-    async def power(self, uuid: str, state: str) -> None:
-        """Power a machine ``on`` or ``off``, or ``cycle`` it."""
-
-    async def set_disks(self, uuid: str, disks: list[dict[str, Any]]) -> None:
-        """Replace the disks of a machine, if it exists. The first is the system disk."""
-
-    async def is_on(self, uuid: str) -> bool:
-        """Return whether a machine has power. Talos may have shut it down."""
-
-
 class SimulatorClient:
-    """Controls the machines of the running lab through its control socket."""
+    """Controls the machines of the running lab, which are identified by UUID, through its control socket."""
 
     async def create(self, hardware: Mapping[str, Any]) -> None:
         """Create a machine and start booting it."""

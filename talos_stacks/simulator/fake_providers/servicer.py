@@ -13,8 +13,9 @@ from google.protobuf.struct_pb2 import Struct
 from pulumi.runtime.proto import plugin_pb2, provider_pb2_grpc
 from pulumi.runtime.proto import provider_pb2 as proto
 
+from talos_stacks.pulumi_state import urn_name, urn_type
 from talos_stacks.simulator.fake_providers import bridge
-from talos_stacks.simulator.fake_providers.call import Call, Context, InitError, urn_name, urn_type
+from talos_stacks.simulator.fake_providers.call import Call, Context, InitError
 from talos_stacks.simulator.fake_providers.configuration import plain_configuration
 from talos_stacks.simulator.fake_providers.difference import changed_properties, diff_response
 from talos_stacks.simulator.fake_providers.planning import (

@@ -9,7 +9,7 @@ schema determines which outputs are secret.
 from collections.abc import Mapping
 from typing import Any, Final
 
-from google.protobuf.struct_pb2 import ListValue, Struct
+from google.protobuf.struct_pb2 import Struct
 from google.protobuf.struct_pb2 import Value as Wire
 
 from talos_stacks.trees import walk
@@ -83,37 +83,18 @@ def _decode_object(struct: Struct) -> Value:
 def encode(properties: Mapping[str, Value]) -> Struct:
     """Convert plain values to a protobuf struct, with Pulumi's signatures for ``UNKNOWN`` and ``Secret``."""
     struct = Struct()
-    _fill(struct, properties)
+    struct.update(_with_signatures(properties))
     return struct
 
 
-def _fill(struct: Struct, properties: Mapping[str, Value]) -> None:
-    for key, value in properties.items():
-        _encode(struct.fields[key], value)
-
-
-def _encode(wire: Wire, value: Value) -> None:
-    if value is UNKNOWN:
-        wire.string_value = _UNKNOWN_ON_WIRE
-    elif isinstance(value, Secret):
-        wire.struct_value.fields[_SIGNATURE].string_value = _SECRET
-        _encode(wire.struct_value.fields["value"], value.value)
-    elif isinstance(value, str):
-        wire.string_value = value
-    elif isinstance(value, bool):
-        wire.bool_value = value
-    elif isinstance(value, int | float):
-        wire.number_value = value
-    elif isinstance(value, Mapping):
-        wire.struct_value.CopyFrom(Struct())
-        _fill(wire.struct_value, value)
-    elif isinstance(value, list | tuple):
-        items = ListValue()
-        for item in value:
-            _encode(items.values.add(), item)
-        wire.list_value.CopyFrom(items)
-    else:
-        wire.null_value = 0  # type: ignore[assignment]
+def _with_signatures(value: Value) -> Value:
+    if isinstance(value, Secret):
+        return {_SIGNATURE: _SECRET, "value": _with_signatures(value.value)}
+    if isinstance(value, Mapping):
+        return {key: _with_signatures(item) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return [_with_signatures(item) for item in value]
+    return _UNKNOWN_ON_WIRE if value is UNKNOWN else value
 
 
 def has_unknown(value: Value) -> bool:

@@ -17,8 +17,9 @@ class KubeadmControlPlane(ControlPlaneProcesses):
 
     def __init__(self, root: Path, address: str, programs: Path, clock: Clock, on_ready: Callable[[], None]) -> None:
         """Read the manifests. ``on_ready`` is called each time the API server becomes ready."""
-        self._pods = manifests.read(root)
-        names = [name for name in self._pods if name != manifests.ETCD]
+        self.pods = manifests.read(root)
+        """The static pods by name, including etcd."""
+        names = [name for name in self.pods if name != manifests.ETCD]
         super().__init__(address, clock, {name: ChildProcess(programs / name, root / f"{name}.log") for name in names})
         self._root, self._on_ready = root, on_ready
         pki = root / "etc/kubernetes/pki"
@@ -26,14 +27,9 @@ class KubeadmControlPlane(ControlPlaneProcesses):
         client = authority.issue("kubernetes-super-admin", [CLIENT_AUTH], organization="system:masters")
         self._admin_tls = client_context(authority.crt, client)
 
-    @property
-    def pods(self) -> dict[str, manifests.StaticPod]:
-        """The static pods by name, including etcd."""
-        return self._pods
-
     def arguments(self, name: str) -> Iterable[tuple[str, str]]:
         """Return the arguments from the component's manifest."""
-        return self._pods[name].arguments(self._root, self.address)
+        return self.pods[name].arguments(self._root, self.address)
 
     def admin_tls(self) -> ssl.SSLContext:
         """Return a TLS context like that of kubeadm's super-admin, which needs no role binding."""

@@ -15,38 +15,23 @@ _ROLE = "node-role.kubernetes.io/control-plane"
 class KubeadmHost:
     """Implements the kubelet's ``Host`` protocol. ``control_plane`` is None on a worker."""
 
+    has_pod_network = False
+    """The CNI plugin comes from a DaemonSet."""
+
     def __init__(
         self, node: NodeSpec, lab_name: str, site: KubeadmEnvironment, control_plane: KubeadmControlPlane | None
     ) -> None:
         """``lab_name`` is the machine's name in the journal."""
-        self._node, self._lab_name, self._site, self._control_plane = node, lab_name, site, control_plane
+        self.name, self.address = node.name, node.address
+        self._lab_name, self._site, self._control_plane = lab_name, site, control_plane
         first = site.root(site.description.control_planes[0])
-        self._authority = (first / "etc/kubernetes/pki/ca.crt").read_bytes()
-
-    @property
-    def name(self) -> str:
-        """The Node's name."""
-        return self._node.name
-
-    @property
-    def address(self) -> str:
-        """The Node's address."""
-        return self._node.address
-
-    @property
-    def authority(self) -> bytes:
+        self.authority = (first / "etc/kubernetes/pki/ca.crt").read_bytes()
         """The cluster CA, which a joining node reads from ``cluster-info``."""
-        return self._authority
 
     @property
     def token(self) -> str:
         """The token that was passed to ``kubeadm join``."""
         return self._site.token
-
-    @property
-    def has_pod_network(self) -> bool:
-        """Always false: the CNI plugin comes from a DaemonSet."""
-        return False
 
     def servers(self) -> Sequence[tuple[str, int]]:
         """Return the local API server on a control plane node, then the cluster endpoint."""

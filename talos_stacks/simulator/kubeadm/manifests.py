@@ -9,7 +9,6 @@ import yaml
 
 ETCD = "etcd"
 _LOCAL = "127.0.0.1"
-_CLIENT = "apiserver-etcd-client"
 
 
 @dataclass(frozen=True)

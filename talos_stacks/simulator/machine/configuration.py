@@ -6,7 +6,6 @@ from typing import Any
 
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
 from talos_stacks.machinery.documents import V1ALPHA1_KIND
-from talos_stacks.simulator.machine.documents import Document
 from talos_stacks.simulator.machine.settings import Settings
 
 # The fields of the v1alpha1 document that Talos applies without a reboot.
@@ -91,10 +90,6 @@ def _reboot_only_fields(settings: Settings) -> dict[str, Any]:
 def _differences(before: object, after: object, path: str) -> Iterator[str]:
     if isinstance(before, Mapping) and isinstance(after, Mapping):
         for key in sorted({*map(str, before), *map(str, after)}):
-            yield from _differences(_entry(before, key), _entry(after, key), f"{path}.{key}")
+            yield from _differences(before.get(key), after.get(key), f"{path}.{key}")
     elif (before or None) != (after or None):  # Talos treats an empty value like a missing one
         yield path
-
-
-def _entry(mapping: Document, key: str) -> object:
-    return mapping.get(key)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from talos_stacks.simulator.fake_providers import cloud
-from talos_stacks.simulator.fake_providers.machines import Machines
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.openstack import existing
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
@@ -24,7 +24,7 @@ class Cloud(cloud.Cloud):
 
     def __init__(
         self,
-        machines: Machines,
+        machines: SimulatorClient,
         store: Store | None = None,
         preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = existing.preexisting,
     ) -> None:

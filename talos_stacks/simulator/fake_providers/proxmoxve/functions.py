@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 
-from talos_stacks.simulator.fake_providers.machines import Machines
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import site
 from talos_stacks.simulator.fake_providers.proxmoxve.machines import is_running
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
@@ -12,7 +12,7 @@ from talos_stacks.simulator.fake_providers.values import Properties
 
 
 def functions(
-    session: Session, machines: Machines | None = None
+    session: Session, machines: SimulatorClient | None = None
 ) -> Mapping[str, Callable[[Properties], Properties | Awaitable[Properties]]]:
     """Return the functions by token. Their filters are not simulated. Only ``getVm`` needs the machines."""
     return {
@@ -23,7 +23,7 @@ def functions(
     }
 
 
-async def _vm(session: Session, machines: Machines, arguments: Properties) -> Properties:
+async def _vm(session: Session, machines: SimulatorClient, arguments: Properties) -> Properties:
     session.authorize()
     vm = session.store.read()["vms"].get(str(arguments["id"]))
     if vm is None or vm["node"] != arguments["nodeName"]:

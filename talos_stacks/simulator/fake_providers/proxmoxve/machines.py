@@ -4,7 +4,7 @@ import ipaddress
 from collections.abc import Mapping
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.machines import Machines
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.resource import get
 from talos_stacks.simulator.fake_providers.values import Properties
 
@@ -12,7 +12,7 @@ _BUS = {"scsi": "/dev/sd", "sata": "/dev/sd", "ide": "/dev/sd", "virtio": "/dev/
 _GIB = 1024**3
 
 
-async def is_running(stored: Mapping[str, Any], machines: Machines) -> bool:
+async def is_running(stored: Mapping[str, Any], machines: SimulatorClient) -> bool:
     """Return whether a VM in the state file runs. Its guest may have shut it down."""
     return await machines.is_on(stored["uuid"]) if stored["machine"] and stored["running"] else bool(stored["running"])
 

@@ -1,6 +1,6 @@
 """The fake ``proxmoxve`` provider and its resource types."""
 
-from talos_stacks.simulator.fake_providers.machines import Machines, SimulatorClient
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import package, session
 from talos_stacks.simulator.fake_providers.proxmoxve.download import File
 from talos_stacks.simulator.fake_providers.proxmoxve.functions import functions
@@ -20,7 +20,7 @@ class Proxmoxve(Provider):
     version = package.VERSION
     configuration = package.CONFIGURATION
 
-    def __init__(self, store: Store | None = None, machines: Machines | None = None) -> None:
+    def __init__(self, store: Store | None = None, machines: SimulatorClient | None = None) -> None:
         """``store`` and ``machines`` default to the running lab's."""
         self._session = Session(store or Store())
         machines = machines or SimulatorClient()

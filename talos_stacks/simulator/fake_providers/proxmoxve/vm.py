@@ -4,7 +4,7 @@ from collections import Counter
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.difference import changed_properties
-from talos_stacks.simulator.fake_providers.machines import Machines
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import vm_changes, vm_defaults, vm_disks, vm_rules, vm_state
 from talos_stacks.simulator.fake_providers.proxmoxve.machines import describe_disks, hardware, is_running
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
@@ -28,7 +28,7 @@ class Vm(Resource):
     defaults, plan_defaults = vm_defaults.DEFAULTS, vm_defaults.DEPRECATED_DEFAULTS
     optional_computed = vm_defaults.COMPUTED
 
-    def __init__(self, schema: ResourceSchema, session: Session, machines: Machines) -> None:
+    def __init__(self, schema: ResourceSchema, session: Session, machines: SimulatorClient) -> None:
         self.schema = schema
         self._session = session
         self._machines = machines

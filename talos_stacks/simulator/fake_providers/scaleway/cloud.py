@@ -7,10 +7,10 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from talos_stacks.simulator.fake_providers import cloud
-from talos_stacks.simulator.fake_providers.machines import Machines
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.scaleway import existing
-from talos_stacks.simulator.fake_providers.scaleway.storage import S3, Storage
+from talos_stacks.simulator.fake_providers.scaleway.storage import S3
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
@@ -36,10 +36,10 @@ class Cloud(cloud.Cloud):
 
     def __init__(
         self,
-        machines: Machines,
+        machines: SimulatorClient,
         store: Store | None = None,
         preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = existing.preexisting,
-        storage: Storage | None = None,
+        storage: S3 | None = None,
     ) -> None:
         """``storage`` defaults to the lab's S3 server."""
         super().__init__(machines, store, preexisting)

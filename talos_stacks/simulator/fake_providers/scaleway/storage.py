@@ -4,29 +4,13 @@ import asyncio
 import urllib.error
 import urllib.request
 from datetime import timedelta
-from typing import Any, Literal, Protocol
+from typing import Any, Literal
 
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 
 _TIMEOUT = 10.0  # seconds
 _HEAD_SIZE = 4096
 """How many bytes of an object are read."""
-
-
-class Storage(Protocol):
-    """The bucket operations that the fake cloud needs."""
-
-    def open(self, access_key: str, secret_key: str, region: str) -> None:
-        """Set the credentials and the region."""
-
-    async def create(self, bucket: str) -> None:
-        """Create a bucket."""
-
-    async def delete(self, bucket: str, *, force: bool) -> None:
-        """Delete a bucket. Raises ProviderError if it is not empty, unless ``force`` is set."""
-
-    async def read(self, bucket: str, key: str) -> bytes:
-        """Return an object's first bytes. Raises ProviderError if it does not exist."""
 
 
 class S3:

@@ -24,6 +24,7 @@ from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.api.maintenance import check_maintenance_call, has_maintenance_service
 from talos_stacks.simulator.machine.apid import relay
+from talos_stacks.simulator.machine.apid.relay import RelayedCall
 from talos_stacks.simulator.machine.apid.roles import IMPERSONATOR, KNOWN_ROLES, READER, ROLE_METADATA, can_call
 from talos_stacks.simulator.machine.boot_session import BootSession
 
@@ -101,7 +102,7 @@ async def _respond(
     if nodes == (session.hardware.address,) and session.api_port.relay is None:
         nodes = None  # a machine that cannot proxy still serves calls that target itself
     if nodes:
-        return await _relay(session, path, nodes, "nodes" in metadata, chunks[0], roles, stream)
+        return await _relay(session, nodes, RelayedCall(path, METHODS[path], chunks[0], metadata, roles), stream)
     _authorize(session, path, roles)
     if implementation is None:
         raise GRPCError(Status.UNIMPLEMENTED, f"method {path.rpartition('/')[2]} is not simulated")
@@ -123,30 +124,20 @@ def _authorize(session: BootSession, path: str, roles: frozenset[str]) -> None:
         raise GRPCError(Status.PERMISSION_DENIED, "not authorized")
 
 
-async def _relay(
-    session: BootSession,
-    path: str,
-    nodes: tuple[str, ...],
-    many: bool,
-    request: Message,
-    roles: frozenset[str],
-    stream: Stream[Any, Any],
-) -> None:
-    handler = METHODS[path]
-    assert stream.metadata is not None  # noqa: S101 - grpclib sets it before it calls a handler
+async def _relay(session: BootSession, nodes: tuple[str, ...], call: RelayedCall, stream: Stream[Any, Any]) -> None:
+    many = "nodes" in call.metadata
     if session.api_port.relay is None:
         raise GRPCError(Status.PERMISSION_DENIED, "no request forwarding")
-    if many and not handler.cardinality.server_streaming:
-        response = await session.api_port.relay.gather(nodes, path, handler, request, stream.metadata, roles)
-        return await stream.send_message(response)
+    if many and not call.handler.cardinality.server_streaming:
+        return await stream.send_message(await session.api_port.relay.gather(nodes, call))
     for node in nodes:
         try:
-            async for message in session.api_port.relay.forward(node, path, handler, request, stream.metadata, roles):
+            async for message in session.api_port.relay.forward(node, call):
                 await stream.send_message(relay.mark(message, node) if many else message)
         except GRPCError as error:
             if not many:
                 raise
-            await stream.send_message(relay.failed(handler.reply_type(), node, error))
+            await stream.send_message(relay.failed(call.handler.reply_type(), node, error))
     return None
 
 

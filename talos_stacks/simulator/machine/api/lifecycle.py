@@ -30,9 +30,7 @@ async def bootstrap(call: Call) -> machine_pb2.BootstrapResponse:
     require_control_plane(call, "bootstrap")
     if session.fault("clock-skew"):
         raise GRPCError(Status.FAILED_PRECONDITION, "time is not in sync yet")
-    if session.etcd is None or session.etcd.process.has_data:
-        raise GRPCError(Status.ALREADY_EXISTS, "etcd data directory is not empty")
-    if session.etcd.bootstrapping:
+    if session.etcd is None or session.etcd.process.has_data or session.etcd.bootstrapping:
         raise GRPCError(Status.ALREADY_EXISTS, "etcd data directory is not empty")
     request = call.request
     session.etcd.bootstrap(recover=request.recover_etcd, skip_hash_check=request.recover_skip_hash_check)

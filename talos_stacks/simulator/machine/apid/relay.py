@@ -3,6 +3,7 @@
 import asyncio
 import ssl
 from collections.abc import AsyncIterator, Iterable, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from google.protobuf.message import Message
@@ -37,6 +38,17 @@ def targets(method: str, metadata: MultiDict[Any]) -> tuple[str, ...] | None:
     return tuple(single) or None
 
 
+@dataclass(frozen=True)
+class RelayedCall:
+    """A call that this machine has received for other nodes, with the roles of its caller."""
+
+    method: str
+    handler: Handler
+    request: Message
+    metadata: MultiDict[Any]
+    roles: Iterable[str]
+
+
 class Proxy:
     """Calls other nodes with this machine's client certificate, impersonating the caller's roles."""
 
@@ -45,33 +57,21 @@ class Proxy:
         self._context = context
         self._address = address
 
-    async def forward(
-        self,
-        target: str,
-        method: str,
-        handler: Handler,
-        request: Message,
-        metadata: MultiDict[Any],
-        roles: Iterable[str],
-    ) -> AsyncIterator[Message]:
+    async def forward(self, target: str, call: RelayedCall) -> AsyncIterator[Message]:
         """Call ``target`` and yield its responses. Raises GRPCError with the target's status, or UNAVAILABLE."""
         if not target or (":" in target and not parse_address(target)):
             raise GRPCError(Status.INTERNAL, f"invalid target {target!r}")
-        outgoing = MultiDict((key, value) for key, value in metadata.items() if key not in _PROXY_METADATA)
-        outgoing.extend((ROLE_METADATA, role) for role in sorted(roles))
+        outgoing = MultiDict((key, value) for key, value in call.metadata.items() if key not in _PROXY_METADATA)
+        outgoing.extend((ROLE_METADATA, role) for role in sorted(call.roles))
         outgoing.add("proxyfrom", self._address)
         channel = Channel(target, TALOS_API_PORT, ssl=self._context, status_details_codec=NoDetails())
         try:
-            timeout = None if handler.cardinality.server_streaming else _TIMEOUT
+            _, cardinality, request_type, reply_type = call.handler
+            timeout = None if cardinality.server_streaming else _TIMEOUT
             async with channel.request(
-                method,
-                handler.cardinality,
-                handler.request_type,
-                handler.reply_type,
-                timeout=timeout,
-                metadata=outgoing,
+                call.method, cardinality, request_type, reply_type, timeout=timeout, metadata=outgoing
             ) as stream:
-                await stream.send_message(request, end=True)
+                await stream.send_message(call.request, end=True)
                 async for response in stream:
                     yield response
         except (OSError, StreamTerminatedError, TimeoutError) as error:
@@ -82,26 +82,18 @@ class Proxy:
         finally:
             channel.close()
 
-    async def gather(
-        self,
-        nodes: Sequence[str],
-        method: str,
-        handler: Handler,
-        request: Message,
-        metadata: MultiDict[Any],
-        roles: Iterable[str],
-    ) -> Any:
+    async def gather(self, nodes: Sequence[str], call: RelayedCall) -> Any:
         """Make a unary call to several nodes and merge the responses. Each message or error names its node."""
 
         async def call_one(target: str) -> Any:
             try:
-                async for response in self.forward(target, method, handler, request, metadata, roles):
+                async for response in self.forward(target, call):
                     return response
                 raise GRPCError(Status.UNKNOWN, "no answer")
             except GRPCError as error:
-                return _error_response(handler.reply_type(), error)
+                return _error_response(call.handler.reply_type(), error)
 
-        merged = handler.reply_type()
+        merged = call.handler.reply_type()
         for target, response in zip(nodes, await asyncio.gather(*map(call_one, nodes)), strict=True):
             for message in response.messages:
                 message.metadata.hostname = target
