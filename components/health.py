@@ -3,7 +3,7 @@
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady
-from talos_stacks.health.conditions import WORKER, control_plane
+from talos_stacks.health.conditions import WORKER, control_plane_checks
 from talos_stacks.health.polling import WaitOptions, wait
 from talos_stacks.topology import Topology
 
@@ -35,7 +35,6 @@ def when_healthy(
 
 async def _wait_for_nodes(topology: Topology, credentials: Credentials) -> None:
     """Ignore etcd members outside the topology: Pulumi removes a retiring node only after the program has ended."""
-    members = topology.controlplanes
-    conditions = [(node, control_plane([peer for peer in members if peer is not node])) for node in members]
+    conditions = control_plane_checks(topology.controlplanes)
     wait_options = WaitOptions(timeout=topology.rollout.timeout, report=pulumi.log.info)
     await wait([*conditions, *((node, WORKER) for node in topology.workers)], credentials, wait_options=wait_options)

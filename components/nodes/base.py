@@ -9,6 +9,7 @@ import pulumi
 
 from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, Path, did_you_mean
+from talos_stacks.machineconfig.schematic import DiskImage, disk_image
 from talos_stacks.pulumi_state import Resource, StateResource
 from talos_stacks.topology import Node as NodeModel
 from talos_stacks.topology import Topology
@@ -53,6 +54,19 @@ class PlatformArgs:
     """The cluster's resources in the Pulumi state."""
     foundation_network: FoundationNetwork | None = None
     """The foundation's network, if the cluster uses one."""
+
+    def disk_image(self, node: NodeModel, image_format: str = "qcow2") -> DiskImage:
+        """Return the image that a node's machine boots from."""
+        topology = self.topology
+        return disk_image(
+            topology.image_factory,
+            topology.platform.image_platform,
+            self.schematics[node.name],
+            topology.talos_of(node),
+            image_format=image_format,
+            architecture=topology.architecture_of(node),
+            secure_boot=topology.image_of(node).secure_boot,
+        )
 
 
 @dataclass(frozen=True)

@@ -251,6 +251,15 @@ NAMES = {
     "talos_stacks.simulator.fake_providers.proxmoxve.vm_changes.may_follow_shutdown": (
         "talos_stacks.deprecated.retired_simulator.may_follow_shutdown"
     ),
+    "talos_stacks.machinery.checks.links.check_ethernet": "talos_stacks.machinery.checks.problems.require_name",
+    "talos_stacks.simulator.fake_providers.call.urn_name": "talos_stacks.pulumi_state.urn_name",
+    "talos_stacks.simulator.fake_providers.call.urn_type": "talos_stacks.pulumi_state.urn_type",
+    "talos_stacks.simulator.fake_providers.machines.Machines": (
+        "talos_stacks.simulator.fake_providers.machines.SimulatorClient"
+    ),
+    "talos_stacks.simulator.fake_providers.scaleway.storage.Storage": (
+        "talos_stacks.simulator.fake_providers.scaleway.storage.S3"
+    ),
     "talos_stacks.simulator.machine.boot.select_install_disk": (
         "talos_stacks.deprecated.retired_simulator.select_install_disk"
     ),

@@ -111,7 +111,7 @@ async def views(client_pool: ClientPool, control_planes: Sequence[Addressable]) 
     known = list(await asyncio.gather(*(_view(client_pool, node) for node in nodes)))
     if member_views := [member.view for member in EtcdCluster.of(known).members]:
         known = [view for view, node in zip(known, nodes, strict=True) if view in member_views or not is_leaving(node)]
-    unknown = [_UnknownMember.of(state.info) for state in EtcdCluster.of(known).unknown_members]
+    unknown = [UnknownMember.of(state.info) for state in EtcdCluster.of(known).unknown_members]
     unknown_views = await asyncio.gather(*(_view(client_pool, member) for member in unknown))
     return known + [replace(view, in_file=False) for view in unknown_views]
 
@@ -225,15 +225,15 @@ async def retrying_failed_joins(
 
 
 @dataclass(frozen=True)
-class _UnknownMember:
-    """An etcd member that is not a control plane in the stack file, at its peer address."""
+class UnknownMember:
+    """An etcd member that is not a control plane in the stack file."""
 
     name: str
     address: str
 
     @classmethod
-    def of(cls, member: EtcdMember) -> "_UnknownMember":
-        """Use the member's first peer URL."""
+    def of(cls, member: EtcdMember) -> "UnknownMember":
+        """Address the member at its first peer URL."""
         address = next((str(urlsplit(url).hostname) for url in member.peer_urls), "an unknown address")
         return cls(f"{member.hostname or 'an unnamed member'} at {address}", address)
 

@@ -12,6 +12,7 @@ from talos_stacks.clients.talos.models import ClusterMember
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health import etcd
 from talos_stacks.health.conditions import in_maintenance
+from talos_stacks.health.etcd import UnknownMember
 from talos_stacks.health.members import EtcdCluster
 
 
@@ -43,7 +44,7 @@ async def observe_cluster(
     """Query every control plane and every unknown member. Nodes in ``lost`` are included only if they respond."""
     cluster = EtcdCluster.of(await etcd.views(client_pool, control_planes))
     others = [
-        _UnknownMember(state.info.hostname or state.id, state.view.address)
+        UnknownMember(state.info.hostname or state.id, state.view.address)
         for state in cluster.unknown_members
         if state.view
     ]
@@ -55,29 +56,21 @@ async def observe_cluster(
     ]
 
 
-@dataclass(frozen=True)
-class _UnknownMember:
-    """An etcd member that is not a control plane in the stack file."""
-
-    name: str
-    address: str
-
-
 async def _discovered(
     client_pool: ClientPool, control_planes: Sequence[Addressable], responding: Sequence[Addressable]
-) -> list[_UnknownMember]:
+) -> list[UnknownMember]:
     """Return the other control planes that cluster discovery knows: without a leader, etcd lists no members.
 
     Discovery may be disabled, and it forgets a machine 30 minutes after its last contact.
     """
     names, addresses = {node.name for node in control_planes}, {str(node.address) for node in control_planes}
-    discovered: dict[str, _UnknownMember] = {}
+    discovered: dict[str, UnknownMember] = {}
     for machine in responding:
         with contextlib.suppress(TalosError):
             for member in await (await client_pool.client(machine)).cluster_members():
                 known = member.hostname in names or addresses.intersection(member.addresses)
                 if member.is_control_plane and member.addresses and not known:
-                    discovered.setdefault(member.hostname, _UnknownMember(member.hostname, _nearest(member, machine)))
+                    discovered.setdefault(member.hostname, UnknownMember(member.hostname, _nearest(member, machine)))
     return list(discovered.values())
 
 

@@ -6,7 +6,7 @@ Each file's header records the settings that it was rendered from, so a preview 
 import hashlib
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any
 
 from talos_stacks.findings import Finding, Location, secret_placeholder
@@ -15,6 +15,7 @@ from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.topology import Topology
 from talos_stacks.topology.manifests import SECRET_REFERENCE
+from talos_stacks.trees import map_strings
 
 UPDATE_COMMAND = "talos-stacks manifests update"
 # Existing files are recognized by this exact line, so it must not change.
@@ -84,11 +85,7 @@ def check_stale(topology: Topology, name: str, stored: str | None) -> Iterator[F
 
 def with_placeholders(values: Any) -> Any:
     """Return a chart's values for helm, with a placeholder in place of each secret reference."""
-    if isinstance(values, str):
-        return SECRET_REFERENCE.sub(lambda match: placeholder(match[1]), values)
-    if isinstance(values, Mapping):
-        return {key: with_placeholders(item) for key, item in values.items()}
-    return [with_placeholders(item) for item in values] if isinstance(values, list) else values
+    return map_strings(lambda text: SECRET_REFERENCE.sub(lambda match: placeholder(match[1]), text), values)
 
 
 def markers_to_placeholders(text: str, secrets: frozenset[str]) -> str:

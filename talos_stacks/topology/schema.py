@@ -19,6 +19,7 @@ from talos_stacks.topology.node_ranges import MAX_COUNT, RANGE_KEYS
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 from talos_stacks.topology.role import ROLES
+from talos_stacks.trees import walk
 
 CLUSTER_KEY, FOUNDATION_KEY = "talos-stacks:cluster", "talos-stacks:foundation"
 _NODE_ROLE = {"nodes": {"items": {"properties": {"role": {"enum": list(ROLES)}}}}}
@@ -141,11 +142,6 @@ def _model_schema(model: type[Model]) -> JsonSchemaValue:
 
 def _keep_one_example(schema: Any) -> None:
     """Drop the examples that serve only as substitutes for invalid values. See ``introspection.example_of``."""
-    if isinstance(schema, dict):
-        if isinstance(schema.get("examples"), list):
-            schema["examples"] = schema["examples"][:1]
-        for child in schema.values():
-            _keep_one_example(child)
-    elif isinstance(schema, list):
-        for child in schema:
-            _keep_one_example(child)
+    for _, item in walk(schema):
+        if isinstance(item, dict) and isinstance(item.get("examples"), list):
+            item["examples"] = item["examples"][:1]

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 import pulumi
 from pulumi_openstack import compute, images
 
-from talos_stacks.machineconfig import DiskImage, disk_image
+from talos_stacks.machineconfig import DiskImage
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node, Topology
 
@@ -82,17 +82,7 @@ class Platform(pulumi.ComponentResource):
         return self._images[boot.file_name]
 
     def _disk_image(self, node: Node) -> DiskImage:
-        topology = self._args.topology
-        settings = settings_of(topology)
-        return disk_image(
-            topology.image_factory,
-            settings.image_platform,
-            self._args.schematics[node.name],
-            topology.talos_of(node),
-            image_format=settings.image_format,
-            architecture=topology.architecture_of(node),
-            secure_boot=topology.image_of(node).secure_boot,
-        )
+        return self._args.disk_image(node, settings_of(self._args.topology).image_format)
 
 
 def _server_groups(topology: Topology, opts: pulumi.ResourceOptions) -> Mapping[str, compute.ServerGroup]:

@@ -5,7 +5,7 @@ import hashlib
 import pulumi
 from pulumi_proxmoxve import download
 
-from talos_stacks.machineconfig import DiskImage, disk_image
+from talos_stacks.machineconfig import DiskImage
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import Node
 
@@ -29,7 +29,7 @@ class Images:
 
     def file(self, node: Node) -> download.File:
         """Return a node's boot image, and download it unless its host or shared datastore already gets it."""
-        settings, boot = self._settings, self._disk_image(node)
+        settings, boot = self._settings, self._args.disk_image(node, self._settings.image_format)
         location = settings.image_datastore if settings.shares_images else settings.host_of(node)
         name = f"{location}-{boot.file_name}"
         if name not in self.files:
@@ -60,15 +60,3 @@ class Images:
         pool = self._settings.pool_of(topology.name)
         identity = " ".join((pool, location, host, datastore, boot.url))
         return f"{topology.name}-{hashlib.sha256(identity.encode()).hexdigest()[:8]}-{boot.file_name}"
-
-    def _disk_image(self, node: Node) -> DiskImage:
-        topology = self._args.topology
-        return disk_image(
-            topology.image_factory,
-            self._settings.image_platform,
-            self._args.schematics[node.name],
-            topology.talos_of(node),
-            image_format=self._settings.image_format,
-            architecture=topology.architecture_of(node),
-            secure_boot=topology.image_of(node).secure_boot,
-        )

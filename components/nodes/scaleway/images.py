@@ -9,7 +9,6 @@ from pulumiverse_scaleway import object as storage
 
 from talos_stacks.lifecycle.foundation_guard.spec import tags_for_stack
 from talos_stacks.lifecycle.images import spec
-from talos_stacks.machineconfig import disk_image
 from talos_stacks.pulumi_state import Resource, StateIndex, tokens
 from talos_stacks.topology import Node
 
@@ -59,14 +58,7 @@ class Images:
 
     def image_id(self, node: Node) -> pulumi.Output[str]:
         """Return the ID of a node's boot image."""
-        topology, schematic = self._args.topology, self._args.schematics[node.name]
-        boot = disk_image(
-            topology.image_factory,
-            topology.platform.image_platform,
-            schematic,
-            topology.talos_of(node),
-            architecture=topology.architecture_of(node),
-        )
+        boot, schematic = self._args.disk_image(node), self._args.schematics[node.name]
         if boot.file_name not in self._image_ids:
             # The Image Factory serves an image only after its schematic is registered.
             url = self._args.registered[schematic].apply(lambda _: boot.url)

@@ -4,7 +4,6 @@ import contextlib
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
-from types import TracebackType
 from typing import Any, Self, TypeVar
 
 from google.protobuf.empty_pb2 import Empty
@@ -90,9 +89,7 @@ class Client:
         self._machine = MachineServiceStub(self._connection.channel)
         return self
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    async def __aexit__(self, *_: object) -> None:
         self._connection.close()
 
     async def version(self) -> Version:
@@ -141,7 +138,7 @@ class Client:
 
     async def resources(self, namespace: str, kind: str) -> dict[str, Resource]:
         """Return all resources of a type by ID."""
-        listed = await self._list(cosi_pb2.ListRequest(namespace=namespace, type=kind))
+        listed = await self._list(namespace, kind)
         return {message.metadata.id: decode.resource(message) for message in listed}
 
     async def disks(self) -> tuple[Disk, ...]:
@@ -167,8 +164,7 @@ class Client:
 
     async def machine_configurations(self) -> dict[str, str]:
         """Return the machine configs by ID, including secrets: ``v1alpha1`` is active, ``persistent`` is on disk."""
-        request = cosi_pb2.ListRequest(namespace="config", type="MachineConfigs.config.talos.dev")
-        listed = await self._list(request)
+        listed = await self._list("config", "MachineConfigs.config.talos.dev")
         texts = {item.metadata.id: decode.machine_configuration(item.spec.proto_spec) for item in listed}
         return {name: text for name, text in texts.items() if text is not None}
 
@@ -258,7 +254,7 @@ class Client:
 
     async def partitions(self) -> frozenset[str]:
         """Return the IDs of the volumes that are backed by a block device rather than a directory."""
-        listed = await self._list(cosi_pb2.ListRequest(namespace="runtime", type="VolumeStatuses.block.talos.dev"))
+        listed = await self._list("runtime", "VolumeStatuses.block.talos.dev")
         locations = {item.metadata.id: decode.volume_location(item.spec.proto_spec) for item in listed}
         return frozenset(name for name, location in locations.items() if self._require(location, f"volume {name}"))
 
@@ -275,8 +271,7 @@ class Client:
         return tuple(sorted(decode.layers(await self._layers()).keys() - {_SCHEMATIC, _MODULES}))
 
     async def _layers(self) -> list[bytes]:
-        request = cosi_pb2.ListRequest(namespace="runtime", type="ExtensionStatuses.runtime.talos.dev")
-        return [item.spec.proto_spec for item in await self._list(request)]
+        return [item.spec.proto_spec for item in await self._list("runtime", "ExtensionStatuses.runtime.talos.dev")]
 
     async def pull(self, image: str, *, timeout: float = 600.0) -> None:
         """Pull an installer image for `install`. Fails with NOT_FOUND if the image does not exist."""
@@ -310,10 +305,9 @@ class Client:
 
     async def manifests(self) -> dict[str, list[dict[str, Any]]]:
         """Return a control plane's bootstrap manifests: the Kubernetes objects, including secrets, by manifest ID."""
-        request = cosi_pb2.ListRequest(namespace="controlplane", type="Manifests.kubernetes.talos.dev")
-        listed = sorted(await self._list(request), key=lambda item: item.metadata.id)
+        listed = await self._list("controlplane", "Manifests.kubernetes.talos.dev")
         specs = {item.metadata.id: decode.manifest(item.spec.proto_spec) for item in listed}
-        return {name: self._require(objects, "a manifest") for name, objects in specs.items()}
+        return {name: self._require(objects, "a manifest") for name, objects in sorted(specs.items())}
 
     async def install(self, image: str, *, timeout: float = 600.0) -> InstallResult:
         """Install a pulled image into the other boot slot, without rebooting. ``timeout`` is for each line of output.
@@ -358,7 +352,7 @@ class Client:
 
     async def cluster_members(self) -> tuple[ClusterMember, ...]:
         """List the nodes that cluster discovery knows; there are none if it is disabled."""
-        listed = await self._list(cosi_pb2.ListRequest(namespace="cluster", type="Members.cluster.talos.dev"))
+        listed = await self._list("cluster", "Members.cluster.talos.dev")
         return tuple(self._require(decode.cluster_member(item.spec.proto_spec), "a member") for item in listed)
 
     async def etcd_members(self, *, local: bool = False) -> tuple[EtcdMember, ...]:
@@ -456,8 +450,9 @@ class Client:
         request = cosi_pb2.GetRequest(namespace=namespace, type=kind, id=name)
         return (await self._query(StateStub(self._connection.channel).Get, request)).resource
 
-    async def _list(self, request: cosi_pb2.ListRequest) -> list[cosi_pb2.Resource]:
+    async def _list(self, namespace: str, kind: str) -> list[cosi_pb2.Resource]:
         method = StateStub(self._connection.channel).List
+        request = cosi_pb2.ListRequest(namespace=namespace, type=kind)
 
         async def list_all() -> list[cosi_pb2.Resource]:
             responses = self._connection.stream(method, request, self._timeout)

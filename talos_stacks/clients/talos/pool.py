@@ -5,7 +5,6 @@ from collections.abc import Callable, Hashable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import dataclass
 from functools import partial
-from types import TracebackType
 from typing import Any, Protocol, Self, TypeVar
 
 from talos_stacks.clients.talos import address_map, kubernetes
@@ -65,9 +64,7 @@ class ClientPool:
     async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    async def __aexit__(self, *_: object) -> None:
         """Close all connections. The pool can be entered again, and keeps its cached Kubernetes credentials."""
         self._clients.clear()
         await self._stack.aclose()

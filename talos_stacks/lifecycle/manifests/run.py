@@ -137,9 +137,10 @@ async def retry_with_api(
     client_pool: ClientPool,
     wait_options: WaitOptions,
     waiting_for: str,
-    work: Callable[[Client], Awaitable[str]],
+    work: Callable[[Client], Awaitable[str | None]],
+    hint: str = "see `kubectl describe`, then run `up` again to resume",
 ) -> None:
-    """Call ``work`` with a ready API server until it returns an empty string, which means that it is done."""
+    """Call ``work`` with a ready API server until it no longer fails or returns what is missing."""
 
     async def probe() -> Unmet | None:
         try:
@@ -147,7 +148,6 @@ async def retry_with_api(
             missing = await work(api)
         except KubernetesError as error:
             missing = str(error) if error.status is None else describe_rejection(error)
-        hint = "see `kubectl describe`, then run `up` again to resume"
         return Unmet(missing, hint, waiting_for) if missing else None
 
     await poll_until(control_planes[0], probe, wait_options)

@@ -3,11 +3,9 @@
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, managers, unless_not_found
-from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, poll_until
-from talos_stacks.lifecycle.manifests.errors import describe_rejection
-from talos_stacks.lifecycle.node.kubernetes_node import ready_api
+from talos_stacks.clients.kubernetes import Client, managers, unless_not_found
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.manifests.run import retry_with_api
 from talos_stacks.lifecycle.node.restart_gate import RollingRestart
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
@@ -34,17 +32,9 @@ async def rotate_token(
     *old, new = tokens
 
     async def with_api(waiting_for: str, work: Callable[[Client], Awaitable[None]]) -> None:
-        async def probe() -> Unmet | None:
-            try:
-                api = await ready_api(machines.newest, running, running[-1], wait_options)
-                await work(api)
-            except KubernetesError as error:
-                problem = str(error) if error.status is None else describe_rejection(error)
-                return Unmet(problem, "see `talosctl health`, then run `up` again to resume", waiting_for)
-            return None
-
         if running := machines.running(control_planes):
-            await poll_until(running[0], probe, wait_options)
+            hint = "see `talosctl health`, then run `up` again to resume"
+            await retry_with_api(running, machines.newest, wait_options, waiting_for, work, hint)
 
     await with_api("a Secret with the new bootstrap token", partial(_create_secret, new))
     restart = RollingRestart(control_planes, workers, machines, wait_options)

@@ -32,20 +32,14 @@ async def upgrade_node(
     on its disk, which are returned. Otherwise the result is empty.
     """
     async with operation_context(release.timeout, credentials, report) as (client_pool, wait_options):
-        return await _Upgrade(release, credentials, client_pool, wait_options.with_pool(client_pool), adopt=adopt).run()
+        return await _Upgrade(release, client_pool, wait_options.with_pool(client_pool), adopt=adopt).run()
 
 
 class _Upgrade:
     """The upgrade of one node."""
 
     def __init__(
-        self,
-        release: TalosInstallation,
-        credentials: Credentials,
-        client_pool: ClientPool,
-        wait_options: WaitOptions,
-        *,
-        adopt: bool,
+        self, release: TalosInstallation, client_pool: ClientPool, wait_options: WaitOptions, *, adopt: bool
     ) -> None:
         self._release = release
         self._machine = release.machine

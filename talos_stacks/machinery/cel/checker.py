@@ -64,8 +64,8 @@ class _Parser:
             raise CelError(f'unexpected "{self._peek()[1]}"')
         return self._types.resolve(result)
 
-    def _peek(self, ahead: int = 0) -> tuple[str, str]:
-        return self._tokens[min(self._position + ahead, len(self._tokens) - 1)]
+    def _peek(self) -> tuple[str, str]:
+        return self._tokens[min(self._position, len(self._tokens) - 1)]
 
     def _next(self) -> tuple[str, str]:
         token = self._tokens[self._position]

@@ -6,7 +6,7 @@ from ipaddress import ip_address
 
 from talos_stacks.machinery.cel.checker import LINK
 from talos_stacks.machinery.checks.devices import is_wireguard_key
-from talos_stacks.machinery.checks.problems import Problems, Values, check_match, check_not_negative
+from talos_stacks.machinery.checks.problems import Problems, Values, check_match, check_not_negative, require_name
 from talos_stacks.machinery.values import get
 from talos_stacks.talos_features import has_alias_patterns
 
@@ -16,8 +16,7 @@ _RESERVED_TABLES = ("unspec", "default", "main", "local")
 
 def check_link(values: Values, problems: Problems) -> None:
     """Check the fields that all link documents share: name, addresses and routes."""
-    if not values.get("name"):
-        problems.error("name", "is missing")
+    require_name(values, problems)
     for index, address in enumerate(values.get("addresses", ())):
         prefix = address.get("address", "")
         if not prefix or ip_address(prefix.split("/")[0]).is_unspecified:
@@ -95,12 +94,6 @@ def check_alias(values: Values, problems: Problems) -> None:
     check_match(get(values, "selector", "match"), "selector.match", LINK, problems)
 
 
-def check_ethernet(values: Values, problems: Problems) -> None:
-    """Check an EthernetConfig."""
-    if not values.get("name"):
-        problems.error("name", "is missing")
-
-
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
     "LinkConfig": check_link,
     "DummyLinkConfig": check_link,
@@ -111,5 +104,5 @@ CHECKS: dict[str, Callable[[Values, Problems], None]] = {
     "WireguardConfig": check_wireguard,
     "VethConfig": check_veth,
     "LinkAliasConfig": check_alias,
-    "EthernetConfig": check_ethernet,
+    "EthernetConfig": require_name,
 }

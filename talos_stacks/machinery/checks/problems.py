@@ -75,6 +75,9 @@ def require_fields(*locations: str) -> Callable[[Values, Problems], None]:
     return check
 
 
+require_name = require_fields("name")
+
+
 def check_not_negative(values: Values, problems: Problems, *keys: str) -> None:
     """Reject negative durations and numbers."""
     for key in keys:

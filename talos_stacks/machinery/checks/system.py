@@ -4,7 +4,14 @@ import re
 from collections.abc import Callable
 
 from talos_stacks.machinery.cel.checker import OOM_RANKING, OOM_TRIGGER, expression_problem
-from talos_stacks.machinery.checks.problems import Problems, Values, check_at_least, check_not_negative, has_port
+from talos_stacks.machinery.checks.problems import (
+    Problems,
+    Values,
+    check_at_least,
+    check_not_negative,
+    has_port,
+    require_name,
+)
 from talos_stacks.machinery.pem import blocks_problem, certificate_problem, key_problem
 from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.talos_features import (
@@ -16,14 +23,9 @@ from talos_stacks.talos_features import (
 _WATCHDOG_MINIMUM = 10
 
 
-def _require_name(values: Values, problems: Problems) -> None:
-    if not values.get("name"):
-        problems.error("name", "is missing")
-
-
 def check_registry_mirror(values: Values, problems: Problems) -> None:
     """Check a RegistryMirrorConfig."""
-    _require_name(values, problems)
+    require_name(values, problems)
     for index, endpoint in enumerate(values.get("endpoints", ())):
         url = endpoint.get("url", "")
         if not url:
@@ -34,14 +36,14 @@ def check_registry_mirror(values: Values, problems: Problems) -> None:
 
 def check_registry_auth(values: Values, problems: Problems) -> None:
     """Check a RegistryAuthConfig."""
-    _require_name(values, problems)
+    require_name(values, problems)
     if sum(bool(values.get(key)) for key in ("username", "identityToken", "auth")) > 1:
         problems.error("", "use only one of username with password, auth, identityToken", "auth")
 
 
 def check_registry_tls(values: Values, problems: Problems) -> None:
     """Check a RegistryTLSConfig."""
-    _require_name(values, problems)
+    require_name(values, problems)
     if values.get("ca") and (problem := certificate_problem(values["ca"])):
         problems.error("ca", problem)
     identity = values.get("clientIdentity")
@@ -57,7 +59,7 @@ def check_registry_tls(values: Values, problems: Problems) -> None:
 def check_extension_service(values: Values, problems: Problems) -> None:
     """Check an ExtensionServiceConfig."""
     files = values.get("configFiles", [])
-    _require_name(values, problems)
+    require_name(values, problems)
     if not files and not values.get("environment"):
         problems.error("", "neither configFiles nor environment is set")
     for index, file in enumerate(files):
@@ -81,7 +83,7 @@ def check_event_sink(values: Values, problems: Problems) -> None:
 
 def check_kmsg_log(values: Values, problems: Problems) -> None:
     """Check a KmsgLogConfig."""
-    _require_name(values, problems)
+    require_name(values, problems)
     if not values.get("url"):
         problems.error("url", "is missing")
         return

@@ -18,6 +18,11 @@ def line(node: Node) -> int:
     return number + 1
 
 
+def node_error(node: Node, message: str) -> ConfigError:
+    """Return an error at the line of a node."""
+    return ConfigError(ConfigProblem(message, line=line(node)))
+
+
 def check_depth(document: Node) -> None:
     """Reject a document that is nested deeper than any real config. This also rejects recursive aliases."""
     level = [document]
@@ -27,7 +32,7 @@ def check_depth(document: Node) -> None:
         if not inner:
             return
         if depth > MAX_DEPTH:
-            raise ConfigError(ConfigProblem("the document is nested too deeply", line=line(next(iter(inner.values())))))
+            raise node_error(next(iter(inner.values())), "the document is nested too deeply")
         level = [child for node in inner.values() for child in _children(node)]
 
 
@@ -43,6 +48,6 @@ def check_size(node: Node, sizes: dict[int, int]) -> int:
         return sizes[id(node.value)]
     size = 1 + sum(check_size(part, sizes) for part in _children(node))
     if size > MAX_NODES:
-        raise ConfigError(ConfigProblem("the document is too large after expanding its aliases", line=line(node)))
+        raise node_error(node, "the document is too large after expanding its aliases")
     sizes[id(node.value)] = size
     return size

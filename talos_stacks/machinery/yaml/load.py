@@ -16,7 +16,7 @@ from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.values import NonStringKeyMap
 from talos_stacks.machinery.yaml.composer import alias_of, compose
 from talos_stacks.machinery.yaml.emit import Verbatim, format_scalar
-from talos_stacks.machinery.yaml.limits import line
+from talos_stacks.machinery.yaml.limits import line, node_error
 from talos_stacks.machinery.yaml.resolve import PLAIN, STRING, is_null, resolve_scalar, scalar_value, text_of
 
 __all__ = [
@@ -38,10 +38,6 @@ __all__ = [
     "text_of",
     "value_of",
 ]
-
-
-def _node_error(node: Node, message: str) -> ConfigError:
-    return ConfigError(ConfigProblem(message, line=line(node)))
 
 
 def duplicate_keys(node: MappingNode, path: Path = ()) -> list[ConfigProblem]:
@@ -72,7 +68,7 @@ def value_of(node: Node) -> Any:
     if isinstance(node, SequenceNode):
         return [value_of(item) for item in node.value]
     if not isinstance(node, MappingNode):
-        raise _node_error(node, "a node of an unknown kind")
+        raise node_error(node, "a node of an unknown kind")
     tags: set[str] = set()
     result = _convert_map(node, lambda key: _convert_key(key, tags))
     return result if tags <= {"str"} else NonStringKeyMap(result)
@@ -90,7 +86,7 @@ def _convert_map(node: MappingNode, name_of: Callable[[ScalarNode], str | None])
     merged: Node | None = None
     for key, value in node.value:
         if not isinstance(key, ScalarNode):
-            raise _node_error(key, "a key must be a single value")
+            raise node_error(key, "a key must be a single value")
         if is_merge(key):
             merged = value
         elif (name := name_of(key)) is not None:
@@ -113,7 +109,7 @@ def _merge_sources(node: Node | None) -> list[Node]:
     parts = node.value if isinstance(node, SequenceNode) and not alias_of(node) else [node]
     for part in parts:
         if not isinstance(part, MappingNode):
-            raise _node_error(part, "the value of << must be a map")
+            raise node_error(part, "the value of << must be a map")
     return list(parts)
 
 

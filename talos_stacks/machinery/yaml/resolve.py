@@ -7,11 +7,9 @@ from typing import Any
 
 from yaml.nodes import ScalarNode
 
-from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.timestamps import normalize_timestamp
 from talos_stacks.machinery.yaml.emit import Verbatim
-from talos_stacks.machinery.yaml.limits import line
+from talos_stacks.machinery.yaml.limits import node_error
 
 PLAIN = "plain"
 STRING = "tag:yaml.org,2002:str"
@@ -67,7 +65,7 @@ def resolve_scalar(node: ScalarNode) -> tuple[str, Any]:
     if (tag, inferred) == ("float", "int") and abs(value) < 1 << 63:
         return "float", float(value)
     if inferred != tag:
-        raise _node_error(node, f"the value does not match its tag !!{tag}")
+        raise node_error(node, f"the value does not match its tag !!{tag}")
     return inferred, value
 
 
@@ -110,9 +108,5 @@ def _decode_binary(node: ScalarNode) -> str:
     try:
         data = base64.b64decode(re.sub(r"[\r\n]", "", node.value), validate=True)
     except (binascii.Error, ValueError):
-        raise _node_error(node, "the value does not match its tag !!binary") from None
+        raise node_error(node, "the value does not match its tag !!binary") from None
     return data.decode("utf-8", "surrogateescape")
-
-
-def _node_error(node: ScalarNode, message: str) -> ConfigError:
-    return ConfigError(ConfigProblem(message, line=line(node)))

@@ -50,7 +50,7 @@ def _convert_dns(existing: SourceCluster, out: ConversionBuilder) -> None:
     location = corefile.location() if corefile else config.location("dns")
     if not config.has_dns:
         location = config.location("dns", "disabled")
-    elif corefile and _words(corefile.value["text"]) in _default_corefiles(config.dns_domain):
+    elif corefile and corefile.value["text"].split() in _default_corefiles(config.dns_domain):
         out.change(
             location,
             "",
@@ -69,8 +69,4 @@ def _default_corefiles(domain: str) -> tuple[list[str], ...]:
     text = _COREFILE.replace("DOMAIN", domain)
     older = [line for line in text.replace("cache 30 {", "cache 30").splitlines() if "disable" not in line]
     del older[older.index("    cache 30") + 1]  # the closing brace
-    return _words(text), _words("\n".join(older))
-
-
-def _words(text: str) -> list[str]:
-    return text.split()
+    return text.split(), "\n".join(older).split()

@@ -5,6 +5,7 @@ from typing import Any
 
 from talos_stacks.machineconfig.checks.machine import CONTROL_PLANE_FIELDS
 from talos_stacks.machineconfig.paths import MAIN, Documents
+from talos_stacks.machinery.values import get
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.talos_features import uses_hostname_document
 from talos_stacks.versions import Contract
@@ -24,16 +25,16 @@ def normalize_config(documents: Documents, machine: Machine, contract: Contract)
     main = documents.get(MAIN) or {}
     for path in () if machine.is_control_plane else CONTROL_PLANE_FIELDS:
         main = _without(main, path)
-    configured = _at(main, "machine", "network").get("hostname") or documents.get(_HOSTNAME_KIND, {}).get("hostname")
+    configured = get(main, "machine", "network", "hostname") or documents.get(_HOSTNAME_KIND, {}).get("hostname")
     name = configured or machine.name
     main = _without(main, ("machine", "network", "hostname"))
-    devices = _at(main, "machine", "network").get("interfaces")
+    devices = get(main, "machine", "network", "interfaces")
     if devices:
         plain = [{key: value for key, value in device.items() if key != "dhcp" or value} for device in devices]
         main = _with(main, ("machine", "network", "interfaces"), plain)
-    if _at(main, "machine", "install").get("diskSelector"):
+    if get(main, "machine", "install", "diskSelector"):
         main = _without(main, ("machine", "install", "disk"))
-    image = _at(main, "machine", "install").get("image")
+    image = get(main, "machine", "install", "image")
     if isinstance(image, str):
         main = _with(main, ("machine", "install", "image"), image.replace("/installer/", "/metal-installer/"))
     others = {title: values for title, values in documents.items() if title not in (MAIN, _HOSTNAME_KIND)}
@@ -41,12 +42,6 @@ def normalize_config(documents: Documents, machine: Machine, contract: Contract)
         return {MAIN: _with(main, ("machine", "network", "hostname"), name), **others}
     document = {"apiVersion": "v1alpha1", "kind": _HOSTNAME_KIND, "auto": "off", "hostname": name}
     return {MAIN: main, **others, _HOSTNAME_KIND: document}
-
-
-def _at(values: Mapping[str, Any], *path: str) -> Mapping[str, Any]:
-    for key in path:
-        values = values.get(key) or {}
-    return values
 
 
 def _with(values: Mapping[str, Any], path: tuple[str, ...], value: Any) -> dict[str, Any]:

@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import Any
 
 from talos_stacks.findings import Location
+from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.nodes import address_of, is_control_plane, kubeadm_node_objects
@@ -130,11 +131,8 @@ class PreflightCluster(SourceCluster):
                 owned = (item.value.get("metadata") or {}).get("ownerReferences")
                 if owned or item.value in static or (kind == "Pod" and _is_component(item)):
                     continue
-                value: Any = item.value
-                for key in path:
-                    value = value.get(key) or {}
-                labels = (value.get("metadata") or {}).get("labels") or {}
-                workloads.append(Workload(item, labels, value.get("spec") or {}))
+                labels = get(item.value, *path, "metadata", "labels") or {}
+                workloads.append(Workload(item, labels, get(item.value, *path, "spec") or {}))
         return tuple(workloads)
 
     def evidence(self, machine: InspectedMachine) -> Object | None:
