@@ -48,7 +48,7 @@ test-exhaustive: setup tools kubernetes talhelper wheels ## run the tests that a
 	@$(PYTEST) -m exhaustive $(TESTS)
 
 .PHONY: test-real
-test-real: setup ## test the whole lifecycle on four real machines, and ERASE them after asking: see docs/how-to/test-on-real-machines.md
+test-real: setup ## test the whole lifecycle on four real machines, and ERASE them after asking: see docs/maintainers/test-on-real-machines.md
 	@$(BIN)/python -m tests.real
 
 .PHONY: chaos

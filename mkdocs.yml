@@ -39,6 +39,7 @@ nav:
       - how-to/proxmox.md
       - how-to/openstack.md
       - how-to/scaleway.md
+      - how-to/deploy.md
       - how-to/networking.md
       - how-to/patches.md
       - how-to/patch-recipes.md
@@ -52,7 +53,6 @@ nav:
       - how-to/import-talos-cluster.md
       - how-to/ci.md
       - how-to/library.md
-      - how-to/test-on-real-machines.md
       - how-to/troubleshooting.md
   - Reference:
       - Stack file:
@@ -89,3 +89,7 @@ nav:
   - Releases:
       - reference/changelog.md
       - reference/upgrade-notes.md
+  - For maintainers:
+      - maintainers/verification.md
+      - maintainers/test-on-real-machines.md
+      - maintainers/build.md

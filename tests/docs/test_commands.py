@@ -22,6 +22,7 @@ from tools.docs.help_text import subcommands
 TARGETS = make_targets(CHECKOUT_MAKEFILE, *PROJECT_MAKEFILES)
 _SUBSTITUTION = re.compile(r"[$<]\(([^()]*)\)")
 _REDIRECTION = re.compile(r"(?<!\S)[<>]+ ?[\w~./-]+")
+_PULUMI_UP_OPTIONS = ("--replace",)
 _SEPARATORS = ("|", "||", "&&", ";")
 
 
@@ -72,14 +73,17 @@ def unknown_words(mention: str) -> list[str]:
     program, *words = mention.partition(" -- ")[0].split() or [""]
     if program == "make":
         return unknown_targets(words)
-    if program not in parsers():
+    if program not in parsers() or words[:1] == ["pulumi"]:  # Pulumi's own options follow
         return []
     parser = parsers()[program]
     while words and re.fullmatch(r"[a-z][a-z-]*", words[0]) and (known := subcommands(parser)):
         if words[0] not in known:
             return words[:1]
         _, parser = known[words.pop(0)]
-    return [word for word in words if word.startswith("--") and word not in parser._option_string_actions]
+    passed_on = () if parser.get_default("pulumi_options") is None else _PULUMI_UP_OPTIONS
+    return [
+        word for word in words if word.startswith("--") and word not in (*parser._option_string_actions, *passed_on)
+    ]
 
 
 def test_commands_in_console_blocks_parse():

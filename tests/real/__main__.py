@@ -25,7 +25,7 @@ def main() -> int:
             raise SettingsError(errors)
         _confirm(settings)
     except SettingsError as error:
-        sys.stderr.write(f"{error}\nNo machine was changed. See docs/how-to/test-on-real-machines.md.\n")
+        sys.stderr.write(f"{error}\nNo machine was changed. See docs/maintainers/test-on-real-machines.md.\n")
         return 2
     return asyncio.run(_run_steps(run))
 

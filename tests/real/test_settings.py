@@ -137,5 +137,5 @@ def test_overlapping_outages_fail_and_consecutive_ones_pass():
 
 
 def test_manual_lists_every_variable_and_step():
-    manual = (CHECKOUT / "docs/how-to/test-on-real-machines.md").read_text()
+    manual = (CHECKOUT / "docs/maintainers/test-on-real-machines.md").read_text()
     assert [name for name in (*REQUIRED, *OPTIONAL, *STEPS) if f"`{name}`" not in manual] == []
