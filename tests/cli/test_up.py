@@ -143,11 +143,15 @@ def test_lock_that_only_pulumi_can_read_is_removed_only_if_its_holder_is_dead(
 
 
 def test_failure_names_the_progress_the_cause_and_the_next_command(run: Run, updates: Updates) -> None:
-    rows = Row("w1", ["configured"]), Row("w2", ["configured"]), Row("w3", unfinished="configuring")
+    rows = Row("w1", ["made", "set up"]), Row("w2", ["made", "set up"]), Row("w3", unfinished="configuring")
     updates.results.append(UpdateResult(255, 'after hook "health gate after join" failed: w3: is down', rows=rows))
     code, out, _ = run("up", "--yes", "--refresh")
     finished, unfinished, _, cause, resume = out.splitlines()[-5:]
-    assert (code, finished, unfinished) == (1, "  finished      w1, w2: configured", "  not finished  w3: configuring")
+    assert (code, finished, unfinished) == (
+        1,
+        "  finished      w1, w2: made, set up",
+        "  not finished  w3: configuring",
+    )
     assert cause == "error: w3: is down" and resume.endswith("resume with: talos-stacks up --stack lab --refresh")
 
 

@@ -81,7 +81,7 @@ def _update(stack: StackFile, target: PulumiStack, options: argparse.Namespace) 
     try:
         needs_refresh = prepare(stack, target, yes=options.yes).needs_refresh
         if needs_refresh:
-            print_result("==> an earlier update failed while it changed a machine, so this one refreshes the state")
+            print_result("==> an earlier update failed on the platform, so this one refreshes the state")
         flags += ["--refresh"] if options.refresh or needs_refresh else []
         preview = confirm_change(stack, flags, yes=options.yes) if has_preview else None
     except KeyboardInterrupt:

@@ -30,10 +30,13 @@ def lines(stack: str, result: UpdateResult, seconds: float, log: Path, command: 
 
 
 def _grouped(title: str, steps: Iterable[tuple[str, str]]) -> Iterator[str]:
-    """Yield one line for each step, with the nodes that have it."""
+    """Yield one line for each set of nodes, with the steps that exactly these nodes have."""
     names: dict[str, list[str]] = {}
     for step, name in steps:
         if step:
             names.setdefault(step, []).append(name)
-    for index, (step, nodes) in enumerate(names.items()):
-        yield f"  {'' if index else title:14}{join_names(sorted(nodes), limit=6, conjunction='')}: {step}"
+    shared: dict[frozenset[str], list[str]] = {}
+    for step, nodes in names.items():
+        shared.setdefault(frozenset(nodes), []).append(step)
+    for index, (group, texts) in enumerate(shared.items()):
+        yield f"  {'' if index else title:14}{join_names(sorted(group), limit=6, conjunction='')}: {', '.join(texts)}"

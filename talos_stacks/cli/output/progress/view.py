@@ -18,6 +18,8 @@ from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.private_keys import redact_keys
 
 _REFRESH_SECONDS = 0.2
+_NAME_WIDTH = 30
+"""Longer names, such as those of firewall rules, do not widen the column."""
 
 
 class View:
@@ -78,7 +80,7 @@ class View:
                 for row, text, seconds in self._progress.observe(json.loads(line), elapsed):
                     if not self._verbose:
                         duration = "" if seconds is None else f" ({format_seconds(seconds)})"
-                        width = max(map(len, self._progress.rows))
+                        width = min(max(map(len, self._progress.rows)), _NAME_WIDTH)
                         self._display.observe(f"{row.name:{width}}  {text}{duration}", elapsed)
             if is_last:
                 self._display.finish(self.rows)
