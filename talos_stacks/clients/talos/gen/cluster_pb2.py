@@ -26,7 +26,7 @@ from google.protobuf import duration_pb2 as google_dot_protobuf_dot_duration__pb
 from talos_stacks.clients.talos.gen import common_pb2 as talos__stacks_dot_clients_dot_talos_dot_gen_dot_common__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n,talos_stacks/clients/talos/gen/cluster.proto\x12\x07\x63luster\x1a\x1egoogle/protobuf/duration.proto\x1a+talos_stacks/clients/talos/gen/common.proto\"q\n\x12HealthCheckRequest\x12/\n\x0cwait_timeout\x18\x01 \x01(\x0b\x32\x19.google.protobuf.Duration\x12*\n\x0c\x63luster_info\x18\x02 \x01(\x0b\x32\x14.cluster.ClusterInfo\"X\n\x0b\x43lusterInfo\x12\x1b\n\x13\x63ontrol_plane_nodes\x18\x01 \x03(\t\x12\x14\n\x0cworker_nodes\x18\x02 \x03(\t\x12\x16\n\x0e\x66orce_endpoint\x18\x03 \x01(\t\"J\n\x13HealthCheckProgress\x12\"\n\x08metadata\x18\x01 \x01(\x0b\x32\x10.common.Metadata\x12\x0f\n\x07message\x18\x02 \x01(\t2\\\n\x0e\x43lusterService\x12J\n\x0bHealthCheck\x12\x1b.cluster.HealthCheckRequest\x1a\x1c.cluster.HealthCheckProgress0\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n,talos_stacks/clients/talos/gen/cluster.proto\x12\x07\x63luster\x1a\x1egoogle/protobuf/duration.proto\x1a+talos_stacks/clients/talos/gen/common.proto\"q\n\x12HealthCheckRequest\x12/\n\x0cwait_timeout\x18\x01 \x01(\x0b\x32\x19.google.protobuf.Duration\x12*\n\x0c\x63luster_info\x18\x02 \x01(\x0b\x32\x14.cluster.ClusterInfo\"@\n\x0b\x43lusterInfo\x12\x1b\n\x13\x63ontrol_plane_nodes\x18\x01 \x03(\t\x12\x14\n\x0cworker_nodes\x18\x02 \x03(\t\"J\n\x13HealthCheckProgress\x12\"\n\x08metadata\x18\x01 \x01(\x0b\x32\x10.common.Metadata\x12\x0f\n\x07message\x18\x02 \x01(\t2\\\n\x0e\x43lusterService\x12J\n\x0bHealthCheck\x12\x1b.cluster.HealthCheckRequest\x1a\x1c.cluster.HealthCheckProgress0\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,9 +36,9 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_HEALTHCHECKREQUEST']._serialized_start=134
   _globals['_HEALTHCHECKREQUEST']._serialized_end=247
   _globals['_CLUSTERINFO']._serialized_start=249
-  _globals['_CLUSTERINFO']._serialized_end=337
-  _globals['_HEALTHCHECKPROGRESS']._serialized_start=339
-  _globals['_HEALTHCHECKPROGRESS']._serialized_end=413
-  _globals['_CLUSTERSERVICE']._serialized_start=415
-  _globals['_CLUSTERSERVICE']._serialized_end=507
+  _globals['_CLUSTERINFO']._serialized_end=313
+  _globals['_HEALTHCHECKPROGRESS']._serialized_start=315
+  _globals['_HEALTHCHECKPROGRESS']._serialized_end=389
+  _globals['_CLUSTERSERVICE']._serialized_start=391
+  _globals['_CLUSTERSERVICE']._serialized_end=483
 # @@protoc_insertion_point(module_scope)

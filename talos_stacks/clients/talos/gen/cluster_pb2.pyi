@@ -50,8 +50,6 @@ class ClusterInfo(_message.Message):
 
     CONTROL_PLANE_NODES_FIELD_NUMBER: _builtins.int
     WORKER_NODES_FIELD_NUMBER: _builtins.int
-    FORCE_ENDPOINT_FIELD_NUMBER: _builtins.int
-    force_endpoint: _builtins.str
     @_builtins.property
     def control_plane_nodes(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
@@ -61,11 +59,10 @@ class ClusterInfo(_message.Message):
         *,
         control_plane_nodes: _abc.Iterable[_builtins.str] | None = ...,
         worker_nodes: _abc.Iterable[_builtins.str] | None = ...,
-        force_endpoint: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["control_plane_nodes", b"control_plane_nodes", "force_endpoint", b"force_endpoint", "worker_nodes", b"worker_nodes"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["control_plane_nodes", b"control_plane_nodes", "worker_nodes", b"worker_nodes"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from google.protobuf import timestamp_pb2 as google_dot_protobuf_dot_timestamp__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n)talos_stacks/clients/talos/gen/cosi.proto\x12\rcosi.resource\x1a\x1fgoogle/protobuf/timestamp.proto\"X\n\x08Resource\x12)\n\x08metadata\x18\x01 \x01(\x0b\x32\x17.cosi.resource.Metadata\x12!\n\x04spec\x18\x02 \x01(\x0b\x32\x13.cosi.resource.Spec\"\xab\x03\n\x08Metadata\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\x12\x0f\n\x07version\x18\x04 \x01(\t\x12\r\n\x05owner\x18\x05 \x01(\t\x12\r\n\x05phase\x18\x06 \x01(\t\x12+\n\x07\x63reated\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12+\n\x07updated\x18\x08 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\nfinalizers\x18\t \x03(\t\x12\x33\n\x06labels\x18\n \x03(\x0b\x32#.cosi.resource.Metadata.LabelsEntry\x12=\n\x0b\x61nnotations\x18\x0b \x03(\x0b\x32(.cosi.resource.Metadata.AnnotationsEntry\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a\x32\n\x10\x41nnotationsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"-\n\x04Spec\x12\x12\n\nproto_spec\x18\x01 \x01(\x0c\x12\x11\n\tyaml_spec\x18\x02 \x01(\t\"e\n\nGetRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\x12*\n\x07options\x18\x04 \x01(\x0b\x32\x19.cosi.resource.GetOptions\"\x0c\n\nGetOptions\"8\n\x0bGetResponse\x12)\n\x08resource\x18\x01 \x01(\x0b\x32\x17.cosi.resource.Resource\"[\n\x0bListRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\x12+\n\x07options\x18\x03 \x01(\x0b\x32\x1a.cosi.resource.ListOptions\"g\n\x0bListOptions\x12.\n\x0blabel_query\x18\x01 \x03(\x0b\x32\x19.cosi.resource.LabelQuery\x12(\n\x08id_query\x18\x02 \x01(\x0b\x32\x16.cosi.resource.IDQuery\"5\n\nLabelQuery\x12\'\n\x05terms\x18\x01 \x03(\x0b\x32\x18.cosi.resource.LabelTerm\"\xd5\x01\n\tLabelTerm\x12\x0b\n\x03key\x18\x01 \x01(\t\x12.\n\x02op\x18\x02 \x01(\x0e\x32\".cosi.resource.LabelTerm.Operation\x12\r\n\x05value\x18\x03 \x03(\t\x12\x0e\n\x06invert\x18\x05 \x01(\x08\"l\n\tOperation\x12\n\n\x06\x45XISTS\x10\x00\x12\t\n\x05\x45QUAL\x10\x01\x12\x0e\n\nNOT_EXISTS\x10\x02\x12\x06\n\x02IN\x10\x03\x12\x06\n\x02LT\x10\x04\x12\x07\n\x03LTE\x10\x05\x12\x0e\n\nLT_NUMERIC\x10\x06\x12\x0f\n\x0bLTE_NUMERIC\x10\x07\"\x19\n\x07IDQuery\x12\x0e\n\x06regexp\x18\x01 \x01(\t\"9\n\x0cListResponse\x12)\n\x08resource\x18\x01 \x01(\x0b\x32\x17.cosi.resource.Resource\"\x8a\x01\n\x0cWatchRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\x12\x0f\n\x02id\x18\x03 \x01(\tH\x00\x88\x01\x01\x12,\n\x07options\x18\x04 \x01(\x0b\x32\x1b.cosi.resource.WatchOptions\x12\x13\n\x0b\x61pi_version\x18\x05 \x01(\x05\x42\x05\n\x03_id\"\x83\x02\n\x0cWatchOptions\x12\x1a\n\x12\x62ootstrap_contents\x18\x01 \x01(\x08\x12\x13\n\x0btail_events\x18\x02 \x01(\x05\x12.\n\x0blabel_query\x18\x03 \x03(\x0b\x32\x19.cosi.resource.LabelQuery\x12(\n\x08id_query\x18\x04 \x01(\x0b\x32\x16.cosi.resource.IDQuery\x12\x12\n\naggregated\x18\x05 \x01(\x08\x12 \n\x13start_from_bookmark\x18\x06 \x01(\x0cH\x00\x88\x01\x01\x12\x1a\n\x12\x62ootstrap_bookmark\x18\x07 \x01(\x08\x42\x16\n\x14_start_from_bookmark\"4\n\rWatchResponse\x12#\n\x05\x65vent\x18\x01 \x03(\x0b\x32\x14.cosi.resource.Event\"\xc8\x01\n\x05\x45vent\x12)\n\x08resource\x18\x01 \x01(\x0b\x32\x17.cosi.resource.Resource\x12,\n\nevent_type\x18\x02 \x01(\x0e\x32\x18.cosi.resource.EventType\x12$\n\x03old\x18\x03 \x01(\x0b\x32\x17.cosi.resource.Resource\x12\x12\n\x05\x65rror\x18\x04 \x01(\tH\x00\x88\x01\x01\x12\x15\n\x08\x62ookmark\x18\x05 \x01(\x0cH\x01\x88\x01\x01\x42\x08\n\x06_errorB\x0b\n\t_bookmark*]\n\tEventType\x12\x0b\n\x07\x43REATED\x10\x00\x12\x0b\n\x07UPDATED\x10\x01\x12\r\n\tDESTROYED\x10\x02\x12\x10\n\x0c\x42OOTSTRAPPED\x10\x03\x12\x0b\n\x07\x45RRORED\x10\x04\x12\x08\n\x04NOOP\x10\x05\x32\xce\x01\n\x05State\x12<\n\x03Get\x12\x19.cosi.resource.GetRequest\x1a\x1a.cosi.resource.GetResponse\x12\x41\n\x04List\x12\x1a.cosi.resource.ListRequest\x1a\x1b.cosi.resource.ListResponse0\x01\x12\x44\n\x05Watch\x12\x1b.cosi.resource.WatchRequest\x1a\x1c.cosi.resource.WatchResponse0\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n)talos_stacks/clients/talos/gen/cosi.proto\x12\rcosi.resource\x1a\x1fgoogle/protobuf/timestamp.proto\"X\n\x08Resource\x12)\n\x08metadata\x18\x01 \x01(\x0b\x32\x17.cosi.resource.Metadata\x12!\n\x04spec\x18\x02 \x01(\x0b\x32\x13.cosi.resource.Spec\"\xab\x03\n\x08Metadata\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\x12\x0f\n\x07version\x18\x04 \x01(\t\x12\r\n\x05owner\x18\x05 \x01(\t\x12\r\n\x05phase\x18\x06 \x01(\t\x12+\n\x07\x63reated\x18\x07 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12+\n\x07updated\x18\x08 \x01(\x0b\x32\x1a.google.protobuf.Timestamp\x12\x12\n\nfinalizers\x18\t \x03(\t\x12\x33\n\x06labels\x18\n \x03(\x0b\x32#.cosi.resource.Metadata.LabelsEntry\x12=\n\x0b\x61nnotations\x18\x0b \x03(\x0b\x32(.cosi.resource.Metadata.AnnotationsEntry\x1a-\n\x0bLabelsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1a\x32\n\x10\x41nnotationsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"-\n\x04Spec\x12\x12\n\nproto_spec\x18\x01 \x01(\x0c\x12\x11\n\tyaml_spec\x18\x02 \x01(\t\"9\n\nGetRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\"8\n\x0bGetResponse\x12)\n\x08resource\x18\x01 \x01(\x0b\x32\x17.cosi.resource.Resource\".\n\x0bListRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\"9\n\x0cListResponse\x12)\n\x08resource\x18\x01 \x01(\x0b\x32\x17.cosi.resource.Resource\"\x8a\x01\n\x0cWatchRequest\x12\x11\n\tnamespace\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\x12\x0f\n\x02id\x18\x03 \x01(\tH\x00\x88\x01\x01\x12,\n\x07options\x18\x04 \x01(\x0b\x32\x1b.cosi.resource.WatchOptions\x12\x13\n\x0b\x61pi_version\x18\x05 \x01(\x05\x42\x05\n\x03_id\"S\n\x0cWatchOptions\x12\x1a\n\x12\x62ootstrap_contents\x18\x01 \x01(\x08\x12\x13\n\x0btail_events\x18\x02 \x01(\x05\x12\x12\n\naggregated\x18\x05 \x01(\x08\"4\n\rWatchResponse\x12#\n\x05\x65vent\x18\x01 \x03(\x0b\x32\x14.cosi.resource.Event\"\xa4\x01\n\x05\x45vent\x12)\n\x08resource\x18\x01 \x01(\x0b\x32\x17.cosi.resource.Resource\x12,\n\nevent_type\x18\x02 \x01(\x0e\x32\x18.cosi.resource.EventType\x12$\n\x03old\x18\x03 \x01(\x0b\x32\x17.cosi.resource.Resource\x12\x12\n\x05\x65rror\x18\x04 \x01(\tH\x00\x88\x01\x01\x42\x08\n\x06_error*]\n\tEventType\x12\x0b\n\x07\x43REATED\x10\x00\x12\x0b\n\x07UPDATED\x10\x01\x12\r\n\tDESTROYED\x10\x02\x12\x10\n\x0c\x42OOTSTRAPPED\x10\x03\x12\x0b\n\x07\x45RRORED\x10\x04\x12\x08\n\x04NOOP\x10\x05\x32\xce\x01\n\x05State\x12<\n\x03Get\x12\x19.cosi.resource.GetRequest\x1a\x1a.cosi.resource.GetResponse\x12\x41\n\x04List\x12\x1a.cosi.resource.ListRequest\x1a\x1b.cosi.resource.ListResponse0\x01\x12\x44\n\x05Watch\x12\x1b.cosi.resource.WatchRequest\x1a\x1c.cosi.resource.WatchResponse0\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -36,8 +36,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_METADATA_LABELSENTRY']._serialized_options = b'8\001'
   _globals['_METADATA_ANNOTATIONSENTRY']._loaded_options = None
   _globals['_METADATA_ANNOTATIONSENTRY']._serialized_options = b'8\001'
-  _globals['_EVENTTYPE']._serialized_start=2050
-  _globals['_EVENTTYPE']._serialized_end=2143
+  _globals['_EVENTTYPE']._serialized_start=1331
+  _globals['_EVENTTYPE']._serialized_end=1424
   _globals['_RESOURCE']._serialized_start=93
   _globals['_RESOURCE']._serialized_end=181
   _globals['_METADATA']._serialized_start=184
@@ -49,33 +49,21 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_SPEC']._serialized_start=613
   _globals['_SPEC']._serialized_end=658
   _globals['_GETREQUEST']._serialized_start=660
-  _globals['_GETREQUEST']._serialized_end=761
-  _globals['_GETOPTIONS']._serialized_start=763
-  _globals['_GETOPTIONS']._serialized_end=775
-  _globals['_GETRESPONSE']._serialized_start=777
-  _globals['_GETRESPONSE']._serialized_end=833
-  _globals['_LISTREQUEST']._serialized_start=835
-  _globals['_LISTREQUEST']._serialized_end=926
-  _globals['_LISTOPTIONS']._serialized_start=928
-  _globals['_LISTOPTIONS']._serialized_end=1031
-  _globals['_LABELQUERY']._serialized_start=1033
-  _globals['_LABELQUERY']._serialized_end=1086
-  _globals['_LABELTERM']._serialized_start=1089
-  _globals['_LABELTERM']._serialized_end=1302
-  _globals['_LABELTERM_OPERATION']._serialized_start=1194
-  _globals['_LABELTERM_OPERATION']._serialized_end=1302
-  _globals['_IDQUERY']._serialized_start=1304
-  _globals['_IDQUERY']._serialized_end=1329
-  _globals['_LISTRESPONSE']._serialized_start=1331
-  _globals['_LISTRESPONSE']._serialized_end=1388
-  _globals['_WATCHREQUEST']._serialized_start=1391
-  _globals['_WATCHREQUEST']._serialized_end=1529
-  _globals['_WATCHOPTIONS']._serialized_start=1532
-  _globals['_WATCHOPTIONS']._serialized_end=1791
-  _globals['_WATCHRESPONSE']._serialized_start=1793
-  _globals['_WATCHRESPONSE']._serialized_end=1845
-  _globals['_EVENT']._serialized_start=1848
-  _globals['_EVENT']._serialized_end=2048
-  _globals['_STATE']._serialized_start=2146
-  _globals['_STATE']._serialized_end=2352
+  _globals['_GETREQUEST']._serialized_end=717
+  _globals['_GETRESPONSE']._serialized_start=719
+  _globals['_GETRESPONSE']._serialized_end=775
+  _globals['_LISTREQUEST']._serialized_start=777
+  _globals['_LISTREQUEST']._serialized_end=823
+  _globals['_LISTRESPONSE']._serialized_start=825
+  _globals['_LISTRESPONSE']._serialized_end=882
+  _globals['_WATCHREQUEST']._serialized_start=885
+  _globals['_WATCHREQUEST']._serialized_end=1023
+  _globals['_WATCHOPTIONS']._serialized_start=1025
+  _globals['_WATCHOPTIONS']._serialized_end=1108
+  _globals['_WATCHRESPONSE']._serialized_start=1110
+  _globals['_WATCHRESPONSE']._serialized_end=1162
+  _globals['_EVENT']._serialized_start=1165
+  _globals['_EVENT']._serialized_end=1329
+  _globals['_STATE']._serialized_start=1427
+  _globals['_STATE']._serialized_end=1633
 # @@protoc_insertion_point(module_scope)

@@ -192,42 +192,23 @@ class GetRequest(_message.Message):
     NAMESPACE_FIELD_NUMBER: _builtins.int
     TYPE_FIELD_NUMBER: _builtins.int
     ID_FIELD_NUMBER: _builtins.int
-    OPTIONS_FIELD_NUMBER: _builtins.int
     namespace: _builtins.str
     type: _builtins.str
     id: _builtins.str
-    @_builtins.property
-    def options(self) -> Global___GetOptions: ...
     def __init__(
         self,
         *,
         namespace: _builtins.str = ...,
         type: _builtins.str = ...,
         id: _builtins.str = ...,
-        options: Global___GetOptions | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["options", b"options"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["id", b"id", "namespace", b"namespace", "options", b"options", "type", b"type"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["id", b"id", "namespace", b"namespace", "type", b"type"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GetRequest: _TypeAlias = GetRequest  # noqa: Y015
-
-@_typing.final
-class GetOptions(_message.Message):
-    DESCRIPTOR: _descriptor.Descriptor
-
-    def __init__(
-        self,
-    ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
-    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
-    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
-
-Global___GetOptions: _TypeAlias = GetOptions  # noqa: Y015
 
 @_typing.final
 class GetResponse(_message.Message):
@@ -255,142 +236,21 @@ class ListRequest(_message.Message):
 
     NAMESPACE_FIELD_NUMBER: _builtins.int
     TYPE_FIELD_NUMBER: _builtins.int
-    OPTIONS_FIELD_NUMBER: _builtins.int
     namespace: _builtins.str
     type: _builtins.str
-    @_builtins.property
-    def options(self) -> Global___ListOptions: ...
     def __init__(
         self,
         *,
         namespace: _builtins.str = ...,
         type: _builtins.str = ...,
-        options: Global___ListOptions | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["options", b"options"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["namespace", b"namespace", "options", b"options", "type", b"type"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["namespace", b"namespace", "type", b"type"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ListRequest: _TypeAlias = ListRequest  # noqa: Y015
-
-@_typing.final
-class ListOptions(_message.Message):
-    DESCRIPTOR: _descriptor.Descriptor
-
-    LABEL_QUERY_FIELD_NUMBER: _builtins.int
-    ID_QUERY_FIELD_NUMBER: _builtins.int
-    @_builtins.property
-    def label_query(self) -> _containers.RepeatedCompositeFieldContainer[Global___LabelQuery]: ...
-    @_builtins.property
-    def id_query(self) -> Global___IDQuery: ...
-    def __init__(
-        self,
-        *,
-        label_query: _abc.Iterable[Global___LabelQuery] | None = ...,
-        id_query: Global___IDQuery | None = ...,
-    ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["id_query", b"id_query"]  # noqa: Y015
-    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["id_query", b"id_query", "label_query", b"label_query"]  # noqa: Y015
-    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
-
-Global___ListOptions: _TypeAlias = ListOptions  # noqa: Y015
-
-@_typing.final
-class LabelQuery(_message.Message):
-    DESCRIPTOR: _descriptor.Descriptor
-
-    TERMS_FIELD_NUMBER: _builtins.int
-    @_builtins.property
-    def terms(self) -> _containers.RepeatedCompositeFieldContainer[Global___LabelTerm]: ...
-    def __init__(
-        self,
-        *,
-        terms: _abc.Iterable[Global___LabelTerm] | None = ...,
-    ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
-    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["terms", b"terms"]  # noqa: Y015
-    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
-
-Global___LabelQuery: _TypeAlias = LabelQuery  # noqa: Y015
-
-@_typing.final
-class LabelTerm(_message.Message):
-    DESCRIPTOR: _descriptor.Descriptor
-
-    class _Operation:
-        ValueType = _typing.NewType("ValueType", _builtins.int)
-        V: _TypeAlias = ValueType  # noqa: Y015
-
-    class _OperationEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[LabelTerm._Operation.ValueType], _builtins.type):
-        DESCRIPTOR: _descriptor.EnumDescriptor
-        EXISTS: LabelTerm._Operation.ValueType  # 0
-        EQUAL: LabelTerm._Operation.ValueType  # 1
-        NOT_EXISTS: LabelTerm._Operation.ValueType  # 2
-        IN: LabelTerm._Operation.ValueType  # 3
-        LT: LabelTerm._Operation.ValueType  # 4
-        LTE: LabelTerm._Operation.ValueType  # 5
-        LT_NUMERIC: LabelTerm._Operation.ValueType  # 6
-        LTE_NUMERIC: LabelTerm._Operation.ValueType  # 7
-
-    class Operation(_Operation, metaclass=_OperationEnumTypeWrapper): ...
-    EXISTS: LabelTerm.Operation.ValueType  # 0
-    EQUAL: LabelTerm.Operation.ValueType  # 1
-    NOT_EXISTS: LabelTerm.Operation.ValueType  # 2
-    IN: LabelTerm.Operation.ValueType  # 3
-    LT: LabelTerm.Operation.ValueType  # 4
-    LTE: LabelTerm.Operation.ValueType  # 5
-    LT_NUMERIC: LabelTerm.Operation.ValueType  # 6
-    LTE_NUMERIC: LabelTerm.Operation.ValueType  # 7
-
-    KEY_FIELD_NUMBER: _builtins.int
-    OP_FIELD_NUMBER: _builtins.int
-    VALUE_FIELD_NUMBER: _builtins.int
-    INVERT_FIELD_NUMBER: _builtins.int
-    key: _builtins.str
-    op: Global___LabelTerm.Operation.ValueType
-    invert: _builtins.bool
-    @_builtins.property
-    def value(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
-    def __init__(
-        self,
-        *,
-        key: _builtins.str = ...,
-        op: Global___LabelTerm.Operation.ValueType = ...,
-        value: _abc.Iterable[_builtins.str] | None = ...,
-        invert: _builtins.bool = ...,
-    ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
-    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["invert", b"invert", "key", b"key", "op", b"op", "value", b"value"]  # noqa: Y015
-    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
-
-Global___LabelTerm: _TypeAlias = LabelTerm  # noqa: Y015
-
-@_typing.final
-class IDQuery(_message.Message):
-    DESCRIPTOR: _descriptor.Descriptor
-
-    REGEXP_FIELD_NUMBER: _builtins.int
-    regexp: _builtins.str
-    def __init__(
-        self,
-        *,
-        regexp: _builtins.str = ...,
-    ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
-    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["regexp", b"regexp"]  # noqa: Y015
-    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
-
-Global___IDQuery: _TypeAlias = IDQuery  # noqa: Y015
 
 @_typing.final
 class ListResponse(_message.Message):
@@ -452,38 +312,22 @@ class WatchOptions(_message.Message):
 
     BOOTSTRAP_CONTENTS_FIELD_NUMBER: _builtins.int
     TAIL_EVENTS_FIELD_NUMBER: _builtins.int
-    LABEL_QUERY_FIELD_NUMBER: _builtins.int
-    ID_QUERY_FIELD_NUMBER: _builtins.int
     AGGREGATED_FIELD_NUMBER: _builtins.int
-    START_FROM_BOOKMARK_FIELD_NUMBER: _builtins.int
-    BOOTSTRAP_BOOKMARK_FIELD_NUMBER: _builtins.int
     bootstrap_contents: _builtins.bool
     tail_events: _builtins.int
     aggregated: _builtins.bool
-    start_from_bookmark: _builtins.bytes
-    bootstrap_bookmark: _builtins.bool
-    @_builtins.property
-    def label_query(self) -> _containers.RepeatedCompositeFieldContainer[Global___LabelQuery]: ...
-    @_builtins.property
-    def id_query(self) -> Global___IDQuery: ...
     def __init__(
         self,
         *,
         bootstrap_contents: _builtins.bool = ...,
         tail_events: _builtins.int = ...,
-        label_query: _abc.Iterable[Global___LabelQuery] | None = ...,
-        id_query: Global___IDQuery | None = ...,
         aggregated: _builtins.bool = ...,
-        start_from_bookmark: _builtins.bytes | None = ...,
-        bootstrap_bookmark: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_start_from_bookmark", b"_start_from_bookmark", "id_query", b"id_query", "start_from_bookmark", b"start_from_bookmark"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_start_from_bookmark", b"_start_from_bookmark", "aggregated", b"aggregated", "bootstrap_bookmark", b"bootstrap_bookmark", "bootstrap_contents", b"bootstrap_contents", "id_query", b"id_query", "label_query", b"label_query", "start_from_bookmark", b"start_from_bookmark", "tail_events", b"tail_events"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["aggregated", b"aggregated", "bootstrap_contents", b"bootstrap_contents", "tail_events", b"tail_events"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType__start_from_bookmark: _TypeAlias = _typing.Literal["start_from_bookmark"]  # noqa: Y015
-    _WhichOneofArgType__start_from_bookmark: _TypeAlias = _typing.Literal["_start_from_bookmark", b"_start_from_bookmark"]  # noqa: Y015
-    def WhichOneof(self, oneof_group: _WhichOneofArgType__start_from_bookmark) -> _WhichOneofReturnType__start_from_bookmark | None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___WatchOptions: _TypeAlias = WatchOptions  # noqa: Y015
 
@@ -515,10 +359,8 @@ class Event(_message.Message):
     EVENT_TYPE_FIELD_NUMBER: _builtins.int
     OLD_FIELD_NUMBER: _builtins.int
     ERROR_FIELD_NUMBER: _builtins.int
-    BOOKMARK_FIELD_NUMBER: _builtins.int
     event_type: Global___EventType.ValueType
     error: _builtins.str
-    bookmark: _builtins.bytes
     @_builtins.property
     def resource(self) -> Global___Resource: ...
     @_builtins.property
@@ -530,19 +372,13 @@ class Event(_message.Message):
         event_type: Global___EventType.ValueType = ...,
         old: Global___Resource | None = ...,
         error: _builtins.str | None = ...,
-        bookmark: _builtins.bytes | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_bookmark", b"_bookmark", "_error", b"_error", "bookmark", b"bookmark", "error", b"error", "old", b"old", "resource", b"resource"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_error", b"_error", "error", b"error", "old", b"old", "resource", b"resource"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_bookmark", b"_bookmark", "_error", b"_error", "bookmark", b"bookmark", "error", b"error", "event_type", b"event_type", "old", b"old", "resource", b"resource"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_error", b"_error", "error", b"error", "event_type", b"event_type", "old", b"old", "resource", b"resource"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    _WhichOneofReturnType__bookmark: _TypeAlias = _typing.Literal["bookmark"]  # noqa: Y015
-    _WhichOneofArgType__bookmark: _TypeAlias = _typing.Literal["_bookmark", b"_bookmark"]  # noqa: Y015
     _WhichOneofReturnType__error: _TypeAlias = _typing.Literal["error"]  # noqa: Y015
     _WhichOneofArgType__error: _TypeAlias = _typing.Literal["_error", b"_error"]  # noqa: Y015
-    @_typing.overload
-    def WhichOneof(self, oneof_group: _WhichOneofArgType__bookmark) -> _WhichOneofReturnType__bookmark | None: ...
-    @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__error) -> _WhichOneofReturnType__error | None: ...
 
 Global___Event: _TypeAlias = Event  # noqa: Y015

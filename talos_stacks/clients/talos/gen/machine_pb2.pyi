@@ -418,24 +418,15 @@ class EventsRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     TAIL_EVENTS_FIELD_NUMBER: _builtins.int
-    TAIL_ID_FIELD_NUMBER: _builtins.int
-    TAIL_SECONDS_FIELD_NUMBER: _builtins.int
-    WITH_ACTOR_ID_FIELD_NUMBER: _builtins.int
     tail_events: _builtins.int
-    tail_id: _builtins.str
-    tail_seconds: _builtins.int
-    with_actor_id: _builtins.str
     def __init__(
         self,
         *,
         tail_events: _builtins.int = ...,
-        tail_id: _builtins.str = ...,
-        tail_seconds: _builtins.int = ...,
-        with_actor_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["tail_events", b"tail_events", "tail_id", b"tail_id", "tail_seconds", b"tail_seconds", "with_actor_id", b"with_actor_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["tail_events", b"tail_events"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -513,62 +504,6 @@ class SequenceEvent(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___SequenceEvent: _TypeAlias = SequenceEvent  # noqa: Y015
-
-@_typing.final
-class ServiceStateEvent(_message.Message):
-    DESCRIPTOR: _descriptor.Descriptor
-
-    class _Action:
-        ValueType = _typing.NewType("ValueType", _builtins.int)
-        V: _TypeAlias = ValueType  # noqa: Y015
-
-    class _ActionEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[ServiceStateEvent._Action.ValueType], _builtins.type):
-        DESCRIPTOR: _descriptor.EnumDescriptor
-        INITIALIZED: ServiceStateEvent._Action.ValueType  # 0
-        PREPARING: ServiceStateEvent._Action.ValueType  # 1
-        WAITING: ServiceStateEvent._Action.ValueType  # 2
-        RUNNING: ServiceStateEvent._Action.ValueType  # 3
-        STOPPING: ServiceStateEvent._Action.ValueType  # 4
-        FINISHED: ServiceStateEvent._Action.ValueType  # 5
-        FAILED: ServiceStateEvent._Action.ValueType  # 6
-        SKIPPED: ServiceStateEvent._Action.ValueType  # 7
-        STARTING: ServiceStateEvent._Action.ValueType  # 8
-
-    class Action(_Action, metaclass=_ActionEnumTypeWrapper): ...
-    INITIALIZED: ServiceStateEvent.Action.ValueType  # 0
-    PREPARING: ServiceStateEvent.Action.ValueType  # 1
-    WAITING: ServiceStateEvent.Action.ValueType  # 2
-    RUNNING: ServiceStateEvent.Action.ValueType  # 3
-    STOPPING: ServiceStateEvent.Action.ValueType  # 4
-    FINISHED: ServiceStateEvent.Action.ValueType  # 5
-    FAILED: ServiceStateEvent.Action.ValueType  # 6
-    SKIPPED: ServiceStateEvent.Action.ValueType  # 7
-    STARTING: ServiceStateEvent.Action.ValueType  # 8
-
-    SERVICE_FIELD_NUMBER: _builtins.int
-    ACTION_FIELD_NUMBER: _builtins.int
-    MESSAGE_FIELD_NUMBER: _builtins.int
-    HEALTH_FIELD_NUMBER: _builtins.int
-    service: _builtins.str
-    action: Global___ServiceStateEvent.Action.ValueType
-    message: _builtins.str
-    @_builtins.property
-    def health(self) -> Global___ServiceHealth: ...
-    def __init__(
-        self,
-        *,
-        service: _builtins.str = ...,
-        action: Global___ServiceStateEvent.Action.ValueType = ...,
-        message: _builtins.str = ...,
-        health: Global___ServiceHealth | None = ...,
-    ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["health", b"health"]  # noqa: Y015
-    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["action", b"action", "health", b"health", "message", b"message", "service", b"service"]  # noqa: Y015
-    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
-
-Global___ServiceStateEvent: _TypeAlias = ServiceStateEvent  # noqa: Y015
 
 @_typing.final
 class MachineStatusEvent(_message.Message):
