@@ -6,7 +6,6 @@ import json
 from collections.abc import Callable, Iterable
 from enum import StrEnum
 from pathlib import Path
-from types import TracebackType
 from typing import IO, TypedDict, Unpack, cast
 
 from talos_stacks.private_keys import REDACTED, redact_private_keys
@@ -188,9 +187,7 @@ class Journal:
     def __enter__(self) -> "Journal":
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self.close()
 
     def close(self) -> None:

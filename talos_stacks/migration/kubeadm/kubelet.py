@@ -13,6 +13,7 @@ from talos_stacks.migration.kubeadm.conversion_report import NODES, ConversionBu
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.spellings import normalize_subnet
+from talos_stacks.trees import walk
 
 _KUBEADM_DEFAULTS: Mapping[str, Any] = {
     "healthzBindAddress": "127.0.0.1",
@@ -68,7 +69,7 @@ def convert_kubelet(existing: SourceCluster, out: ConversionBuilder) -> None:
             out.change(document.location(field), value, "Talos sets its own value")
         elif field in _PROTECTED:
             _check_protected(document, field, existing.configuration, out)
-        elif any(text.startswith("/") for text in _strings(value)):
+        elif any(isinstance(item, str) and item.startswith("/") for _, item in walk(value)):
             out.reject(document.location(field), value, MISSING_HOST_PATH, "waive this to drop it", f"kubelet.{field}")
         else:
             out.patch(NODES, (*_CONFIG, field), value)
@@ -110,14 +111,6 @@ def _is_empty(value: object) -> bool:
     if isinstance(value, Mapping):
         return all(map(_is_empty, value.values()))
     return not isinstance(value, bool) and (value in _ZERO or str(value) == "0")
-
-
-def _strings(value: object) -> list[str]:
-    if isinstance(value, Mapping):
-        return [text for item in value.values() for text in _strings(item)]
-    if isinstance(value, list):
-        return [text for item in value for text in _strings(item)]
-    return [value] if isinstance(value, str) else []
 
 
 def _convert_cluster_dns(document: Object, config: ClusterConfiguration, out: ConversionBuilder) -> None:
