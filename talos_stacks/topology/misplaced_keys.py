@@ -62,7 +62,7 @@ class _Level:
 
     def could_have(self, key: str, value: object) -> bool:
         """Return whether the section lacks this key. A name in camel case is evidence enough, whatever its value."""
-        return self.lacks(key) and (not key.islower() or self.tree.keys[key].resembles(value))
+        return self.lacks(key) and (not key.islower() or value is None or self.tree.keys[key].resembles(value))
 
     def children(self) -> Iterator["_Level"]:
         return (_Level((*self.path, key), tree, item) for key, tree, item in self.tree.children(self.value))
@@ -79,7 +79,8 @@ def with_misplaced(misplaced: Sequence[Misplaced], errors: Iterable[Finding]) ->
     def follows(path: Path, key: Misplaced) -> bool:
         # A key that is indented too little takes the keys that follow it out of their section too.
         absent = (key.path[-1], *mapping(key.value))
-        return path[: len(key.path)] == key.path or any(
+        inside = key.path[:-1] if key.value is None else key.path
+        return path[: len(inside)] == inside or any(
             path == home or (path[:-1] == home and path[-1] in absent) for home in key.homes
         )
 
@@ -95,6 +96,8 @@ def _search(levels: list[_Level]) -> Iterator[Misplaced]:
             found.add((*here.path, key))
             is_data = here.path[-1:] == ("data",) and here.tree.is_free_form and homes != [CONFIG]
             yield Misplaced((*here.path, key), tuple(homes), value, is_data)
+            if value is None:  # it was indented without its keys, which now follow it
+                return
     for child in () if here.tree.is_free_form else here.children():
         if child.path not in found and isinstance(child.value, dict | list):
             yield from _search([*levels, child])

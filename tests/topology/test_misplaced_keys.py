@@ -62,6 +62,7 @@ def test_every_shift_that_changes_the_meaning_is_reported_at_its_line(file: Path
         ("talos-stacks:token: {secure: abc}", "under config"),
         ("    talos-stacks:foundation: {name: shared}", "under config"),
         (f"      {FIREWALL}", "under talos-stacks:cluster"),
+        ("    images: {rollout: null, workersAtOnce: 2}", "under talos-stacks:cluster"),
         ("    workersAtOnce: 2", "under rollout"),
         (f"    data: {{{FIREWALL}}}", "under talos-stacks:cluster"),
         (f"      data: {{{FIREWALL}}}", "under talos-stacks:cluster"),
@@ -76,6 +77,13 @@ def test_misplaced_key_is_the_only_error(added: str, home: str, tmp_path: Path) 
     (error,) = errors_of(f"{BASE}{added}\n", tmp_path, patches=True)
     assert (error.location.line, error.message) == (FIRST, "is at the wrong depth")
     assert f"{home}, so" in error.hint
+
+
+def test_entry_that_is_indented_out_of_the_cluster_is_reported(tmp_path: Path) -> None:
+    (error,) = errors_of(
+        f"{BASE}    images:\n      default: {{}}\n  gpu: {{extensions: [siderolabs/i915]}}\n", tmp_path
+    )
+    assert error.location.line == FIRST + 2 and "under images, so" in error.hint
 
 
 @pytest.mark.parametrize(

@@ -63,7 +63,7 @@ def _config_key_error(entry: Entry, parts: Mapping[str, Any]) -> Finding | None:
     # `pulumi config set` writes secrets and single values with a prefix. They are not the result of indentation.
     if "secure" in mapping(value) or (written != key and not isinstance(value, dict | list)):
         return None
-    homes = _homes(key, value, parts)
+    homes = _homes(key, value, parts) or _homes_of_entry(key, value, mapping(parts.get("cluster")))
     return wrong_depth((written,), homes, "indent it there") if homes else None
 
 
@@ -93,6 +93,17 @@ def _homes(key: str, value: object, parts: Mapping[str, Any]) -> list[Path]:
         and (tree.resembles(value) if not path and (tree.keys or tree.is_required) else _fits(tree, value))
     ]
     return [home for depth, home in homes if depth == min(homes)[0]]
+
+
+def _homes_of_entry(name: str, value: object, cluster: Mapping[str, Any]) -> list[Path]:
+    """Return the cluster's mappings, such as ``roles``, whose entries have the first key of a value."""
+    first = next(iter(mapping(value)), None)
+    return [
+        (key,)
+        for key, tree, _ in cluster_keys(cluster).children(cluster)
+        if ":" not in name and tree.has_names and tree.entry and first in tree.entry.keys
+        if tree.entry.keys[first].accepts(mapping(value)[first])
+    ]
 
 
 def _fits(tree: KeyTree, value: object) -> bool:
