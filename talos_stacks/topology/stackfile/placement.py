@@ -97,7 +97,7 @@ def _homes(key: str, value: object, parts: Mapping[str, Any]) -> list[Path]:
 
 def _homes_of_entry(name: str, value: object, cluster: Mapping[str, Any]) -> list[Path]:
     """Return the cluster's mappings, such as ``roles``, whose entries have the first key of a value."""
-    first = next(iter(mapping(value)), None)
+    first = next(iter(mapping(value)), "")
     return [
         (key,)
         for key, tree, _ in cluster_keys(cluster).children(cluster)
