@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=docs/stack.schema.json
-# The lab: three control plane nodes and two workers, simulated on this computer. Start it with `make lab`.
+# The lab: three control plane nodes and two workers, simulated on this computer. Start it with `talos-stacks rehearse`.
 # All addresses are loopback addresses, so that the lab also runs where network namespaces are not allowed.
 config:
   talos-stacks:cluster:

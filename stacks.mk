@@ -1,4 +1,4 @@
-# The targets for stacks, shared by the checkout and by projects that `talos-stacks new` creates.
+# Aliases of talos-stacks commands, shared by the checkout and by projects that `talos-stacks new` creates.
 # Targets for real stacks have no default STACK, because it could be someone's cluster.
 STACKS = $(sort $(patsubst Pulumi.%.yaml,%,$(filter Pulumi.%.yaml,$(wildcard Pulumi.*.yaml))))
 # For `make preview homelab`, the error suggests STACK=homelab.
@@ -34,13 +34,14 @@ lab-down: as-variable setup ## stop every lab and remove its files [STACK=…: o
 
 .PHONY: preview
 preview: named setup ## show what Pulumi would change in a real stack: make preview STACK=homelab
-	@$(BIN)/talos-stacks-pulumi preview --stack "$(STACK)"
+	@$(BIN)/talos-stacks pulumi preview --stack "$(STACK)"
 
+# Pulumi's own variables for an unattended update confirm this one too.
 .PHONY: up
 up: named setup ## create or update a real stack, after confirmation: make up STACK=homelab
-	@$(BIN)/talos-stacks-pulumi up --stack "$(STACK)"
+	@$(BIN)/talos-stacks up --stack "$(STACK)"$(if $(filter 1 true True TRUE,$(PULUMI_SKIP_CONFIRMATIONS) $(PULUMI_OPTION_YES)), --yes)
 
 .PHONY: recover
 recover: named setup ## recover a stack after an interrupted update: make recover STACK=homelab
 	@$(if $(filter-out yes,$(FORCE)),echo "FORCE must be yes or unset" >&2; exit 1)
-	@$(BIN)/talos-stacks-pulumi recover --stack "$(STACK)" $(if $(FORCE),--force)$(if $(RESTORE), --restore "$(RESTORE)")
+	@$(BIN)/talos-stacks recover --stack "$(STACK)" $(if $(FORCE),--force)$(if $(RESTORE), --restore "$(RESTORE)")

@@ -25,7 +25,8 @@ EXEMPT = {
 """The modules that define or install the aliases, and a generator that only developers run."""
 UNCONVERTED = {"talos_stacks/simulator/rehearsal/update.py", "components/rollout/machine_change.py"}
 """The modules that still have such advice. Only remove entries."""
-TEMPLATES = ("talos_stacks/**/*.j2", "talos_stacks/cli/commands/new/project/*.md", "patches/README.md")
+TEMPLATES = ("talos_stacks/**/*.j2", "talos_stacks/cli/commands/new/project/*.md", "patches/**/*.*")
+STACK_FILES = ("Pulumi.*.yaml", "docs/examples/*/Pulumi.*.yaml")
 
 
 def strings(path: Path) -> Iterator[tuple[int, str]]:
@@ -50,8 +51,8 @@ def test_messages_advise_only_talos_stacks() -> None:
     assert found == []
 
 
-@pytest.mark.parametrize("pattern", [*TEMPLATES, "docs/stack.schema.json"])
-def test_templates_advise_only_talos_stacks(pattern: str) -> None:
+@pytest.mark.parametrize("pattern", [*TEMPLATES, *STACK_FILES, "docs/stack.schema.json"])
+def test_templates_and_stack_files_advise_only_talos_stacks(pattern: str) -> None:
     lines = [line for path in ROOT.glob(pattern) for line in path.read_text(encoding="utf-8").splitlines()]
     assert lines and list(filter(ADVICE.search, lines)) == []
 

@@ -255,13 +255,15 @@ def test_prompt_explains_why_it_repeats(monkeypatch: pytest.MonkeyPatch, capsys:
     assert capsys.readouterr().err.count("  a value is required\n") == 1
 
 
-@pytest.mark.parametrize("is_pinned", [True, False])
+@pytest.mark.parametrize(("is_pinned", "is_dangling"), [(True, False), (True, True), (False, False)])
 def test_fresh_clone_gets_the_environment_only_of_the_release_that_it_pins(
-    is_pinned: bool, tmp_path: Path, run: Run
+    is_pinned: bool, is_dangling: bool, tmp_path: Path, run: Run
 ) -> None:
     assert run("new", "mine", *arguments("bare-metal"))[0] == 0
     project = tmp_path / "mine"
     (project / ".venv").unlink()
+    if is_dangling:
+        (project / ".venv").symlink_to(tmp_path / "uninstalled")
     if not is_pinned:
         lock = project / "talos-stacks.json"
         lock.write_text(json.dumps(json.loads(lock.read_text()) | {"version": "0.0.1"}))

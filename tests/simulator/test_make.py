@@ -28,8 +28,20 @@ def test_real_stack_targets_require_an_existing_stack(target: str) -> None:
         assert result.stderr.splitlines()[0] == message
         assert result.stdout == ""
     commands = make("--dry-run", target, "STACK=homelab").stdout
-    assert f'talos-stacks-pulumi {target} --stack "homelab"' in commands
+    assert f'talos-stacks {"pulumi preview" if target == "preview" else target} --stack "homelab"' in commands
     assert "talos-stacks-lab" not in commands, "targets for real stacks do not use the lab"
+
+
+@pytest.mark.parametrize(
+    ("variable", "flag"),
+    [
+        ("PULUMI_SKIP_CONFIRMATIONS=true", " --yes"),
+        ("PULUMI_OPTION_YES=1", " --yes"),
+        ("PULUMI_SKIP_CONFIRMATIONS=0", ""),
+    ],
+)
+def test_make_up_is_confirmed_by_pulumis_variables(variable: str, flag: str) -> None:
+    assert f'talos-stacks up --stack "homelab"{flag}\n' in make("--dry-run", "up", "STACK=homelab", variable).stdout
 
 
 def test_force_accepts_only_yes() -> None:

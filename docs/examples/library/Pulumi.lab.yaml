@@ -1,4 +1,4 @@
-# Two simulated machines. Rehearse with `talos-stacks-lab up lab`.
+# Two simulated machines. Rehearse with `talos-stacks rehearse`.
 config:
   talos-stacks:cluster:
     name: lab

@@ -16,7 +16,8 @@ def runs_in_virtualenv() -> bool:
 def link_environment(folder: Path) -> None:
     """Link the project's .venv to the running virtual environment, unless the project already has one."""
     environment = folder / ".venv"
-    if runs_in_virtualenv() and not environment.exists() and not environment.is_symlink():
+    if runs_in_virtualenv() and not environment.exists():
+        environment.unlink(missing_ok=True)  # a link to an installation that was removed
         environment.symlink_to(sys.prefix)
 
 
