@@ -1,31 +1,37 @@
-"""Follow the tutorial in a lab: run its commands as written, make its edits, and compare the output that it quotes."""
+"""Follow the tutorial with only the installed wheel: run its commands, make its edits, and compare its output."""
 
 import os
+import re
+import signal
 import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import yaml
 
+from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.processes import wait_until
 from tests.docs.examples import EXCERPT, STACK_FILE, merge
 from tests.docs.pages import blocks
+from tests.e2e.support.installation import install_wheel
 from tests.e2e.support.rehearsal import LONGEST_RUN
 
 pytestmark = pytest.mark.stack
 
 PAGE = "docs/tutorial/first-cluster.md"
+CTRL_C = re.compile(r"(?P<command>.*) # press Ctrl-C when it waits for (?P<node>\S+)")
 
 
 class Terminal:
     """Runs scripts in bash, and keeps the working directory from one to the next."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, programs: Path) -> None:
         self.directory = folder
         self._directory_file = folder / "directory"
+        self._output_file = folder / "output"
         inherited = os.environ.keys() - {"PYTHONPATH", "LAB_HOME", "MAKEFLAGS", "PULUMI_STACK"}
-        path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
+        path = os.pathsep.join([str(programs), os.environ["PATH"]])
         self._environment = {name: os.environ[name] for name in inherited} | {"PATH": path, "NO_COLOR": "1"}
 
     def run(self, script: str) -> str:
@@ -43,26 +49,61 @@ class Terminal:
         self.directory = Path(self._directory_file.read_text().strip())
         return result.stdout
 
+    def interrupt(self, command: str, node: str) -> str:
+        """Signal a command's process group as Ctrl-C does once it waits for the node, and return the output."""
+        waiting = re.compile(rf"{node} +waiting for the node to come back")
+        words = ["env", "--default-signal=INT", *command.split()]  # background jobs ignore SIGINT
+        with (
+            self._output_file.open("w") as output,
+            subprocess.Popen(
+                words,
+                cwd=self.directory,
+                env=self._environment,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                start_new_session=True,
+            ) as process,
+        ):
+            wait_until(
+                lambda: process.poll() is not None or bool(waiting.search(self._output_file.read_text())),
+                within=LONGEST_RUN,
+            )
+            assert process.poll() is None, self._output_file.read_text()
+            os.killpg(process.pid, signal.SIGINT)
+            assert process.wait(LONGEST_RUN) == INTERRUPTED, self._output_file.read_text()
+        return self._output_file.read_text()
+
 
 @pytest.fixture
 def terminal(tmp_path: Path) -> Iterator[Terminal]:
-    terminal = Terminal(tmp_path)
+    """A terminal in which `talos-stacks` is the installed wheel's, and `make` and the aliases fail."""
+    programs = install_wheel(tmp_path).parents[2] / "bin"
+    for name in ("make", "talos-stacks-lab", "talos-stacks-pulumi"):
+        (programs / name).write_text("#!/bin/sh\nexit 1\n")
+        (programs / name).chmod(0o755)
+    terminal = Terminal(tmp_path, programs)
     yield terminal
     if (terminal.directory / ".lab").exists():
-        terminal.run("make lab-down")
+        terminal.run("talos-stacks lab down")
 
 
 def test_tutorial_works_as_written(terminal: Terminal) -> None:
-    installation, *steps = blocks(PAGE, "console", "yaml", "text")
-    assert installation.text == "pipx install WHEEL_URL\n", "tests/tools/release covers this step"
+    installation, creation, *steps = blocks(PAGE, "console", "yaml", "text")
+    assert installation.text == "pipx install .\n", "the fixture installs the wheel instead"
+    terminal.run(creation.text)
+    terminal.run("rm Makefile stacks.mk .venv")  # a fresh clone has no .venv either
     output = ""
     for step in steps:
-        if step.language == "console":
+        if pressed := CTRL_C.match(step.text):
+            output = terminal.interrupt(pressed["command"], pressed["node"])
+        elif step.language == "console":
             output = terminal.run(step.text)
         elif step.language == "text":
-            assert step.text.strip() in output, f"{step} is not in the output"
+            quoted = ".*".join(re.escape(part.strip()) for part in step.text.split("  ...\n"))
+            assert re.search(quoted, output, re.DOTALL), f"{step} is not in the output:\n{output}"
         elif excerpt := EXCERPT.match(step.text):
-            file = terminal.directory / f"Pulumi.{excerpt['stack']}.yaml"
+            file = terminal.directory / f"Pulumi.{step.stack}.yaml"
             change = {"config": {excerpt["key"]: yaml.safe_load(step.text)}}
             file.write_text(yaml.safe_dump(merge(yaml.safe_load(file.read_text()), change), sort_keys=False))
         else:
