@@ -23,8 +23,6 @@ EXEMPT = {
     "talos_stacks/simulator/lab/plugins.py",
 }
 """The modules that define or install the aliases, and a generator that only developers run."""
-UNCONVERTED = {"talos_stacks/simulator/rehearsal/update.py", "components/rollout/machine_change.py"}
-"""The modules that still have such advice. Only remove entries."""
 TEMPLATES = ("talos_stacks/**/*.j2", "talos_stacks/cli/commands/new/project/*.md", "patches/**/*.*")
 STACK_FILES = ("Pulumi.*.yaml", "docs/examples/*/Pulumi.*.yaml")
 
@@ -44,7 +42,7 @@ def test_messages_advise_only_talos_stacks() -> None:
     found = [
         f"{name}:{line}: {match[0]}"
         for path in candidates
-        if (name := path.relative_to(ROOT).as_posix()) not in EXEMPT | UNCONVERTED
+        if (name := path.relative_to(ROOT).as_posix()) not in EXEMPT
         for line, text in strings(path)
         for match in ADVICE.finditer(text)
     ]
