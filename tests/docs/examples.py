@@ -4,7 +4,7 @@ import re
 from typing import Any
 
 STACK_FILE = re.compile(r"# Pulumi\.(?P<stack>[\w-]+)\.yaml\n")
-EXCERPT = re.compile(r"# in (?P<key>talos-stacks:(?:cluster|foundation))(?: \(extends: (?P<stack>[\w-]+)\))?\n")
+EXCERPT = re.compile(r"# in (?P<key>talos-stacks:(?:cluster|foundation))\n")
 PATCH = re.compile(r"# (?P<path>patches/\S+)\n")
 OTHER_FILE = re.compile(r"# (?!Pulumi\.[\w-]+\.yaml|patches/)[\w./-]+\.ya?ml\b")
 

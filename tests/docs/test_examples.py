@@ -32,8 +32,8 @@ def stack_files(page: str) -> dict[str, str]:
 
 def apply_excerpt(block: Block) -> tuple[str, str]:
     """Return the name of the stack that an excerpt extends, and its stack file with the excerpt merged into it."""
-    key, stack = EXCERPT.match(block.text).group("key", "stack")
-    stack = stack or block.stack
+    key, stack = EXCERPT.match(block.text)["key"], block.stack
+    assert stack, f"{block}: put <!-- tested with stack NAME --> and a blank line before the excerpt"
     base = yaml.safe_load(stack_files(block.page)[stack])
     return stack, yaml.safe_dump(merge(base, {"config": {key: yaml.safe_load(block.text)}}), sort_keys=False)
 
