@@ -35,7 +35,8 @@ _SYNONYMS = {
     **{name: f"lab {name}" for name in ("shell", "fault", "power")},
     **{f"lab-{name}": f"lab {name}" for name in ("shell", "status", "down")},
     **{name: f"pulumi {name}" for name in ("config", "refresh", "stack", "state")},
-    **{name: f"--{name}" for name in ("help", "version")},
+    **{name: f"pulumi stack output {name} --show-secrets" for name in ("kubeconfig", "talosconfig")},
+    "version": "--version",
     "plan": "preview",
     "snapshot": "etcd snapshot",
     "restore": "etcd restore",
@@ -162,6 +163,8 @@ def _import_command(name: str) -> ModuleType:
 
 def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     """Parse the arguments. If options precede the command, the error shows the corrected command line."""
+    if arguments and arguments[0] == "help":
+        arguments = [*arguments[1:], "--help"]
     root = parser(import_commands(arguments))
     position = next((index for index, word in enumerate(arguments) if word in COMMANDS), 0)
     if position and arguments[0].startswith("--") and arguments[0] not in ("--help", "--help-all", "--version"):

@@ -165,6 +165,8 @@ def selected_stack_ref(options: argparse.Namespace) -> StackRef:
     folder = project_folder(options).resolve()
     named = options.stack or os.environ.get("PULUMI_STACK")
     name = named or default_stack(folder)
+    if not named and (names := stack_names(folder)) and name not in names:
+        raise CliError(f"the project has several stacks, so name one with --stack: {', '.join(names)}")
     flag = next((flag for flag in ("yes", "rotate") if getattr(options, flag, False)), "")
     if flag and not named and name != "lab":
         raise CliError(f"--{flag} changes the stack without asking, so name it: --stack {name}")

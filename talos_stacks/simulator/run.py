@@ -121,10 +121,10 @@ class Run:
     def settings(self) -> dict[str, Any]:
         """Return the contents of run.json, such as the PID and the start-up settings, or {} if there is no lab."""
         try:
-            settings: dict[str, Any] = json.loads((self.folder / "run.json").read_text())
-        except (OSError, ValueError):
+            settings = json.loads((self.folder / "run.json").read_text())
+        except (OSError, ValueError, RecursionError):
             return {}
-        return settings
+        return settings if isinstance(settings, dict) else {}
 
     def save(self, **settings: object) -> None:
         """Merge settings into run.json atomically."""

@@ -47,7 +47,7 @@ def test_help_names_every_command_and_fits_on_one_screen(run: Run) -> None:
         ("stauts", "status"),
         ("apply", "up"),
         ("lab-down", "lab down"),
-        ("help", "--help"),
+        ("kubeconfig", "pulumi stack output kubeconfig --show-secrets"),
         ("lab up", "rehearse"),
         ("lab stop", "lab down"),
         ("etcd snapshots", "etcd snapshot"),
@@ -56,6 +56,21 @@ def test_help_names_every_command_and_fits_on_one_screen(run: Run) -> None:
 def test_mistyped_command_gets_a_suggestion(typed: str, meant: str, run: Run) -> None:
     code, out, err = run(*typed.split())
     assert (code, out) == (1, "") and f"(did you mean `talos-stacks {meant}`?)" in err
+
+
+@pytest.mark.parametrize(("typed", "meant"), [("help", "--help"), ("help lab down", "lab down --help")])
+def test_help_is_also_a_command(typed: str, meant: str, run: Run) -> None:
+    assert run(*typed.split()) == run(*meant.split())
+
+
+@pytest.mark.parametrize("typed", ["up", "rehearse", "status", "lab down"])
+def test_project_with_several_stacks_asks_for_the_option(typed, run, tmp_path, monkeypatch):
+    monkeypatch.delenv("PULUMI_STACK", raising=False)
+    (tmp_path / "Pulumi.yaml").write_text("name: talos-stacks\n")
+    for name in ("prod", "stage"):
+        (tmp_path / f"Pulumi.{name}.yaml").touch()
+    code, _, err = run(*typed.split(), "--project", str(tmp_path))
+    assert code == 1 and "name one with --stack: prod, stage" in err
 
 
 @pytest.mark.parametrize("typed", ["up prod", "rehearse STACK=prod", "lab down prod", "status prod"])
