@@ -16,7 +16,7 @@ Four mechanisms produce this order. Each covers what the one before it cannot:
    would starve the nodes they wait for.
 
 3. **Health gates** (`hooks`) are resource hooks around each change, including VM changes that another provider makes.
-   The hook before a change acquires a rollout slot from the `scheduler`, and waits until the other nodes are healthy.
+   The hook before a change acquires a rollout slot from the scheduler, and waits until the other nodes are healthy.
    The hook after it waits until the node is healthy again, and releases the slot. If a node fails, no other one starts.
 
 4. **The quorum check** (``talos_stacks.health.quorum``) runs right before a control plane reboots or leaves
@@ -24,8 +24,8 @@ Four mechanisms produce this order. Each covers what the one before it cannot:
    (``talos_stacks.lifecycle.node.quorum_lock``) keeps the provider from removing one control plane while the platform
    is about to reboot another.
 
-`health` has the health queries that the gates use, `unhealthy_first` the rule for unhealthy nodes, and `registry` the
-resources of each node. The other modules are steps that a gate runs before a change: `config_apply` for a config,
+The scheduler and the health queries are in ``talos_stacks.lifecycle.rollout``. `registry` has the resources of each
+node. The other modules are steps that a gate runs before a change: `config_apply` for a config,
 `upgrade_preflight` for a Talos upgrade, `migration_gates` for a kubeadm migration, and their helpers.
 See ADR 2 and ADR 33 for the reasons.
 """

@@ -7,12 +7,12 @@ import pulumi
 from talos_stacks.health import vip
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.topology import Node
 
 from ..changes.config_impact import ApplyInputs, config_in
 from .context import RolloutContext, RolloutPart
-from .health import HealthProbe
 from .image_drift import check_image_drift
 
 if TYPE_CHECKING:

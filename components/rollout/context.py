@@ -4,10 +4,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..state.deployed import DeployedState
-from .health import GetCredentials
 from .registry import NodeRegistry
 
 

@@ -10,14 +10,14 @@ from itertools import takewhile
 
 import pulumi
 
+from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START, HealthSurvey
 from talos_stacks.machineconfig import Plan
+from talos_stacks.once import Once
 from talos_stacks.topology import Node, Topology
 from talos_stacks.versions import image_version
 
-from ..once import Once
 from ..state.deployed import DeployedState, InstalledTalos, kubernetes_images
 from .hooks import Rollout
-from .unhealthy_first import HEAD_START, HealthSurvey
 
 Dependencies = pulumi.Input[Sequence[pulumi.Resource]]
 

@@ -16,9 +16,9 @@ from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.machinery import ConfigError, parse_configuration
+from talos_stacks.once import Once
 from talos_stacks.topology import Node
 
-from ..once import Once
 from .context import RolloutContext, RolloutPart
 
 RETRY_SECONDS = 35.0

@@ -10,9 +10,9 @@ from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS, Unmet, in_maintenance
 from talos_stacks.health.polling import label, poll_until
+from talos_stacks.once import Once
 from talos_stacks.topology import Node
 
-from ..once import Once
 from ..relay.trust import NodeTrust
 from ..state.deployed import InstalledTalos
 from .context import RolloutContext, RolloutPart

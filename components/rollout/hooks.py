@@ -16,24 +16,24 @@ import pulumi
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.polling import WaitOptions, label, report_heartbeats
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
+from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler
+from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.kernel_arguments import grub_arguments
+from talos_stacks.once import Once
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..changes.config_impact import config_in
-from ..once import Once
 from ..state.deployed import DeployedState
 from .config_apply import ConfigApplySteps
 from .context import RolloutContext
 from .dead_member import remove_dead_member
 from .firewall_access import FirewallAccess
 from .hardware_gate import HardwareGate
-from .health import HealthProbe
 from .machine_change import MachineChangeSteps, PowerBehavior, describe_stopped_machine
 from .migration_gates import MigrationGates
 from .registry import NodeRegistry
-from .scheduler import RolloutScheduler
-from .unhealthy_first import HealthSurvey
 from .upgrade_config import prepare_upgrade
 from .upgrade_preflight import UpgradePreflight
 
@@ -82,6 +82,7 @@ class Rollout:
             self._credentials,
             wait_options,
             without_etcd=self._blank_machines if is_half_created else (),
+            warn=pulumi.log.warn,
         )
         # In a kubeadm migration, a node that has yet to join is not unhealthy: it cannot start any earlier.
         present = (node for node in topology.nodes if not topology.migration or node.name in self._state.joined)

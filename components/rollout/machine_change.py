@@ -8,10 +8,10 @@ import pulumi
 
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.lifecycle.rollout.health import QUICK_PROBE
 from talos_stacks.topology import Node
 
 from .context import RolloutContext, RolloutPart
-from .health import QUICK_PROBE
 
 
 @dataclass(frozen=True)

@@ -9,10 +9,10 @@ from talos_stacks.health.cluster import wait_to_join
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import poll_until
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.once import Once
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import Node
 
-from ..once import Once
 from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd
 

@@ -10,9 +10,9 @@ from talos_stacks.health import etcd
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.quorum import MemberOperation
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.once import Once
 from talos_stacks.topology import Node
 
-from ..once import Once
 from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd
 from .prepull import pull_installers

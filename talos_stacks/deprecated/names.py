@@ -27,6 +27,7 @@ _REGROUPED = {
         "manifest_errors manifest_status members node_status polling propagation pulling quorum quorum_loss "
         "reconfigure static_pods unmet user_pods vip"
     ),
+    ("components.rollout", "lifecycle.rollout"): "health scheduler unhealthy_first",
 }
 """Modules that kept their name, by their old and new package."""
 
@@ -42,13 +43,13 @@ MODULES = {
     "components": "talos_stacks.components",
     "components.edits": "talos_stacks.components.changes.analysis",
     "components.nodes.shape": "talos_stacks.components.nodes.base",
-    "components.nodes.sick_first": "talos_stacks.components.rollout.unhealthy_first",
+    "components.nodes.sick_first": "talos_stacks.lifecycle.rollout.unhealthy_first",
     "components.order": "talos_stacks.components.rollout.dependencies",
     "components.record": "talos_stacks.components.state.deployed",
     "components.renewal": "talos_stacks.components.state.cert_renewal",
     "components.sdk": "talos_stacks.components.sdk_patches",
     "components.takeover": "talos_stacks.components.rollout.migration_order",
-    "components.turns": "talos_stacks.components.rollout.scheduler",
+    "components.turns": "talos_stacks.lifecycle.rollout.scheduler",
     "engine": "talos_stacks.pulumi_cli",
     "findings": "talos_stacks.findings",
     "findings.finding": "talos_stacks.findings",
@@ -87,7 +88,8 @@ MODULES = {
     "talos_stacks.components.rollout.dry_run": "talos_stacks.components.relay.apply",
     "talos_stacks.components.rollout.extension_config": "talos_stacks.components.rollout.upgrade_config",
     "talos_stacks.components.rollout.first_configuration": "talos_stacks.components.rollout.apply_mode",
-    "talos_stacks.components.rollout.once": "talos_stacks.components.once",
+    "talos_stacks.components.once": "talos_stacks.once",
+    "talos_stacks.components.rollout.once": "talos_stacks.once",
     "talos_stacks.components.state.endpoint_migration": "talos_stacks.components.state.address_mapping",
     "talos_stacks.pulumi_cli.orphans": "talos_stacks.pulumi_cli.scaleway_orphans",
     "talos_stacks.simulator.machine.resources.volumes": "talos_stacks.simulator.machine.resources.block",
@@ -143,8 +145,8 @@ NAMES = {
     "components.record.Running": "talos_stacks.components.state.deployed.InstalledTalos",
     "components.record.TAKEN_OVER": "talos_stacks.components.state.deployed.MIGRATED",
     "components.takeover.Takeover": "talos_stacks.components.rollout.migration_order.MigrationOrder",
-    "components.turns.Gate": "talos_stacks.components.rollout.scheduler.NodeStep",
-    "components.turns.Turns": "talos_stacks.components.rollout.scheduler.RolloutScheduler",
+    "components.turns.Gate": "talos_stacks.lifecycle.rollout.scheduler.NodeStep",
+    "components.turns.Turns": "talos_stacks.lifecycle.rollout.scheduler.RolloutScheduler",
     "engine.PROJECT": "talos_stacks.project.PROJECT",
     "engine.ROOT": "talos_stacks.project.DATA",
     "engine.is_project": "talos_stacks.project.is_project",

@@ -13,10 +13,10 @@ import pulumi
 from pulumi.runtime import mocks, settings
 from pulumi.runtime.proto import resource_pb2
 from pulumi.runtime.stack import run_pulumi_func
-from talos_stacks.components.rollout.health import HealthProbe
 from talos_stacks.components.stack import assemble
 
 from talos_stacks.clients.openstack import CloudError, Session
+from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rotation import generate
 from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.secrets import to_properties

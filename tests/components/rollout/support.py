@@ -4,10 +4,10 @@ import asyncio
 from typing import Any
 
 import yaml
-from talos_stacks.components.rollout.health import HealthProbe
 
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health.quorum import Decision
+from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.topology import Topology, load
 from tests.e2e.support.rehearsal import CHECKOUT
 

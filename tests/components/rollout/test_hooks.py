@@ -9,9 +9,7 @@ from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
-from talos_stacks.components.rollout import scheduler
 from talos_stacks.components.rollout.hooks import Rollout
-from talos_stacks.components.rollout.scheduler import RolloutStopped
 from talos_stacks.components.rollout.upgrade_preflight import UpgradePreflight
 from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
@@ -19,6 +17,8 @@ from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health import polling
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
+from talos_stacks.lifecycle.rollout import scheduler
+from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from talos_stacks.topology import load
 from tests.components.platforms.sites import KINDS
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, WORKERS, lab_topology, settle

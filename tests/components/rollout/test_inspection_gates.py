@@ -9,13 +9,13 @@ from talos_stacks.components.rollout import effect_gate
 from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.effect_gate import EffectGate
 from talos_stacks.components.rollout.hardware_gate import HardwareGate
-from talos_stacks.components.rollout.health import HealthProbe
 from talos_stacks.components.rollout.registry import NodeRegistry
 from talos_stacks.components.state.deployed import AppliedConfig, DeployedState
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health import installation
 from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machinery import GenerateArgs, generate_configuration
 from tests.components.rollout.support import lab_topology
 from tests.simulator.machine.devices import configure, document, install, volume, volume_status

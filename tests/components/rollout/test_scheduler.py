@@ -3,9 +3,9 @@
 import asyncio
 
 import pytest
-from talos_stacks.components.rollout.scheduler import RolloutScheduler
-from talos_stacks.components.rollout.unhealthy_first import HealthSurvey
 
+from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler
+from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from tests.components.rollout.support import lab_topology, settle
 
 

@@ -1,8 +1,8 @@
 """The rule that unhealthy nodes change first, and the survey that finds them."""
 
 import pytest
-from talos_stacks.components.rollout.unhealthy_first import HealthSurvey, predecessors
 
+from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey, predecessors
 from tests.components.rollout.support import CONTROL_PLANES, WORKERS, lab_topology
 
 

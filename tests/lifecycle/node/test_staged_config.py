@@ -10,12 +10,12 @@ from typing import Any, cast
 import pulumi
 import pytest
 import yaml
-from talos_stacks.components.rollout import health
 from talos_stacks.components.rollout.hooks import Rollout
 
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
+from talos_stacks.lifecycle.rollout import health
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import CHECKOUT

@@ -4,8 +4,6 @@ import contextlib
 import math
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 
-import pulumi
-
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health import etcd
@@ -18,7 +16,7 @@ from talos_stacks.health.conditions import (
     control_plane,
     unless_in_maintenance,
 )
-from talos_stacks.health.polling import Backoff, WaitOptions, not_ready, wait, wait_for_api
+from talos_stacks.health.polling import Backoff, Report, WaitOptions, not_ready, wait, wait_for_api
 from talos_stacks.health.quorum import Decision, MemberOperation
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -42,11 +40,14 @@ class HealthProbe:
         wait_options: WaitOptions,
         *,
         without_etcd: Collection[str] = (),
+        warn: Report | None = None,
     ) -> None:
         """``leaving`` are control planes that are still etcd members, but are removed in this update.
 
-        ``without_etcd`` names nodes that count as having no etcd if they do not respond.
+        ``without_etcd`` names nodes that count as having no etcd if they do not respond. Without ``warn``, warnings are
+        reported like progress.
         """
+        self._warn = warn or wait_options.report
         self._without_etcd = without_etcd
         self._topology = topology
         self._leaving = leaving
@@ -102,7 +103,7 @@ class HealthProbe:
     async def wait_until_safe_to_reboot(self, node: Node) -> None:
         """Wait for the quorum check if the node is a control plane, and warn if other control planes do not vote."""
         if node.is_controlplane and (decision := await self.wait_for_quorum(node)).non_voters:
-            pulumi.log.warn(f"{node.name} goes down with reduced etcd fault tolerance: {decision.message}")
+            self._warn(f"{node.name} goes down with reduced etcd fault tolerance: {decision.message}")
 
     async def wait_for_control_planes(self, node: Node) -> None:
         """Wait until all control planes other than ``node`` are healthy."""

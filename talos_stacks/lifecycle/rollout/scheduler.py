@@ -7,11 +7,10 @@ from collections.abc import Awaitable, Callable, Collection
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.propagation import SETTLE
+from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START, HealthSurvey
+from talos_stacks.once import Once
 from talos_stacks.topology import Node, Topology
-
-from ..once import Once
-from .health import HealthProbe
-from .unhealthy_first import HEAD_START, HealthSurvey
 
 NodeStep = Callable[[Node], Awaitable[None]]
 

@@ -6,10 +6,9 @@ joined counts as unhealthy, because each additional vote makes the next step saf
 
 from collections.abc import Collection, Iterable, Sequence
 
+from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.once import Once
 from talos_stacks.topology import MachineType, Node
-
-from ..once import Once
-from .health import HealthProbe
 
 HEAD_START = 15
 """Seconds that a node waits for its predecessors. The limit is needed because they may have no change to make."""
