@@ -77,7 +77,9 @@ config:
       kubelet: [10.10.210.0/28] # monitoring
     images:
       default: { extensions: [siderolabs/intel-ucode, siderolabs/intel-ice-firmware] }
-    rollout: { workersAtOnce: 2 }
+    rollout:
+      workersAtOnce: 2
+      healthChecks: [rook-ceph] # runs only around a drain, so the first `up` does not need Ceph
     platform:
       kind: bare-metal
       link: # an LACP bond of two ports, with the node network as a VLAN on it

@@ -45,6 +45,7 @@ nav:
       - how-to/manifests.md
       - how-to/nodes.md
       - how-to/upgrade.md
+      - how-to/health-checks.md
       - how-to/etcd.md
       - how-to/secrets.md
       - how-to/single-sign-on.md

@@ -13,6 +13,7 @@ import pulumiverse_talos as talos
 
 from talos_stacks.deprecated.signatures import legacy_signature
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
+from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machineconfig.schematic import Schematic, installed_schematic
 from talos_stacks.migration.secrets_source import SecretsSource
@@ -300,6 +301,7 @@ async def create_shared(
         pulumi.ResourceOptions(parent=cluster),
         with_kubeadm_access=topology.migration is not None,
         cloud=module.cloud(topology, plan.config),
+        health_checks=health_checks_of(topology),
     )
     state, retiring = previous.resources, change.unprotected
     schematics = {**plan.schematics, **{node.name: Schematic.of(topology.image_of(node)) for node in retiring}}
@@ -402,10 +404,13 @@ def bring_up(parent: BringUpParent, change: CheckedChange, shared: SharedResourc
     admin = register_bring_up(parent, previous.deployed, args)
 
     async def finish_rollout() -> None:
+        if previous.deployed.is_bootstrapped:
+            await machines.rollout.workload.warn_about_unchecked_systems()
         await admin.kubeconfig.future()
         if previous.machines and previous.deployed.is_bootstrapped:
             await machines.rollout.remove_leftover_cordons()
         await machines.rollout.report_faults()
+        await machines.rollout.workload.finish()
 
     if not pulumi.runtime.is_dry_run():
         _: pulumi.Output[None] = pulumi.Output.from_input(finish_rollout())  # Pulumi awaits outputs

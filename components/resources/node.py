@@ -6,6 +6,7 @@ from dataclasses import replace
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, address_map
+from talos_stacks.health.workload.spec import HealthChecks
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval as KubeadmRemovalInputs
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes, outage_fields, task_fields
@@ -38,6 +39,7 @@ class LifecycleProvider(pulumi.ProviderResource):
         *,
         with_kubeadm_access: bool = False,
         cloud: pulumi.Output[str] | None = None,
+        health_checks: HealthChecks | None = None,
     ) -> None:
         """Configure the provider.
 
@@ -47,6 +49,7 @@ class LifecycleProvider(pulumi.ProviderResource):
             opts: The resource options.
             with_kubeadm_access: Also pass the etcd and Kubernetes CAs, which give access to kubeadm control planes.
             cloud: The endpoint and credentials of the cloud in which kubeadm nodes may be stopped.
+            health_checks: What must be healthy before and after a node is drained.
         """
         config = {
             "ca": credentials.apply(lambda value: value.ca.decode()),
@@ -64,7 +67,9 @@ class LifecycleProvider(pulumi.ProviderResource):
             config["cloud"] = cloud
         if mapping := address_map.in_use():
             config["ways"] = pulumi.Output.from_input(json.dumps(mapping, sort_keys=True))
-        super().__init__(PACKAGE, name, {key: pulumi.Output.secret(value) for key, value in config.items()}, opts)
+        hidden: dict[str, pulumi.Input[str]] = {key: pulumi.Output.secret(value) for key, value in config.items()}
+        shown = {"healthChecks": health_checks.text} if health_checks else {}
+        super().__init__(PACKAGE, name, {**hidden, **shown}, opts)
 
 
 class Release(pulumi.CustomResource):

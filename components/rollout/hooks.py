@@ -36,6 +36,7 @@ from .migration_gates import MigrationGates
 from .registry import NodeRegistry
 from .upgrade_config import prepare_upgrade
 from .upgrade_preflight import UpgradePreflight
+from .workload_gate import WorkloadGate
 
 if TYPE_CHECKING:
     from .effect_gate import EffectGate
@@ -98,6 +99,7 @@ class Rollout:
         self._preflight = UpgradePreflight(context)
         self._migration = MigrationGates(context)
         self._hardware = HardwareGate(context)
+        self.workload = WorkloadGate(context, self.probe)
         self._retiring = next((node for node in leaving if isinstance(node, Node)), None)
         self._etcd_exists = Once(self.probe.etcd_exists)
         self._firewalls = FirewallAccess(context)
@@ -185,6 +187,8 @@ class Rollout:
 
     async def wait_for_predecessors(self, node: Node, *, is_upgrade: bool) -> None:
         """Wait for the nodes that go before this one, as its gate will, but without occupying a Pulumi step."""
+        if self._topology.rollout.health_checks and not await self._survey.is_unhealthy(node):
+            await self.workload.wait_for_replacements()
         await self._scheduler.wait_for_predecessors(node, await self._preflight.interrupted() if is_upgrade else ())
 
     async def remove_leftover_cordons(self) -> None:
@@ -212,7 +216,8 @@ class Rollout:
             await self._machine.prepare(args, node)
             return
         await self._cluster_prepared()
-        await self._scheduler.acquire(node, partial(self._prepare_machine, args), check_quorum=self._lock_quorum)
+        prepare, drained = partial(self._prepare_machine, args), await self._left_drained()
+        await self._scheduler.acquire(node, prepare, check_quorum=self._lock_quorum, interrupted=drained)
 
     async def _before_upgrade(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
@@ -241,12 +246,15 @@ class Rollout:
         await self._hardware.check_all(node, is_new=False)
         if await self.etcd_exists() is not False and not await self._apply.is_installer_only(node, args.new_inputs):
             await self._wait_for_removals()
-            await self._scheduler.acquire(node, partial(self._prepare_apply, args))
+            await self._scheduler.acquire(
+                node, partial(self._prepare_apply, args), interrupted=await self._left_drained()
+            )
         self._start_heartbeat(node)
 
     async def _after_join(self, args: pulumi.ResourceHookArgs) -> None:
         await self._after_change(args, is_joining=True)
         node, migration = self._topology.node(args.name), self._topology.migration
+        self.workload.record_join(node)
         if migration and any(old.address == node.address for old in migration.control_planes):
             await self._migration.wait_until_serving(node)
 
@@ -269,11 +277,26 @@ class Rollout:
             ready = self._apply.must_become_ready(node) or self._machine.must_become_ready(node)
             installed = self.probe.wait_until_installed if is_joining else None
             await self._scheduler.release_when_healthy(
-                node, ready=ready, reconfigured=reconfigured, before=installed, after=self._effects.wait
+                node,
+                ready=ready,
+                reconfigured=reconfigured,
+                before=installed,
+                after=partial(self._verify, was_ready=ready),
             )
             is_healthy = True
         finally:
             await self._uncordon(node, wait=is_healthy)
+
+    async def _verify(self, node: Node, *, was_ready: bool) -> None:
+        """Wait for the config's effects. If a ready node was taken down, also wait for the workload to recover."""
+        await self._effects.wait(node)
+        if was_ready and self._topology.rollout.health_checks:
+            await self._uncordon(node, wait=True)  # storage pods are bound to their node
+            await self.workload.wait_for_recovery(node)
+
+    async def _left_drained(self) -> Sequence[str]:
+        """Return the nodes that an interrupted update has drained, if health checks may need them back first."""
+        return await self._preflight.interrupted() if self._topology.rollout.health_checks else ()
 
     async def _on_machine_error(self, args: pulumi.ErrorHookArgs) -> bool:
         if args.failed_operation == "update":

@@ -75,6 +75,7 @@ class JournalEvent(StrEnum):
     PROVEN = "proven"
     PULL_FAILED = "pull-failed"
     REBOOT = "reboot"
+    REDUNDANCY = "redundancy"
     REGISTERED = "registered"
     RESET = "reset"
     RUNNING = "running"
@@ -103,6 +104,7 @@ class Details(TypedDict, total=False):
     disks: list[str]
     fault: str
     graceful: bool
+    healthy: int
     hostname: str
     id: str
     image: str
@@ -124,6 +126,7 @@ class Details(TypedDict, total=False):
     ports: list[str]
     reboot: bool
     relayed: list[str]
+    replicas: int
     revision: int
     role: str
     running: str

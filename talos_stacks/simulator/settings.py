@@ -12,6 +12,8 @@ HOME = "LAB_HOME"
 """The variable that overrides the folder for all labs."""
 SPEED = 20.0
 """The default for LAB_SPEED, in simulated seconds per real second."""
+STORAGE_SYSTEMS = ("rook-ceph", "longhorn", "cloudnative-pg")
+"""The replicated systems that a lab can simulate, by the names of their health check presets."""
 _SWITCHES = {
     "LAB_PLUGINS": ("real", "use the fake Talos provider"),
     "LAB_NETWORK": ("loopback", "use an isolated network where possible"),
@@ -41,6 +43,20 @@ def speed() -> float:
     raise LabError(f"LAB_SPEED is {text!r}; it must be a positive number of simulated seconds per real second")
 
 
+def storage_systems() -> frozenset[str] | None:
+    """Return the systems that LAB_STORAGE names, or None if it is unset. Raises LabError for an unknown one."""
+    text = os.environ.get("LAB_STORAGE")
+    if not text:
+        return None
+    systems = frozenset(() if text == "none" else text.split(","))
+    if not systems.issubset(STORAGE_SYSTEMS):
+        raise LabError(
+            f"LAB_STORAGE is {text!r}; set it to none or to any of {','.join(STORAGE_SYSTEMS)}, or unset it to simulate"
+            " the presets in rollout.healthChecks"
+        )
+    return systems
+
+
 def home(project: Path | None = None) -> Path:
     """Return the folder that contains all labs of a project. Raises LabError for an unusable LAB_HOME."""
     text = os.environ.get(HOME) or str((project or find_project()) / ".lab")
@@ -62,3 +78,4 @@ def check() -> None:
     for variable in _SWITCHES:
         is_enabled(variable)
     speed()
+    storage_systems()

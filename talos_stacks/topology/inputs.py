@@ -409,6 +409,33 @@ class GitopsArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
+class HealthCheckArgs:
+    """A condition on Kubernetes objects: a preset, or `apiVersion`, `kind` and `expr`. It must hold for every
+    selected object, and at least one must exist."""
+
+    preset: Literal["rook-ceph", "longhorn", "cloudnative-pg"] | None = None
+    """A built-in check. Its name alone is a complete entry."""
+    api_version: str | None = field(default=None, metadata={"key": "apiVersion"})
+    """The API group and version of the objects."""
+    kind: str | None = None
+    """The kind of the objects."""
+    namespace: str | None = None
+    """Select only the objects in this namespace. Defaults to all namespaces."""
+    name: str | None = None
+    """Select only the objects with this name."""
+    label_selector: Mapping[str, str] | None = field(default=None, metadata={"key": "labelSelector"})
+    """Select only the objects with all of these labels."""
+    expr: str | None = None
+    """A CEL expression that is true for a healthy object. It can use `metadata`, `spec`, `status` and `object`."""
+    heartbeat: str | None = None
+    """A CEL expression for a value that changes with each status report, such as a timestamp. A status counts only
+    if this value has changed since the check began."""
+    hold_for: int | None = field(default=None, metadata={"key": "holdFor"})
+    """How long the check must pass without a break, in seconds. Make it longer than the delay of the objects'
+    status. Defaults to 60, or to 0 with a preset or a heartbeat."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class ImageArgs:
     """The contents of a boot image and installer. Each image is one Image Factory schematic."""
 
@@ -862,6 +889,13 @@ class RolloutArgs:
     """The number of workers to update in parallel."""
     timeout: int | None = None
     """How long to wait for one node to come back and be healthy, in seconds."""
+    health_checks: Sequence[Literal["rook-ceph", "longhorn", "cloudnative-pg"] | HealthCheckArgs] | None = field(
+        default=None, metadata={"key": "healthChecks"}
+    )
+    """What must be healthy before a node is drained and after it is back: rook-ceph, longhorn, cloudnative-pg, or
+    your own conditions on Kubernetes objects."""
+    health_check_timeout: int | None = field(default=None, metadata={"key": "healthCheckTimeout"})
+    """How long to wait for the health checks before or after one node, in seconds."""
     drain: DrainArgs | None = None
     """How nodes are drained before a reboot, an upgrade or their removal."""
     reset: ResetArgs | None = None

@@ -6,6 +6,7 @@ from pydantic import AfterValidator, Field, StrictStr, ValidationInfo, field_val
 
 from talos_stacks.talos_features import encrypts_in_steps
 from talos_stacks.topology.extensions import ALIASES
+from talos_stacks.topology.health_checks import HealthCheck, OrPresetName
 from talos_stacks.topology.image_source import Customization, InstallerName, Repository, SchematicId
 from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.talos_access import TalosRole
@@ -245,6 +246,11 @@ class Rollout(Model):
     """The number of workers to update in parallel."""
     timeout: Annotated[Integer, Field(ge=1)] = 600
     """How long to wait for one node to come back and be healthy, in seconds."""
+    health_checks: tuple[Annotated[HealthCheck, OrPresetName()], ...] = ()
+    """What must be healthy before a node is drained and after it is back: rook-ceph, longhorn, cloudnative-pg, or
+    your own conditions on Kubernetes objects."""
+    health_check_timeout: Annotated[Integer, Field(ge=1)] = 7200
+    """How long to wait for the health checks before or after one node, in seconds."""
     drain: Drain = Drain()
     """How nodes are drained before a reboot, an upgrade or their removal."""
     reset: Reset = Reset()

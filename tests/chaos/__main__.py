@@ -7,6 +7,7 @@ import tempfile
 from functools import partial
 from pathlib import Path
 
+from talos_stacks.simulator.settings import STORAGE_SYSTEMS
 from tests.chaos.campaign import campaign
 from tests.chaos.cluster import Cluster
 from tests.chaos.forked import ForkedCluster
@@ -19,12 +20,13 @@ def main() -> None:
     parser.add_argument("--minutes", type=float, default="inf", help="start no round after this many minutes")
     parser.add_argument("--seed", type=int, default=secrets.randbelow(1_000_000))
     parser.add_argument("--engine", action="store_true", help="run `pulumi up`, which takes ten times as long")
+    parser.add_argument("--storage", choices=STORAGE_SYSTEMS, help="simulate this system, and run its health check")
     options = parser.parse_args()
     cluster = Cluster if options.engine else ForkedCluster
     sys.stdout.write(f"==> seed {options.seed}, {options.steps} steps\n")
     with (
         tempfile.TemporaryDirectory() as folder,
-        campaign(cluster(Path(folder)), options.seed, partial(print, flush=True)) as chaos,
+        campaign(cluster(Path(folder)), options.seed, partial(print, flush=True), options.storage) as chaos,
     ):
         steps = chaos.run(options.steps, options.minutes)
     sys.stdout.write(f"==> {steps} steps: every round converged, and no invariant was violated\n")

@@ -102,7 +102,7 @@ class Campaign:
         return f"{kind} at {name}"
 
     def _set_timeout(self, seconds: int) -> None:
-        self._cluster.topology["rollout"]["timeout"] = seconds
+        self._cluster.topology["rollout"] |= {"timeout": seconds, "healthCheckTimeout": 3 * seconds}
         self._cluster.save()
 
     def _clear_faults(self) -> None:
@@ -138,8 +138,13 @@ class Campaign:
 
 
 @contextmanager
-def campaign(cluster: Cluster, seed: int, report: Callable[[str], None]) -> Iterator[Campaign]:
-    """Start a campaign on a new cluster whose machines boot and install quickly."""
+def campaign(
+    cluster: Cluster, seed: int, report: Callable[[str], None], storage: str | None = None
+) -> Iterator[Campaign]:
+    """Start a campaign on a new cluster whose machines boot and install quickly. ``storage`` names a preset."""
+    if storage:
+        cluster.topology["rollout"]["healthChecks"] = [storage]
+        cluster.save()
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("LAB_SPEED", "100")
         with cluster.deployed():

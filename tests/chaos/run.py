@@ -24,6 +24,7 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider import refresh
@@ -159,6 +160,7 @@ class Update:
             timeout=float(rollout.timeout),
             drain_timeout=float(rollout.drain.timeout),
             go_on_undrained=False,
+            health_checks=health_checks_of(self._topology),
             labels=rollout.reset.system_labels_to_wipe,
             reboot=True,
         )

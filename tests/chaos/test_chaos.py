@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.simulator.settings import STORAGE_SYSTEMS
 from tests.chaos.campaign import campaign
 from tests.chaos.cluster import Cluster
 from tests.e2e.support.rehearsal import CHECKOUT
@@ -22,10 +23,10 @@ TIME_LIMIT = 12
 RecordProperty = Callable[[str, object], None]
 
 
-def run_campaign(seed: int, steps: int) -> int:
+def run_campaign(seed: int, steps: int, *arguments: str) -> int:
     """Run what `make chaos` runs, and return the number of steps."""
     options = ["--steps", str(steps), "--seed", str(seed), "--minutes", str(TIME_LIMIT)]
-    command = [sys.executable, "-m", "tests.chaos", *options]
+    command = [sys.executable, "-m", "tests.chaos", *options, *arguments]
     result = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
     return int(re.findall(r"==> (\d+) steps: ", result.stdout)[0])
@@ -41,6 +42,13 @@ def test_campaign_of_every_seed_converges_after_every_round(record_property: Rec
     """The clusters run in parallel, because a round mostly waits for etcd."""
     with ThreadPoolExecutor(len(SEEDS)) as executor:
         record_property("steps", sum(executor.map(lambda seed: run_campaign(seed, 70), SEEDS)))
+
+
+@pytest.mark.exhaustive
+@pytest.mark.timeout(2400)
+@pytest.mark.parametrize("storage", STORAGE_SYSTEMS)
+def test_no_volume_loses_its_last_replica(storage: str) -> None:
+    assert run_campaign(SEEDS[0], 30, "--storage", storage) > 0
 
 
 @pytest.mark.exhaustive

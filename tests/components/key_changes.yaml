@@ -66,6 +66,10 @@ stack:
     rebootMode: default
     workersAtOnce: 1
     timeout: 600
+    healthChecks:
+    - {preset: longhorn, holdFor: 10}
+    - {apiVersion: apps/v1, kind: StatefulSet, namespace: kafka, name: broker, labelSelector: {app: kafka}, expr: status.readyReplicas == spec.replicas, heartbeat: status.reportedAt, holdFor: 10}
+    healthCheckTimeout: 7200
     drain: {timeout: 300, onTimeout: stop}
     reset: {systemLabelsToWipe: [STATE, EPHEMERAL], reboot: true}
     staged: false
@@ -217,6 +221,10 @@ edits:
   rollout.applyMode: staged
   rollout.rebootMode: powercycle
   rollout.drain.onTimeout: continue
+  rollout.healthChecks.*.preset: rook-ceph
+  rollout.healthChecks.*.apiVersion: apps/v2
+  rollout.healthChecks.*.kind: Deployment
+  rollout.healthChecks.*.expr: status.readyReplicas > 0
   rollout.reset.systemLabelsToWipe: []
   backup.to: s3://backups/other
   backup.recipients: [age1lggyhqrw2nlhcxprm67z43rta597azn8gknawjehu9d9dl0jq3yqqvfafg]

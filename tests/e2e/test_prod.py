@@ -76,6 +76,11 @@ def test_second_preview_is_empty(prod: Rehearsal) -> None:
     "zone", ["dc1", *(pytest.param(zone, marks=pytest.mark.exhaustive) for zone in ("dc2", "dc3"))]
 )
 def test_api_survives_loss_of_a_zone_and_the_zone_recovers(prod: Rehearsal, identity: Path, zone: str) -> None:
+    def is_rebuilt() -> bool:
+        last = prod.journal("redundancy")[-1]
+        return bool(last["healthy"] == last["replicas"])
+
+    eventually(is_rebuilt, within=90, what="the rebuild of the storage")
     lost = [node["name"] for node in prod.topology["nodes"] if node["zone"] == zone]
     for name in lost:
         prod.power(name, "off")

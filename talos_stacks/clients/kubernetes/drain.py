@@ -97,6 +97,11 @@ async def drain(
         await asyncio.sleep(pause)
 
 
+async def has_workload_pods(client: Client, node: str) -> bool:
+    """Return whether a drain would evict a pod outside kube-system. Raises KubernetesError."""
+    return any(pod["metadata"]["namespace"] != "kube-system" for pod in await _list_pods(client, node))
+
+
 async def _evict_all(client: Client, node: str, targets: _Targets) -> dict[str, str]:
     """Request all evictions once. Return the remaining pods, each with the reason why it is still there."""
     try:

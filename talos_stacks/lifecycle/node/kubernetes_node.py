@@ -8,11 +8,24 @@ from http import HTTPStatus
 from typing import TypeVar
 
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, drain, nodes
+from talos_stacks.clients.kubernetes.drain import has_workload_pods
 from talos_stacks.clients.kubernetes.nodes import Node
+from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.findings import join_names
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import FAST_BACKOFF, HEARTBEAT_INTERVAL, Report, WaitOptions, poll_until
+from talos_stacks.health.polling import (
+    FAST_BACKOFF,
+    HEARTBEAT_INTERVAL,
+    Backoff,
+    Report,
+    WaitOptions,
+    label,
+    poll_until,
+)
+from talos_stacks.health.workload.probe import WorkloadProbe
+from talos_stacks.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, marker_in
 from talos_stacks.lifecycle.node.spec import NodeRef, Task
@@ -26,6 +39,10 @@ _READYZ_TIMEOUT = 10.0
 """The most seconds to wait for one API server's /readyz."""
 _TALOS_DRAIN = 300.0
 """Seconds for which Talos drains a Node itself, in the legacy Upgrade call and in a graceful reset."""
+_DETACH_TIMEOUT = 120.0
+"""The most seconds to wait for CSI volumes to detach after a drain."""
+_WORKLOAD_BACKOFF = Backoff(first=0.25, factor=1.2, longest=5.0)
+"""A poll of the health checks can list thousands of objects."""
 
 
 class MachineNode:
@@ -36,6 +53,8 @@ class MachineNode:
         self._client_pool = client_pool
         self._wait_options = wait_options
         self._has_pods_left = False
+        self._has_checked_workload = False
+        self._was_down = False
 
     async def read(self, wait_options: WaitOptions | None = None) -> Node | None:
         """Return the Node, or None if the machine has none."""
@@ -51,10 +70,11 @@ class MachineNode:
         await self._with_retries(annotate)
 
     async def drain(self) -> None:
-        """Cordon and drain the Node. Call this inside ``uncordon_on_error``.
+        """Wait for the health checks, then cordon and drain the Node. Call this inside ``uncordon_on_error``.
 
         If pods remain after the timeout, raise DrainError unless the stack file says to continue.
         """
+        await self.wait_for_workload()
         self._has_pods_left = not self._task.drain_timeout
         try:
             await self._cordon_and_drain()
@@ -63,6 +83,63 @@ class MachineNode:
                 raise
             self._wait_options.report(f"{error}; continuing anyway, as the stack file allows")
             self._has_pods_left = True
+
+    async def wait_for_workload(self, *, is_unhealthy: bool = False) -> None:
+        """Wait until the health checks allow the node to go down. Only the first call waits.
+
+        A node that is already down does not wait, because its change may be the repair. Neither does one that
+        ``is_unhealthy`` according to Talos, if Kubernetes cannot tell.
+        """
+        if self._has_checked_workload or not self._task.health_checks:
+            return
+        name, report = label(self._task.machine), self._wait_options.report
+        if is_skipped():
+            report(f"{name}: skipping the health checks, because {SKIP} is set")
+        elif not await self._is_up(is_unhealthy=is_unhealthy):
+            self._was_down = True
+            report(f"{name}: skipping the health checks, because its Node is not ready")
+        else:
+            await self.release_cordon()  # After an interrupted drain, the evicted pods may need this Node to recover.
+            await self._wait_for_checks()
+        self._has_checked_workload = True
+
+    async def wait_for_recovery(self) -> None:
+        """Wait for the health checks once the node is back and uncordoned, unless it was down before its change."""
+        if self._task.health_checks and not self._was_down and not is_skipped():
+            await self._wait_for_checks()
+
+    async def find_workload_problem(self) -> Unmet | None:
+        """Poll the health checks once, however old the status is, and return what fails."""
+        probe = WorkloadProbe(self._task.health_checks.checks, needs_proof=False)
+        return None if is_skipped() else await probe.poll(await self._api())
+
+    async def _is_up(self, *, is_unhealthy: bool) -> bool:
+        try:
+            node = await self.read(_QUICK_PROBE if is_unhealthy else None)
+        except (NotReady, KubernetesError):
+            if is_unhealthy:
+                return False
+            raise
+        return bool(node and node.ready)
+
+    async def _wait_for_checks(self) -> None:
+        checks = self._task.health_checks
+        is_dedicated = self._task.is_control_plane and not checks.has_schedulable_control_planes
+        if is_dedicated and not await self._with_retries(self._has_workload_pods):
+            return
+        probe = WorkloadProbe(checks.checks)
+
+        async def poll() -> Unmet | None:
+            client = await self._api()
+            unmet = await probe.poll(client)
+            return unmet and replace(unmet, seen=unmet.seen + await _describe_absent_nodes(client))
+
+        wait_options = replace(self._wait_options, timeout=checks.timeout, backoff=_WORKLOAD_BACKOFF)
+        await poll_until(self._task.machine, poll, wait_options)
+
+    async def _has_workload_pods(self, client: Client) -> bool:
+        node = await self._find(client)
+        return node is not None and await has_workload_pods(client, node.name)
 
     def allow_for_talos_drain(self, wait_options: WaitOptions) -> WaitOptions:
         """Extend the wait for a call in which Talos drains first, if our own drain has left pods on the Node."""
@@ -93,6 +170,28 @@ class MachineNode:
         client, node = await self._with_retries(cordon)
         if self._task.drain_timeout:
             await drain(client, node.name, timeout=self._task.drain_timeout, report=self._wait_options.report)
+            await self._wait_for_detach(client, node.name)
+
+    async def _wait_for_detach(self, client: Client, name: str) -> None:
+        """Let the CSI volumes detach, so that their pods can start elsewhere while the node is down.
+
+        A timeout is no error: the volumes are unmounted, and the drain may have evicted the only CSI controller.
+        """
+
+        async def probe() -> Unmet | None:
+            try:
+                seen = join_names(await volumes_to_detach(client, name), limit=3)
+            except KubernetesError as error:
+                seen = str(error)
+            return Unmet(seen, "see `kubectl get volumeattachments`", "its CSI volumes to detach") if seen else None
+
+        timeout = min(self._task.drain_timeout, _DETACH_TIMEOUT)
+        try:
+            await poll_until(
+                self._task.machine, probe, replace(self._wait_options, timeout=timeout, backoff=_WORKLOAD_BACKOFF)
+            )
+        except NotReady as error:
+            self._wait_options.report(f"{error}; continuing")
 
     async def finish(self) -> None:
         """Remove the upgrade marker, and the cordon if this provider set it."""
@@ -212,6 +311,14 @@ async def _client_if_ready(client_pool: ClientPool, node: NodeRef, within: float
     except (TalosError, CredentialsError, KubernetesError) as error:
         client_pool.forget_kubernetes(node)
         return str(error)
+
+
+async def _describe_absent_nodes(client: Client) -> str:
+    """Name the Nodes that may be what a failing health check is missing."""
+    with contextlib.suppress(KubernetesError):
+        if names := [node.name for node in await nodes.nodes(client) if node.unschedulable or not node.ready]:
+            return f"; cordoned or not ready: {join_names(names, limit=3)}"
+    return ""
 
 
 def _is_transient(error: KubernetesError) -> bool:

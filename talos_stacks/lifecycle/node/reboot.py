@@ -31,7 +31,7 @@ class NodeReboot:
 
     @contextlib.asynccontextmanager
     async def drained(self, *, drain_pods: bool = True) -> AsyncIterator[None]:
-        """Prepare the node to go down inside the block: check etcd quorum and, with ``drain_pods``, drain it.
+        """Prepare the node to go down inside the block: check quorum and workload, and with ``drain_pods`` drain it.
 
         Quorum is checked before any change, and again after the drain, which can take long. If a check or the block
         fails, the Node is uncordoned.
@@ -40,6 +40,9 @@ class NodeReboot:
             await self._wait_for_quorum()
             if drain_pods:
                 await self._node.drain()
+            else:
+                await self._node.wait_for_workload(is_unhealthy=True)
+            if drain_pods or self._task.health_checks:
                 await self._wait_for_quorum()
             yield
 

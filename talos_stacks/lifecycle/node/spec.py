@@ -4,7 +4,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from talos_stacks.lifecycle.provider.inputs import ResourceInputs, WireFormat, wire, wire_seconds
+from talos_stacks.health.workload.spec import HealthChecks
+from talos_stacks.lifecycle.provider.inputs import NOT_STORED, ResourceInputs, WireFormat, wire, wire_seconds
 
 if TYPE_CHECKING:
     from talos_stacks.clients.talos.pool import Addressable as Node  # slow to import, and a preview does not need it
@@ -92,12 +93,14 @@ class Task(NodeInputs):
         control_planes: All control planes, including the kubeadm ones during a migration.
         drain_timeout: With 0, the Node is cordoned but not drained.
         go_on_undrained: Continue if pods remain after the drain timeout.
+        health_checks: Not a property, but provider configuration: a removal needs the current ones, not the stored.
     """
 
     control_planes: tuple[NodeRef, ...] = field(metadata=CONTROL_PLANES)
     timeout: float = field(metadata=wire_seconds("timeout"))
     drain_timeout: float = field(metadata=wire_seconds("drainTimeout"))
     go_on_undrained: bool = field(metadata=wire("goOnUndrained", bool))
+    health_checks: HealthChecks = field(default=HealthChecks(), kw_only=True, metadata=NOT_STORED)
 
 
 @dataclass(frozen=True)

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from typing import Any
 
+from talos_stacks.health.workload.spec import Check, HealthChecks
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -19,7 +20,29 @@ def task_fields(topology: Topology, node: Node | KubeadmNode, control_planes: Co
         "timeout": float(rollout.timeout),
         "drain_timeout": float(rollout.drain.timeout),
         "go_on_undrained": rollout.drain.on_timeout == "continue",
+        "health_checks": health_checks_of(topology),
     }
+
+
+def health_checks_of(topology: Topology) -> HealthChecks:
+    """Return the stack's health checks of the workload."""
+    checks = tuple(
+        Check(
+            preset=check.preset or "",
+            api_version=check.api_version or "",
+            kind=check.kind or "",
+            namespace=check.namespace or "",
+            name=check.name or "",
+            labels=check.label_selector,
+            expr=check.expr or "",
+            heartbeat=check.heartbeat or "",
+            hold_for=check.hold_seconds,
+        )
+        for check in topology.rollout.health_checks
+    )
+    if not checks:
+        return HealthChecks()
+    return HealthChecks(checks, topology.rollout.health_check_timeout, topology.allow_scheduling_on_control_planes)
 
 
 def outage_fields(topology: Topology, node: Node, control_planes: ControlPlanes) -> dict[str, Any]:

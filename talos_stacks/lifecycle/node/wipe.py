@@ -34,6 +34,7 @@ async def wipe(spec: Wipe, credentials: Credentials, report: Report) -> None:
         healthy = control_plane() if spec.is_control_plane else WORKER
         await wait([(spec.machine, [rebooted(boot), *healthy])], credentials, wait_options=wait_options)
         await node.release_cordon()
+        await node.wait_for_recovery()
 
 
 async def _check_disks(spec: Wipe, client: Client) -> None:

@@ -37,6 +37,10 @@ def wire(
     }
 
 
+NOT_STORED = {"wire": WireFormat({}, lambda _: None, lambda _: {})}
+"""The metadata of a field that has no property. Parsing leaves it at its default."""
+
+
 def wire_seconds(name: str) -> dict[str, WireFormat]:
     """Return the metadata of a duration."""
     return wire(name, int, float, decode=float)

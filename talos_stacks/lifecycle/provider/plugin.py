@@ -24,6 +24,7 @@ from pulumi.provider.experimental.provider import (
     UpdateResponse,
 )
 
+from talos_stacks.health.workload.spec import HealthChecks
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.provider.log import EngineLog
 from talos_stacks.lifecycle.provider.resources import resource_of
@@ -38,6 +39,8 @@ _CLOUD = "cloud"
 """The configuration key with the OpenStack region and credentials for stopping kubeadm servers."""
 _ADDRESS_MAP = "ways"
 """The configuration key with the address map, as JSON."""
+_HEALTH_CHECKS = "healthChecks"
+"""The configuration key with the health checks of the workload, as JSON."""
 
 _KEYS = ("accessKey", "secretKey")
 """The configuration keys for a cloud's API and object storage. Such a provider has no Talos credentials."""
@@ -68,7 +71,9 @@ class Plugin(Provider):
         config = plain(request.args)
         self._keys = {name: config[name] for name in _KEYS if config.get(name)}
         self._credentials = {
-            name: config[name] for name in (*_CREDENTIALS, *_KUBEADM, _CLOUD, _ADDRESS_MAP) if config.get(name)
+            name: config[name]
+            for name in (*_CREDENTIALS, *_KUBEADM, _CLOUD, _ADDRESS_MAP, _HEALTH_CHECKS)
+            if config.get(name)
         }
         return ConfigureResponse(supports_preview=True)
 
@@ -117,7 +122,8 @@ class Plugin(Provider):
             task.cancel()
 
     def _call(self, urn: str) -> Call:
-        return Call(self._load_credentials, partial(self._log.info, urn), self._keys, self._credentials.get(_CLOUD, ""))
+        cloud, checks = self._credentials.get(_CLOUD, ""), HealthChecks.parse(self._credentials.get(_HEALTH_CHECKS, ""))
+        return Call(self._load_credentials, partial(self._log.info, urn), self._keys, cloud, checks)
 
     def _load_credentials(self) -> Any:
         from talos_stacks.clients.talos import Credentials, address_map

@@ -207,6 +207,7 @@ class _Upgrade:
 
     async def _finish(self, _: UpgradeObservation) -> None:
         await self._node.finish()
+        await self._node.wait_for_recovery()
 
     async def _rolled_back(self, observed: UpgradeObservation) -> None:
         """Report a rollback. Raises OperationError, unless it was an earlier update's attempt, which is retried."""

@@ -113,6 +113,7 @@ def _create(run: Run, stack: StackFile, log: Log, snapshot: str, upcoming: Stack
         kubeadm=kubeadm_config,
         kubeadm_etcd=str(ensure_tool(OLDER_ETCD, log) if runs_older_etcd(kubeadm_config) else etcd),
         speed=speed(),
+        storage=os.environ.get("LAB_STORAGE", ""),
         snapshot=snapshot,
     )
     _write_environment(run, stack, pulumi)
@@ -154,6 +155,7 @@ def report_ignored_variables(run: Run, log: Log) -> None:
         KUBEADM_VARIABLE: bool(os.environ.get(KUBEADM_VARIABLE))
         and read_cluster_configuration() != settings.get("kubeadm"),
         "LAB_SPEED": bool(os.environ.get("LAB_SPEED")) and speed() != settings.get("speed"),
+        "LAB_STORAGE": os.environ.get("LAB_STORAGE", "") not in ("", settings.get("storage")),
     }
     if ignored := [f"{variable}={os.environ[variable]}" for variable in differs if differs[variable]]:
         log(

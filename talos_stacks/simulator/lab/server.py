@@ -18,6 +18,7 @@ from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
 from talos_stacks.simulator.lab.hardware import read_hardware
 from talos_stacks.simulator.lab.history import is_deployed
 from talos_stacks.simulator.lab.inputs import named_schematics
+from talos_stacks.simulator.lab.storage_layout import LayoutReader
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.hardware import read_disk
 from talos_stacks.simulator.machine.machine import Machine
@@ -48,6 +49,8 @@ class Simulator:
             clock, self.journal, self.faults, etcd, run.folder / "machines", self.registry, etcdutl, kubernetes
         )
         self._simulation.is_cni_installed = partial(is_deployed, run)
+        if kubernetes is None:  # only the mini API server has the operators' objects
+            self._simulation.storage.layout = LayoutReader(run)
 
     @property
     def simulation(self) -> Simulation:

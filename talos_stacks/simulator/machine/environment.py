@@ -11,6 +11,7 @@ from talos_stacks.simulator.image_factory.registry import Registry
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.machine.discovery import Discovery
 from talos_stacks.simulator.machine.invariants import Invariants
+from talos_stacks.simulator.machine.storage import ReplicatedStorage
 from talos_stacks.simulator.machine.views import MachineView, NodeView
 
 
@@ -47,6 +48,7 @@ class Simulation:
 
     def __post_init__(self) -> None:
         self.invariants = Invariants(self.journal)
+        self.storage = ReplicatedStorage(self.journal, self.clock, self.find)
         self.discovery = Discovery(self.clock)
         self.faults.watch(self._on_fault_change)
 
@@ -80,6 +82,7 @@ class Simulation:
     async def stop(self) -> None:
         """Power off and delete every machine. Invariants are not checked from here on."""
         self.invariants.disable()
+        self.storage.disable()
         await asyncio.gather(*(machine.delete() for machine in list(self.machines.values())))
 
     def _on_fault_change(self, name: str, fault: str, on: bool) -> None:

@@ -33,7 +33,7 @@ def has_figures(outcome: Outcome, history: History) -> bool:
 
 
 def figures(history: History) -> tuple[Figure, ...]:
-    """Return the reboots, drains, lowest quorum and longest API gap."""
+    """Return the reboots, drains, lowest quorum, longest API gap and, with simulated storage, lowest redundancy."""
     quorum, gaps = history.lowest_quorum, history.gaps
     longest = max(gaps, key=lambda gap: gap.seconds, default=None)
     if quorum is None:
@@ -48,7 +48,15 @@ def figures(history: History) -> tuple[Figure, ...]:
         api = Figure("longest API gap", format_gap(longest), note, tone)
     else:
         api = Figure("longest API gap", "none")
-    return Figure("reboots", str(history.reboots)), Figure("drains", str(history.drains)), lowest, api
+    counts = Figure("reboots", str(history.reboots)), Figure("drains", str(history.drains))
+    return *counts, lowest, api, *_redundancy(history)
+
+
+def _redundancy(history: History) -> Iterator[Figure]:
+    if history.lowest_redundancy:
+        healthy, replicas = history.lowest_redundancy
+        tone = "bad" if not healthy else "caution" if healthy < replicas - 1 else ""
+        yield Figure("fewest replicas", f"{healthy} of {replicas}", "healthy replicas; the lowest redundancy", tone)
 
 
 def format_gap(gap: Gap) -> str:

@@ -3,6 +3,7 @@
 from talos_stacks.topology.rules import (
     backup,
     families,
+    health_checks,
     images,
     kubeadm,
     manifests,
@@ -95,6 +96,8 @@ RULES: tuple[Rule[Topology], ...] = (
     Rule(mirrors.check_mirror_path_v2, warning=True),
     Rule(zones.check_load_balancer_endpoint),
     Rule(backup.check_bucket_settings, reads=(("backup", "to"),)),
+    Rule(health_checks.check_health_check_keys, reads=(("rollout", "healthChecks", "*", "*"),)),
+    Rule(health_checks.check_health_check_hold, reads=(("rollout", "healthChecks", "*", "*"),)),
     Rule(talos_access.check_groups_claim),
     Rule(talos_access.check_system_groups, reads=(("apiServer", "oidc", "groupsPrefix"),)),
     Rule(talos_access.check_repeated_prefix, warning=True),

@@ -107,6 +107,8 @@ _CLUSTER = _keys(
     rollout=_keys(
         "applyMode rebootMode workersAtOnce timeout staged acceptQuorumLoss acceptUnreadableSecrets",
         drain=_keys("timeout onTimeout"),
+        healthCheckTimeout=Permission.ALLOWED,
+        healthChecks=_keys("preset apiVersion kind namespace name labelSelector expr heartbeat holdFor"),
         reset=_keys("systemLabelsToWipe reboot"),
     ),
     waivers=_keys("check node path value reason rule"),

@@ -1,6 +1,7 @@
 """A real Kubernetes control plane on a simulated machine, and kubelets that join it."""
 
 import contextlib
+import json
 import os
 import signal
 import uuid
@@ -18,21 +19,28 @@ from talos_stacks.cli.commands.kubeadm.secrets_encryption import NAMESPACE, reco
 from talos_stacks.clients.kubernetes import Client, KubernetesError, drain, inventory, managers
 from talos_stacks.clients.kubernetes.drain import DrainError
 from talos_stacks.clients.kubernetes.nodes import cordon, nodes, uncordon
-from talos_stacks.clients.kubernetes.objects import Reference
+from talos_stacks.clients.kubernetes.objects import Objects, Reference
+from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.workload.presets import PRESETS, find_unchecked
+from talos_stacks.health.workload.probe import WorkloadProbe
+from talos_stacks.health.workload.spec import Check
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_for_disruption_budgets
 from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine.kubernetes.host import UNINITIALIZED
 from talos_stacks.simulator.machine.kubernetes.manifests import manifests
+from talos_stacks.simulator.machine.mini_apiserver import operators
 from talos_stacks.simulator.machine.pki import client_context
+from talos_stacks.simulator.machine.storage import StorageLayout
 from talos_stacks.simulator.tools.kubernetes import ensure_programs
 from talos_stacks.versions import Contract
 from tests.checkout import ROOT
 from tests.clients.kubernetes.static_pods import StaticPod, static_pods
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
+from tests.shared import shared
 from tests.simulator.machine.lab import Lab, etcd, running, until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -229,6 +237,63 @@ async def apply(client: Client, manifest: dict[str, Any]) -> Outcome:
 
 def config_map(**data: str) -> dict[str, Any]:
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "own"}, "data": data}
+
+
+async def install_operator_objects(cluster: Lab, client: Client, now: float) -> None:
+    """Write the lab's objects for a moment. The API server rejects any field that the real CRDs lack."""
+    simulated = operators.Operators(cluster.simulation.storage, now)
+    for api_version, kind in operators.KINDS:
+        plural = f"{kind.lower()}s"
+        definition = json.loads(shared(f"crds/{plural}.{api_version.partition('/')[0]}.json").read_text())
+        path = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{definition['metadata']['name']}"
+        await client.apply(path, definition, "test")
+        await until(partial(Objects(client).resource, api_version.partition("/")[0], kind), f"the kind {kind}")
+        for obj in simulated.objects(api_version, kind):
+            obj["metadata"]["namespace"] = "default"
+            path = f"/apis/{api_version}/namespaces/default/{plural}/{obj['metadata']['name']}"
+            await client.apply(path, obj, "test")
+            await client.apply(f"{path}/status", obj, "test")
+
+
+async def start_operator_pods(cluster: Lab, client: Client) -> None:
+    """Create the lab's pods. No scheduler places them, so no kubelet overwrites their status."""
+    for pod in operators.Operators(cluster.simulation.storage, 0).pods():
+        metadata = pod["metadata"] | {"namespace": "default"}
+        spec = {"schedulerName": "none", "containers": [{"name": "main", "image": "registry.example.internal/main:1"}]}
+        await client.post(PODS, {"metadata": metadata, "spec": spec})
+        pod["status"]["containerStatuses"][0]["name"] = "main"
+        await client.merge(f"{PODS}/{metadata['name']}/status", {"status": pod["status"]})
+
+
+async def test_presets_read_the_real_crds(cluster: Lab, client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    probes = [WorkloadProbe([Check(name)]) for name in PRESETS]
+
+    async def poll() -> list[str]:
+        results = [await probe.poll(client) for probe in probes]
+        return [f"{unmet.waiting_for}: {unmet.seen}" if unmet else "" for unmet in results]
+
+    assert all("the cluster has no kind" in result for result in await poll())
+    monkeypatch.setattr(cluster.simulation.storage, "layout", lambda: StorageLayout(frozenset(PRESETS)))
+    now = cluster.clock.now() + operators.REPORT_INTERVAL
+    await install_operator_objects(cluster, client, now)
+    assert await find_unchecked(client, ()) == list(PRESETS)
+    ceph, longhorn, postgres = await poll()  # Each status is healthy, but nothing proves that it is current.
+    assert "a new status" in ceph and "only 0 of 2 replicas" in longhorn and "is not ready" in postgres
+    await start_operator_pods(cluster, client)
+    await install_operator_objects(cluster, client, now + operators.REPORT_INTERVAL)
+    assert await poll() == ["", "", ""]
+
+
+async def test_custom_check_selects_by_label_and_attachments_are_listed(client: Client) -> None:
+    ready = "status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')"
+    check = Check(api_version="v1", kind="Node", labels={"kubernetes.io/hostname": "w1"}, expr=ready)
+    assert await WorkloadProbe([check]).poll(client) is None
+    unmet = await WorkloadProbe([replace(check, labels={"no": "match"})]).poll(client)
+    assert unmet and unmet.seen == "there is no Node with labels no=match"
+    attachments = "/apis/storage.k8s.io/v1/volumeattachments"
+    spec = {"attacher": "csi.example.net", "nodeName": "gone", "source": {"persistentVolumeName": "pvc-1"}}
+    await client.post(attachments, {"metadata": {"name": "one"}, "spec": spec})
+    assert await volumes_to_detach(client, "gone") == ["pvc-1"]
 
 
 async def test_talos_creates_bootstrap_manifests_and_inventory(cluster: Lab, client: Client) -> None:

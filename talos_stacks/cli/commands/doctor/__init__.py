@@ -19,6 +19,7 @@ from talos_stacks.cli.commands.doctor.network import check_factory_and_clock, ch
 from talos_stacks.cli.commands.doctor.platforms import check_platform
 from talos_stacks.cli.commands.doctor.proxy import check_proxy
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.commands.doctor.workload import check_workload
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.options import Parsers, add_command, add_output_option, add_stack_option, resolve_project
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result
@@ -37,6 +38,7 @@ _CHECKS = (
     check_nodes,
     check_hardware,
     check_platform,
+    check_workload,
 )
 """Functions that yield diagnoses. They run concurrently, and are reported in this order."""
 _ABOUT = """Check what an update needs besides the stack file: Pulumi, its language host and provider plugins, the
@@ -48,6 +50,8 @@ before it erases a disk. The dry run of that config has none of the stack's secr
 
 On Proxmox VE, OpenStack and Scaleway, it logs in with the stack's secrets and checks privileges, storage,
 networks, machine sizes and quota for the resources that the stack does not have yet.
+
+In a running cluster, it reports Rook-Ceph, Longhorn and CloudNativePG if no health check waits for them.
 
 Lines with ✗ block an update. Lines with ! are notices, which include what could not be checked."""
 _EPILOG = """examples:

@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiff, PropertyDiffKind
 
+from talos_stacks.health.workload.spec import HealthChecks
+
 if TYPE_CHECKING:
     from talos_stacks.clients.talos import Credentials  # slow to import, and a preview does not need it
 
@@ -22,12 +24,14 @@ class Call:
         report: Shows a progress message to the user.
         keys: A cloud's ``accessKey`` and ``secretKey``, if the provider has them.
         cloud: The OpenStack configuration for stopping kubeadm servers, if there is one.
+        health_checks: The stack's current health checks of the workload.
     """
 
     identity: Callable[[], "Credentials"]
     report: Callable[[str], None]
     keys: Mapping[str, str] = field(default_factory=dict, repr=False)
     cloud: str = field(default="", repr=False)
+    health_checks: HealthChecks = field(default_factory=HealthChecks)
 
     @property
     def credentials(self) -> "Credentials":

@@ -1,5 +1,7 @@
 """The Departure resource, whose creation removes one machine of a kubeadm cluster."""
 
+from dataclasses import replace
+
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
 from talos_stacks.lifecycle.kubeadm_removal import spec
@@ -20,7 +22,8 @@ class DepartureResource(Resource):
         """Remove the machine, or resume its removal."""
         from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 
-        await remove_kubeadm_machine(KubeadmRemoval.of(inputs), call.credentials, call.report, call.cloud)
+        removal = replace(KubeadmRemoval.of(inputs), health_checks=call.health_checks)
+        await remove_kubeadm_machine(removal, call.credentials, call.report, call.cloud)
         return {}
 
     async def read(self, state: Values, call: Call) -> Values:

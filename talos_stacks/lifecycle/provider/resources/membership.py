@@ -1,5 +1,6 @@
 """The Membership resource, whose deletion removes a node from the cluster."""
 
+from dataclasses import replace
 from typing import Any
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
@@ -50,7 +51,7 @@ class MembershipResource(Resource):
         if self._node_at.get(membership.machine.address, membership.machine.name) != membership.machine.name:
             await remove_old_name(membership, call.credentials, call.report)
         else:
-            await remove_node(membership, call.credentials, call.report)
+            await remove_node(replace(membership, health_checks=call.health_checks), call.credentials, call.report)
 
     def _remember(self, inputs: Values) -> None:
         self._node_at[str(inputs.get("address"))] = str(inputs.get("node"))

@@ -1,6 +1,7 @@
 """The Release resource, whose update upgrades Talos on one node. Deleting it changes nothing on the node."""
 
 import asyncio
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pulumi.provider.experimental.provider import DiffResponse
@@ -68,4 +69,5 @@ class ReleaseResource(Resource):
     async def _upgrade(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
         from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 
-        return await upgrade_node(TalosInstallation.of(inputs), call.credentials, call.report, adopt=adopt)
+        release = replace(TalosInstallation.of(inputs), health_checks=call.health_checks)
+        return await upgrade_node(release, call.credentials, call.report, adopt=adopt)

@@ -47,6 +47,7 @@ class Nodes:
         await local_etcd(self._session).update(_PREFIX + name, merge)
         if isinstance(spec := patch.get("spec"), dict) and "unschedulable" in spec:
             event = JournalEvent.NODE_CORDONED if spec["unschedulable"] else JournalEvent.NODE_UNCORDONED
+            self._session.simulation.storage.set_cordon(name, bool(spec["unschedulable"]))
             for peer in self._session.peers():
                 if peer.hostname == name:
                     self._session.simulation.journal.record(event, peer.hardware.name)
@@ -54,6 +55,7 @@ class Nodes:
     async def delete(self, name: str) -> None:
         """Delete a Node. Its machine registers a new one on the next boot."""
         await local_etcd(self._session).delete(_PREFIX + name)
+        self._session.simulation.storage.set_cordon(name, False)
 
     def lease(self, name: str) -> dict[str, Any] | None:
         """Return the Lease of a Node, or None if its kubelet is not sending heartbeats."""

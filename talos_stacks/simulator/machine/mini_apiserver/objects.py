@@ -8,6 +8,7 @@ from typing import Any
 
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
+from talos_stacks.simulator.machine.mini_apiserver import operators
 from talos_stacks.simulator.machine.mini_apiserver.table import timestamp
 
 Object = dict[str, Any]
@@ -58,10 +59,20 @@ class Objects:
         if not is_defined and self._session.settings.talos_api_access is not None:
             await etcd.put(_DEFINITION, b"{}")
             is_defined = True
-        return (*BUILT_IN, _TALOS_ACCOUNT) if is_defined else BUILT_IN
+        systems = self._session.simulation.storage.layout().systems
+        simulated = (Kind(*key) for key, (system, _) in operators.KINDS.items() if system in systems)
+        return (*BUILT_IN, *([_TALOS_ACCOUNT] if is_defined else ()), *simulated)
+
+    @property
+    def simulated(self) -> operators.Operators:
+        """The current objects of the simulated storage."""
+        simulation = self._session.simulation
+        return operators.Operators(simulation.storage, simulation.clock.now())
 
     async def get(self, kind: Kind, namespace: str, name: str) -> Object | None:
         """Return one object, or None."""
+        if (kind.api_version, kind.name) in operators.KINDS:
+            return next((obj for obj in await self.list_all(kind, namespace) if obj["metadata"]["name"] == name), None)
         stored = await local_etcd(self._session).get(_prefix(kind, namespace) + name)
         if not stored and kind == NAMESPACE and name in _SYSTEM_NAMESPACES:
             return _system_namespace(name)
@@ -69,6 +80,9 @@ class Objects:
 
     async def list_all(self, kind: Kind, namespace: str) -> list[Object]:
         """Return the objects in a namespace, or in all of them if ``namespace`` is empty."""
+        if (kind.api_version, kind.name) in operators.KINDS:
+            simulated = self.simulated.objects(kind.api_version, kind.name)
+            return [obj for obj in simulated if namespace in ("", obj["metadata"]["namespace"])]
         stored = [
             json.loads(value) for value in (await local_etcd(self._session).range(_prefix(kind, namespace))).values()
         ]

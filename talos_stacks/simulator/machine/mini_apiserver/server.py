@@ -209,6 +209,8 @@ class KubeApi:
     async def _items(self, path: str, selector: str) -> list[dict[str, Any]]:
         if path == _NODES:
             return [node for node in await self.nodes.list_all() if selectors.matches(node, selector)]
+        if path == "/api/v1/pods" and selector.startswith(("longhorn.io/component=", "cnpg.io/podRole=")):
+            return [pod for pod in self._objects.simulated.pods() if selectors.matches(pod, selector)]
         named = selector.replace(" ", "").removeprefix("k8s-app").strip("=")
         apps = (
             STATIC_PODS if selector == "tier=control-plane" else named.removeprefix("in(").removesuffix(")").split(",")

@@ -100,6 +100,12 @@ class History:
         return min(quorums, key=lambda quorum: (quorum.spare, quorum.up - quorum.voters), default=None)
 
     @property
+    def lowest_redundancy(self) -> tuple[int, int] | None:
+        """The fewest healthy replicas of a volume and its number of replicas, if the storage was ever degraded."""
+        states = ((e["healthy"], e["replicas"]) for e in self.events if e["event"] == JournalEvent.REDUNDANCY)
+        return min((state for state in states if state[0] < state[1]), default=None)
+
+    @property
     def gaps(self) -> list[Gap]:
         """The times without the Kubernetes API. One that began before the first event counts from that event."""
         first = float(self.events[0]["at"]) if self.events else self.now

@@ -1,0 +1,96 @@
+"""The health checks of the workload after a change that the program has prepared. Each drain runs them before."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator
+from typing import TYPE_CHECKING
+
+import pulumi
+
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.health.unmet import Unmet
+from talos_stacks.lifecycle.node.spec import Task
+from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.once import Once
+from talos_stacks.topology import Node
+
+from .context import RolloutContext, RolloutPart
+
+if TYPE_CHECKING:
+    from talos_stacks.lifecycle.node.kubernetes_node import MachineNode  # not needed in a preview
+
+
+class WorkloadGate(RolloutPart):
+    """Runs ``rollout.healthChecks``. Without any, only the warning contacts the cluster."""
+
+    def __init__(self, context: RolloutContext, probe: HealthProbe) -> None:
+        super().__init__(context)
+        self._probe = probe
+        self._replaced: Node | None = None
+        self._replacements_joined = Once(self._wait_for_replacements)
+
+    async def wait_for_recovery(self, node: Node) -> None:
+        """Wait until the workload is healthy again. The node must be back and uncordoned. Raises NotReady."""
+        if self._topology.rollout.health_checks:
+            async with self._machine_node(node) as machine_node:
+                await machine_node.wait_for_recovery()
+
+    async def wait_for_replacements(self) -> None:
+        """Hold a worker back until the replaced workers have left and joined again, for at most ``rollout.timeout``.
+
+        A removal takes no rollout slot. The worker could go down along with it, or wait for the health checks in the
+        slot that the replacement needs.
+        """
+        await self._replacements_joined()
+
+    async def _wait_for_replacements(self) -> None:
+        async def wait_for(node: Node) -> None:
+            await self._registry.memberships[node.name].urn.future()
+            if not await self._probe.is_configured(node):
+                await self._registry.applies[node.name].urn.future()
+
+        existing = (node for node in self._topology.workers if node.name in self._state.memberships)
+        await asyncio.wait(
+            [asyncio.gather(*map(wait_for, existing), return_exceptions=True)], timeout=self._wait_options.timeout
+        )
+
+    def record_join(self, node: Node) -> None:
+        """Note that a node has joined. If it was a member before, it is a replacement."""
+        if node.name in self._state.memberships and self._state.kubeconfig:
+            self._replaced = node
+
+    async def finish(self) -> None:
+        """Wait for the recovery from the replacements, unless a node is still down. Raises ``pulumi.RunError``.
+
+        This comes last, because the workload may need every replacement in order to recover.
+        """
+        if not (self._replaced and self._topology.rollout.health_checks):
+            return
+        try:
+            if not await self._probe.find_unhealthy(self._topology.nodes):
+                await self.wait_for_recovery(self._replaced)
+        except NotReady as error:
+            raise pulumi.RunError(str(error)) from None
+
+    async def find_problem(self, node: Node) -> Unmet | None:
+        """Poll the checks once, however old the status is, and return what fails. Raises NotReady."""
+        if not self._topology.rollout.health_checks:
+            return None
+        async with self._machine_node(node) as machine_node:
+            return await machine_node.find_workload_problem()
+
+    async def warn_about_unchecked_systems(self) -> None:
+        """Warn about each replicated system in the cluster that no check waits for."""
+        from talos_stacks.lifecycle.node.unchecked_systems import describe_unchecked_systems
+
+        for message, hint in await describe_unchecked_systems(self._topology, await self._credentials()) or ():
+            pulumi.log.warn(f"{message}; {hint}")
+
+    @contextlib.asynccontextmanager
+    async def _machine_node(self, node: Node) -> AsyncIterator["MachineNode"]:
+        from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+
+        task = Task(**task_fields(self._topology, node, self._control_planes))
+        async with self._wait_options.client_pool(await self._credentials()) as client_pool:
+            yield MachineNode(task, client_pool, self._wait_options)

@@ -1,0 +1,32 @@
+"""Check that the replicated systems of a running cluster have health checks."""
+
+import asyncio
+from collections.abc import Iterator
+
+from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.deployed import state
+from talos_stacks.cli.errors import CliError
+from talos_stacks.clients.talos import address_map
+from talos_stacks.lifecycle.node.unchecked_systems import describe_unchecked_systems
+from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
+from talos_stacks.topology import port_forwards
+
+_NAME = "health checks"
+
+
+def check_workload(subject: CheckTarget) -> Iterator[Diagnosis]:
+    """Report Rook-Ceph, Longhorn and CloudNativePG if no health check waits for them."""
+    if subject.stack is None or subject.topology is None or find_tool(PULUMI) is None:
+        return
+    try:
+        deployed = state.read(subject.stack)
+    except CliError:  # there is no cluster yet, or `check_backend` reports it
+        return
+    if not deployed.kubeconfig:
+        return
+    address_map.use(port_forwards.forwarded_addresses(subject.topology))
+    systems = asyncio.run(describe_unchecked_systems(subject.topology, deployed.credentials))
+    if systems is None:
+        yield Diagnosis(_NAME, "notice", "not checked: the Kubernetes API is unreachable")
+    for message, hint in systems or ():
+        yield Diagnosis(_NAME, "notice", message, hint)

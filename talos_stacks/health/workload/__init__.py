@@ -1,0 +1,4 @@
+"""Decide whether the workload of a cluster, such as replicated storage, can do without a node.
+
+``spec`` describes the checks, and ``probe`` polls them. ``presets`` has the built-in ones.
+"""

@@ -1,0 +1,153 @@
+"""The built-in health checks. Each needs evidence that a healthy status is newer than the last disruption.
+
+The fields and the timing are from the source of Rook (d0c3b9ce6), longhorn-manager (5ddaa369f) and CloudNativePG
+(a95a534db).
+"""
+
+from collections import Counter
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
+
+from talos_stacks.clients.kubernetes import Client
+from talos_stacks.clients.kubernetes.objects import Object, Reference
+from talos_stacks.health.workload.selection import CheckError, field_of, reference, select
+from talos_stacks.health.workload.spec import Check
+
+Problems = dict[Reference, str]
+"""What is wrong with each object. It is empty or missing for a healthy one."""
+_LONGHORN = "longhorn.io/v1beta2"
+
+
+@dataclass(frozen=True)
+class Preset:
+    """The kind that a preset selects, and the function that judges those objects.
+
+    ``heartbeat`` is the path of a field that changes with each status report, if the operator has one.
+    """
+
+    product: str
+    api_version: str
+    kind: str
+    find_problems: Callable[[Client, Sequence[Object]], Awaitable[Problems]]
+    heartbeat: str = ""
+
+
+async def _check_ceph(_: Client, clusters: Sequence[Object]) -> Problems:
+    """Rook copies `ceph status` every 60 s, and stamps it with lastChecked (pkg/operator/ceph/cluster/cephstatus.go).
+
+    It reports HEALTH_ERR if that command fails. A warning that the operator has muted leaves HEALTH_OK.
+    """
+
+    def problem(cluster: Object) -> str:
+        health, details = field_of(cluster, "status.ceph.health"), field_of(cluster, "status.ceph.details")
+        causes = f" ({', '.join(sorted(details))})" if details else ""
+        return "" if health == "HEALTH_OK" else f"status.ceph.health is {health or 'missing'}{causes}, not HEALTH_OK"
+
+    return {reference(cluster): problem(cluster) for cluster in clusters}
+
+
+async def _check_longhorn(client: Client, volumes: Sequence[Object]) -> Problems:
+    """A Volume has no heartbeat, and stays healthy until its manager has polled the engine, at best within 5 s.
+
+    But a replica is a process in an instance manager pod, and lastHealthyAt is when it last became writable
+    (ReconcileEngineReplicaState in controller/volume_controller.go). If that pod started later, the status is old.
+    """
+    pods = await _ready_pods(client, {"longhorn.io/component": "instance-manager"})
+
+    def is_current(replica: Object) -> bool:
+        pod = pods.get((reference(replica).namespace, field_of(replica, "status.instanceManagerName")))
+        healthy_at = field_of(replica, "spec.lastHealthyAt") or field_of(replica, "spec.healthyAt") or ""
+        is_running = field_of(replica, "status.currentState") == "running" and not field_of(replica, "spec.failedAt")
+        is_built = bool(field_of(replica, "spec.healthyAt"))  # Longhorn clears it before a rebuild
+        return bool(pod and is_running and is_built and healthy_at >= _started_at(pod))
+
+    replicas = await select(client, Check(api_version=_LONGHORN, kind="Replica"))
+    current = Counter(field_of(replica, "spec.volumeName") for replica in replicas if is_current(replica))
+    return {reference(volume): _volume_problem(volume, current[reference(volume).name]) for volume in volumes}
+
+
+def _volume_problem(volume: Object, current_replicas: int) -> str:
+    state, robustness = field_of(volume, "status.state"), field_of(volume, "status.robustness")
+    if state == "detached" and robustness != "faulted":  # no replica runs, and nothing is written
+        return ""
+    if robustness != "healthy":
+        return f"status.robustness is {robustness or 'missing'}, not healthy"
+    if state != "attached":
+        return f"status.state is {state or 'missing'}, not attached"
+    wanted = field_of(volume, "spec.numberOfReplicas") or 1
+    if current_replicas < wanted and field_of(volume, "spec.dataLayout.type") != "sharded":  # it has no replicas
+        return f"only {current_replicas} of {wanted} replicas became healthy after their instance manager started"
+    return ""
+
+
+async def _check_postgres(client: Client, clusters: Sequence[Object]) -> Problems:
+    """A Cluster has no heartbeat, but its status has the pod IP at which the operator last reached each instance.
+
+    A recreated pod has another one (updateClusterStatusThatRequiresInstancesState in cluster_status.go).
+    """
+    pods = await _ready_pods(client, {"cnpg.io/podRole": "instance"})
+    return {reference(cluster): _postgres_problem(cluster, pods) for cluster in clusters}
+
+
+def _postgres_problem(cluster: Object, pods: Mapping[tuple[str, str], Object]) -> str:
+    status, wanted = cluster.get("status") or {}, field_of(cluster, "spec.instances")
+    if _has_condition(cluster, "cnpg.io/hibernation"):
+        return ""
+    if status.get("readyInstances", 0) != wanted:
+        return f"status.readyInstances is {status.get('readyInstances', 0)}, not {wanted}"
+    if status.get("phase") != "Cluster in healthy state":
+        return f'status.phase is "{status.get("phase", "")}", not "Cluster in healthy state"'
+    if status.get("currentPrimary") != status.get("targetPrimary"):
+        return f"the primary is changing to {status.get('targetPrimary')}"
+    reported = status.get("instancesReportedState") or {}
+    if len(reported) < wanted:
+        return f"status.instancesReportedState has {len(reported)} of {wanted} instances"
+    for name, state in reported.items():
+        pod = pods.get((reference(cluster).namespace, name))
+        if pod is None:
+            return f"its status is healthy, but pod {name} is not ready"
+        if state.get("ip") not in (None, field_of(pod, "status.podIP")):  # older operators report no IP
+            return f"its status is older than pod {name}"
+    return ""
+
+
+async def _ready_pods(client: Client, labels: Mapping[str, str]) -> dict[tuple[str, str], Object]:
+    """Return the ready pods with these labels, by namespace and name."""
+    listed = await client.get("/api/v1/pods", labelSelector=",".join(f"{key}={labels[key]}" for key in labels))
+    return {
+        (pod["metadata"]["namespace"], pod["metadata"]["name"]): pod
+        for pod in listed["items"]
+        if _has_condition(pod, "Ready") and not field_of(pod, "metadata.deletionTimestamp")
+    }
+
+
+def _has_condition(obj: Object, kind: str) -> bool:
+    conditions = field_of(obj, "status.conditions") or ()
+    return any(condition.get("type") == kind and condition.get("status") == "True" for condition in conditions)
+
+
+def _started_at(pod: Object) -> str:
+    """Return when the newest container started. Longhorn writes the same format, which sorts as text."""
+    containers = field_of(pod, "status.containerStatuses") or ()
+    return max((field_of(container, "state.running.startedAt") or "" for container in containers), default="")
+
+
+PRESETS: Mapping[str, Preset] = {
+    "rook-ceph": Preset("Rook-Ceph", "ceph.rook.io/v1", "CephCluster", _check_ceph, "status.ceph.lastChecked"),
+    "longhorn": Preset("Longhorn", _LONGHORN, "Volume", _check_longhorn),
+    "cloudnative-pg": Preset("CloudNativePG", "postgresql.cnpg.io/v1", "Cluster", _check_postgres),
+}
+
+
+async def find_unchecked(client: Client, checks: Sequence[Check]) -> list[str]:
+    """Return the presets whose objects exist, although no check selects their kind. Raises KubernetesError."""
+    covered = {check.preset or (check.api_version.partition("/")[0], check.kind) for check in checks}
+    found = []
+    for name, preset in PRESETS.items():
+        try:
+            is_covered = name in covered or (preset.api_version.partition("/")[0], preset.kind) in covered
+            if not is_covered and await select(client, Check(api_version=preset.api_version, kind=preset.kind)):
+                found.append(name)
+        except CheckError:
+            continue
+    return found

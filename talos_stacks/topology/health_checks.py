@@ -1,0 +1,93 @@
+"""The entries of ``rollout.healthChecks``."""
+
+from typing import Annotated, Any, Literal, get_args
+
+from pydantic import AfterValidator, Field, GetCoreSchemaHandler, GetJsonSchemaHandler, StrictStr
+from pydantic_core.core_schema import CoreSchema, no_info_before_validator_function
+
+from talos_stacks.topology.model import Model, reject, reject_unknown
+from talos_stacks.topology.role import LabelName, LabelValue
+from talos_stacks.topology.types import Integer, Name, matching, typed
+
+Preset = Literal["rook-ceph", "longhorn", "cloudnative-pg"]
+
+
+def _expression(raw: object) -> str:
+    if not isinstance(raw, str) or not raw.strip():
+        reject("is not a CEL expression", "use a string, such as \"status.phase == 'Ready'\"")
+    from talos_stacks import cel
+
+    try:
+        cel.Expression(raw)
+    except cel.ExpressionError as error:
+        reject(f"is not valid CEL: {error}", f"use standard CEL with the variables {', '.join(cel.VARIABLES)}")
+    return raw
+
+
+def _not_secret(kind: str) -> str:
+    if kind == "Secret":
+        reject("cannot be checked, because the progress shows the values that a check reads", "check another kind")
+    return kind
+
+
+def _pattern(pattern: str, what: str, example: str) -> Any:
+    return typed(matching(pattern, what, f"use one such as {example}"), example, pattern)
+
+
+Cel = Annotated[StrictStr, *typed(_expression, minLength=1)]
+ApiVersion = Annotated[str, *_pattern(r"([a-z0-9][a-z0-9.-]*/)?v[a-z0-9]+", "an API version", "apps/v1")]
+Kind = Annotated[str, *_pattern(r"[A-Z][A-Za-z0-9]*", "a kind", "StatefulSet"), AfterValidator(_not_secret)]
+ObjectName = Annotated[str, *_pattern(r"[A-Za-z0-9][A-Za-z0-9._:-]*", "an object name", "kafka")]
+
+
+class HealthCheck(Model):
+    """A condition on Kubernetes objects: a preset, or `apiVersion`, `kind` and `expr`. It must hold for every selected
+    object, and at least one must exist."""
+
+    preset: Preset | None = None
+    """A built-in check. Its name alone is a complete entry."""
+    api_version: ApiVersion | None = None
+    """The API group and version of the objects."""
+    kind: Kind | None = None
+    """The kind of the objects."""
+    namespace: Name | None = None
+    """Select only the objects in this namespace. Defaults to all namespaces."""
+    name: ObjectName | None = None
+    """Select only the objects with this name."""
+    label_selector: dict[LabelName, LabelValue] = Field(default_factory=dict)
+    """Select only the objects with all of these labels."""
+    expr: Cel | None = None
+    """A CEL expression that is true for a healthy object. It can use `metadata`, `spec`, `status` and `object`."""
+    heartbeat: Cel | None = None
+    """A CEL expression for a value that changes with each status report, such as a timestamp. A status counts only if
+    this value has changed since the check began."""
+    hold_for: Annotated[Integer, Field(ge=0)] | None = None
+    """How long the check must pass without a break, in seconds. Make it longer than the delay of the objects' status.
+    Defaults to 60, or to 0 with a preset or a heartbeat."""
+
+    @property
+    def hold_seconds(self) -> int:
+        """`holdFor`, or its default."""
+        if self.hold_for is not None:
+            return self.hold_for
+        return 0 if self.preset or self.heartbeat else 60
+
+
+class OrPresetName:
+    """Accepts the name of a preset in place of a check, in both validation and the JSON schema."""
+
+    def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
+        """Expand a name before validating the check."""
+        return no_info_before_validator_function(_expand_name, handler(source))
+
+    def __get_pydantic_json_schema__(self, core: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
+        """Allow either a name or the mapping."""
+        return {"anyOf": [{"type": "string", "enum": list(get_args(Preset))}, handler(core)]}
+
+
+def _expand_name(raw: object) -> object:
+    if not isinstance(raw, str):
+        return raw
+    if raw not in get_args(Preset):
+        reject_unknown("preset", get_args(Preset))
+    return {"preset": raw}

@@ -1,0 +1,73 @@
+"""Rollouts over simulated Ceph, with and without its health check."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.simulator.machine.storage import LAST_REPLICA
+from talos_stacks.simulator.rehearsal import narrative
+from talos_stacks.simulator.rehearsal.replay import History
+from tests.e2e.support.rehearsal import Rehearsal
+
+pytestmark = pytest.mark.stack
+
+
+@pytest.fixture
+def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Rehearsal]:
+    """One control plane and two workers, so each volume has two replicas."""
+    monkeypatch.setenv("LAB_SPEED", "60")
+    rehearsal = Rehearsal(tmp_path)
+    del rehearsal.topology["nodes"][1:3]
+    rehearsal.topology["rollout"] = {"healthChecks": ["rook-ceph"], "healthCheckTimeout": 120}
+    rehearsal.save()
+    with rehearsal.deployed():
+        yield rehearsal
+
+
+def update(lab: Rehearsal) -> tuple[str, str]:
+    """Run an update, and return its output and the lowest redundancy in the report."""
+    start = len(lab.journal())
+    lab.save()
+    output = lab.up()
+    figures = narrative.figures(History(lab.journal(), start))  # type: ignore[arg-type]
+    return output, next(figure.value for figure in figures if figure.name == "fewest replicas")
+
+
+def change_environment(lab: Rehearsal, value: str) -> None:
+    lab.patch("worker/91-environment.yaml", f"machine:\n  env:\n    ROUND: {value}\n")
+
+
+def assert_rebuilt(lab: Rehearsal) -> None:
+    last = lab.journal("redundancy")[-1]
+    assert last["healthy"] == last["replicas"] and lab.journal("violation") == []
+
+
+def test_reboots_lose_the_last_replica_only_without_the_check(lab: Rehearsal) -> None:
+    change_environment(lab, "one")
+    output, redundancy = update(lab)
+    assert "waiting for CephCluster rook-ceph/rook-ceph to be healthy (status.ceph.health is HEALTH_WARN" in output
+    assert redundancy == "1 of 2" and "rollouts do not wait" not in output
+    assert_rebuilt(lab)
+
+    del lab.topology["rollout"]
+    change_environment(lab, "two")
+    output, redundancy = update(lab)
+    assert redundancy == "0 of 2" and [entry["invariant"] for entry in lab.journal("violation")] == [LAST_REPLICA]
+    for text in (output, lab.cli_result("doctor").stdout):
+        assert "the cluster runs Rook-Ceph, but rollouts do not wait" in text
+
+
+@pytest.mark.exhaustive
+def test_provider_runs_the_current_checks_for_upgrades_replacements_and_removals(lab: Rehearsal) -> None:
+    lab.topology["versions"]["talos"] = "v1.13.10"
+    assert update(lab)[1] == "1 of 2"
+    assert_rebuilt(lab)
+    lab.cli("replace", "lab-worker-01", "--yes")
+    assert_rebuilt(lab)
+
+    lab.topology["rollout"]["healthChecks"] = [{"apiVersion": "example.net/v1", "kind": "Missing", "expr": "true"}]
+    lab.node("lab-worker-02")["retire"] = True
+    lab.save()
+    assert "the cluster has no kind Missing" in lab.up(fails=True)
+    assert lab.machines_with("reset") == ["lab-worker-01"]

@@ -1,0 +1,109 @@
+"""The health checks around the disruptions of a node, with simulated storage on all four nodes."""
+
+from collections.abc import AsyncIterator
+from dataclasses import replace
+
+import pytest
+import pytest_asyncio
+
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.workload.spec import SKIP, Check, HealthChecks
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node import kubernetes_node
+from talos_stacks.lifecycle.node.power_off import prepare_power_off
+from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
+from talos_stacks.simulator.machine.storage import StorageLayout
+from talos_stacks.simulator.settings import STORAGE_SYSTEMS
+from tests.lifecycle.node.support import changed
+from tests.lifecycle.node_removal.support import Removal
+from tests.lifecycle.talos_upgrade.support import TalosUpgrade
+from tests.simulator.machine.lab import Lab, bring_up, etcd, has_booted, running, until
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+ALL = HealthChecks(tuple(map(Check, STORAGE_SYSTEMS)), 60, has_schedulable_control_planes=True)
+FAILING = HealthChecks((Check(api_version="example.net/v1", kind="Missing", expr="true"),), 60)
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def lab(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Lab]:
+    async for lab in running(tmp_path_factory.mktemp("storage"), etcd()):
+        lab.simulation.storage.layout = lambda: StorageLayout(frozenset(STORAGE_SYSTEMS), uses_control_planes=True)
+        lab.simulation.storage.rebuild_seconds = 200
+        await bring_up(lab)
+        yield lab
+
+
+@pytest.fixture(autouse=True)
+def without_skip(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv(SKIP, raising=False)
+
+
+def is_rebuilt(lab: Lab) -> bool:
+    return all(node.healthy_since is not None for node in lab.simulation.storage.nodes.values())
+
+
+@pytest.mark.parametrize("preset", STORAGE_SYSTEMS)
+async def test_upgrade_ends_only_after_the_rebuild(lab: Lab, preset: str) -> None:
+    upgrade = TalosUpgrade(lab, "w1", health_checks=replace(ALL, checks=(Check(preset),)))
+    await upgrade.run()
+    assert upgrade.count("reboot") == 1 and is_rebuilt(lab)
+
+
+async def test_next_update_waits_for_the_rebuild_that_an_interrupted_one_caused(lab: Lab) -> None:
+    await TalosUpgrade(lab, "w1", health_checks=ALL).interrupt_at("node-uncordoned")
+    assert not is_rebuilt(lab)
+    second = TalosUpgrade(lab, "cp2", health_checks=ALL)
+    await second.interrupt_at("node-cordoned")
+    assert is_rebuilt(lab)
+    await second.run()
+    assert await second.leftovers() == []
+    assert second.count("node-uncordoned") == 2  # The drain that was interrupted is checked again.
+    assert all(entry["replicas"] - entry["healthy"] < 2 for entry in lab.events("redundancy"))
+
+
+async def test_failing_check_stops_every_disruption_before_the_cordon(lab: Lab) -> None:
+    upgrade, credentials = TalosUpgrade(lab, "w1", health_checks=FAILING), lab.credentials()
+    for disruption in (
+        upgrade.run(),
+        stage_and_reboot(upgrade.release, changed(upgrade, "held"), credentials, print),
+        prepare_power_off(upgrade.release, credentials, print, shut_down=True),
+        Removal(lab, "w1", health_checks=FAILING).run(),
+    ):
+        with pytest.raises((OperationError, NotReady), match=f"no kind Missing in example.net/v1.*{SKIP}=1"):
+            await disruption
+    assert not any(map(upgrade.count, ("node-cordoned", "reboot", "reset", "power-off")))
+
+
+async def test_control_plane_without_workload_is_not_checked(lab: Lab) -> None:
+    upgrade = TalosUpgrade(lab, "cp3", health_checks=FAILING)
+    await upgrade.run()
+    assert upgrade.machine.version == upgrade.version
+    await until(lambda: is_rebuilt(lab), "the rebuild")
+
+
+async def test_variable_skips_the_checks_and_volumes_detach_before_the_reboot(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    upgrade, attached = TalosUpgrade(lab, "w1", health_checks=FAILING), [[], ["pvc-1"]]
+
+    async def volumes_to_detach(*_: object) -> list[str]:
+        assert not upgrade.count("reboot")
+        return attached.pop()
+
+    monkeypatch.setenv(SKIP, "1")
+    monkeypatch.setattr(kubernetes_node, "volumes_to_detach", volumes_to_detach)
+    await stage_and_reboot(upgrade.release, changed(upgrade, "skipped"), lab.credentials(), upgrade.messages.append)
+    await uncordon_node(upgrade.release, lab.credentials(), WaitOptions())
+    assert not attached and any("waiting for its CSI volumes to detach" in line for line in upgrade.messages)
+    assert any(f"because {SKIP} is set" in line for line in upgrade.messages)
+    await until(lambda: has_booted(upgrade.machine), "the boot")
+
+
+async def test_node_that_is_down_may_be_removed(lab: Lab) -> None:
+    removal = Removal(lab, "w1", health_checks=FAILING)
+    assert removal.machine.session
+    removal.machine.session.kubelet.kill()
+    await removal.run()
+    assert any("its Node is not ready" in line for line in removal.messages)
+    assert not await removal.has_node() and lab.events("violation") == []

@@ -1,0 +1,57 @@
+"""CEL expressions on Kubernetes objects."""
+
+import subprocess
+import sys
+
+import pytest
+
+from talos_stacks.cel import Expression, ExpressionError
+
+OBJECT = {
+    "kind": "Kafka",
+    "spec": {"replicas": 3},
+    "status": {"ready": 2, "conditions": [{"type": "Up", "status": "True"}]},
+}
+
+
+@pytest.mark.parametrize(
+    ("text", "result"),
+    [
+        ("status.ready == spec.replicas", False),
+        ("object.status.ready >= 2 && kind.startsWith('K')", True),
+        ("status.conditions.exists(c, c.type == 'Up' && c.status == 'True')", True),
+        ("!has(status.error) && type(status.ready) == int", True),
+    ],
+)
+def test_expression_reads_the_object(text: str, result: bool) -> None:
+    assert Expression(text).evaluate(OBJECT) is result
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ("status.ready ==\n  = 3", "syntax error at line 2, column 3"),
+        ("status.conditions.all(c, d.status == 'True')", "unknown variable d"),
+        ("status.conditions.all(c, true) && c.type == 'Up'", "unknown variable c"),
+        ("status.conditions.all(true)", "all takes a variable name and an expression"),
+        ("kind.lowerAscii() == 'kafka'", "unknown function lowerAscii"),
+    ],
+)
+def test_invalid_expression_is_rejected_without_an_object(text: str, error: str) -> None:
+    with pytest.raises(ExpressionError, match=f"^{error}$"):
+        Expression(text)
+
+
+def test_description_has_the_values_that_the_expression_reads() -> None:
+    expression = Expression("status.ready == spec.size && status.conditions.all(c, c.status == 'True')")
+    expected = 'status.ready is 2, spec.size is missing, status.conditions is {"Up": "True"}'
+    assert expression.describe_inputs(OBJECT) == expected
+
+
+def test_library_is_not_loaded_for_presets() -> None:
+    script = (
+        "import sys; from talos_stacks.topology import Rollout; from talos_stacks.health.workload import probe, spec;"
+        "Rollout.model_validate({'healthChecks': ['longhorn']}); probe.WorkloadProbe([spec.Check('longhorn')]);"
+        "print('celpy' in sys.modules)"
+    )
+    assert subprocess.run([sys.executable, "-c", script], capture_output=True, text=True).stdout == "False\n"

@@ -1,0 +1,29 @@
+# rollout.healthChecks[0]: unknown preset "rook-cehp"; did you mean "rook-ceph"? Valid presets: rook-ceph, longhorn, cloudnative-pg
+# rollout.healthChecks[1].expr: "status.readyReplicas = 3" is not valid CEL: syntax error at column 22; use standard CEL with the variables apiVersion, kind, metadata, spec, status, data, object
+# rollout.healthChecks[2].expr: "staus.readyReplicas == 3" is not valid CEL: unknown variable staus; use standard CEL with the variables apiVersion, kind, metadata, spec, status, data, object
+# rollout.healthChecks[3].kind: Secret cannot be checked, because the progress shows the values that a check reads; check another kind
+config:
+  talos-stacks:cluster:
+    name: demo
+    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    secrets: {generate: true}
+    network: {nodes: 192.168.1.0/24, gateway: 192.168.1.1, vip: 192.168.1.120}
+    images:
+      default:
+        extensions: [siderolabs/qemu-guest-agent]
+    platform:
+      kind: proxmox
+      endpoint: https://pve.example.internal:8006
+      host: pve
+      datastore: local-lvm
+      pciMappings: [gpu0]
+    nodes:
+    - {name: cp-01, role: controlplane, address: 192.168.1.121, cores: 4, memory: 8192}
+    - {name: worker-01, role: worker, address: 192.168.1.131, cores: 4, memory: 8192}
+    rollout:
+      healthCheckTimeout: 60
+      healthChecks:
+      - rook-cehp
+      - {apiVersion: apps/v1, kind: StatefulSet, expr: status.readyReplicas = 3}
+      - {apiVersion: apps/v1, kind: StatefulSet, expr: staus.readyReplicas == 3}
+      - {apiVersion: v1, kind: Secret, expr: has(data.key)}
