@@ -46,6 +46,7 @@ nav:
       - how-to/nodes.md
       - how-to/upgrade.md
       - how-to/health-checks.md
+      - how-to/rollout-order.md
       - how-to/etcd.md
       - how-to/secrets.md
       - how-to/single-sign-on.md

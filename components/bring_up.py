@@ -193,7 +193,7 @@ class _Children:
         provisioned, migration = self._args.machines[node.name], self._args.topology.migration
         options = self._lifecycle_options(
             replace_with=list(provisioned.resources),
-            depends_on=provisioned.dependencies,
+            depends_on=self._order.membership_dependencies(node, *provisioned.dependencies),
             delete_before_replace=True,
             hooks=self._membership_hooks,
         )

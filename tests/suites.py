@@ -51,6 +51,7 @@ INTEGRATION = (
     "tests/pulumi_cli/test_entrypoint.py",
     "tests/pulumi_cli/test_recover.py",
     # These wait for a real etcd to elect leaders and change members.
+    "tests/cli/test_reboot.py",
     "tests/cli/test_reset_wipe.py",
     "tests/cli/test_etcd.py",
     "tests/cli/test_status.py",

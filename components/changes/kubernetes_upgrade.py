@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE, Argument, arguments, tag
 from talos_stacks.findings import Finding, join_names, plural
 from talos_stacks.kubernetes_removals import removed_in
+from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.topology import Node
 from talos_stacks.versions import Contract, Version, image_version, read_version
 
@@ -67,7 +68,9 @@ def describe_upgrade(change: StackChange) -> Iterator[str]:
     if not by_version:
         return
     names = {node.name for nodes in by_version.values() for node in nodes}
-    steps = f"{plural(len(names), 'kubelet')}, one at a time; no node reboots"
+    batches = len(list(RolloutOrder.of(change.topology).batches(names)))
+    pace = "one at a time" if batches == len(names) else f"in {batches} {'batch' if batches == 1 else 'batches'}"
+    steps = f"{plural(len(names), 'kubelet')}, {pace}; no node reboots"
     if control_planes := [node for node in change.topology.controlplanes if node.name in names]:
         components = join_names(component.name for component in CONTROL_PLANE)
         order = "one component and one control plane at a time"

@@ -5,7 +5,8 @@ from collections.abc import Iterator
 
 from talos_stacks.clients.talos.kubernetes_images import tag
 from talos_stacks.compatibility import SUPPORT, upgrade_path_error
-from talos_stacks.findings import Finding, Path, plural
+from talos_stacks.findings import Finding, Path
+from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.topology import Node
 from talos_stacks.versions import read_version
 
@@ -60,7 +61,7 @@ def describe_upgrades(change: StackChange) -> Iterator[str]:
         affected[_describe_difference(old, new)].append(node)
     steps = (
         "each node is drained, upgraded and rebooted; one control plane at a time, then"
-        f" {plural(change.topology.rollout.workers_at_once, 'worker')} at a time"
+        f" {RolloutOrder.of(change.topology).describe_workers('worker')}"
     )
     for difference, nodes in affected.items():
         outage = api_outage_suffix(change.topology, [node.name for node in nodes])

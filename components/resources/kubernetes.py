@@ -5,6 +5,7 @@ from collections.abc import Mapping
 import pulumi
 
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
+from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
 
@@ -38,5 +39,6 @@ class Kubernetes(pulumi.CustomResource):
             )
             for node in topology.nodes
         )
-        inputs = KubernetesTarget(str(topology.versions.kubernetes), members, topology.rollout.timeout, is_bootstrapped)
+        version, order = str(topology.versions.kubernetes), RolloutOrder.of(topology)
+        inputs = KubernetesTarget(version, members, topology.rollout.timeout, is_bootstrapped, order)
         super().__init__(tokens.KUBERNETES, "kubernetes", inputs.properties(), opts)

@@ -6,10 +6,11 @@ steps, and enough of them would leave none for the nodes they wait for. See ADR 
 
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from itertools import takewhile
+from itertools import islice, takewhile
 
 import pulumi
 
+from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START, HealthSurvey
 from talos_stacks.machineconfig import Plan
 from talos_stacks.once import Once
@@ -18,6 +19,7 @@ from talos_stacks.versions import image_version
 
 from ..state.deployed import DeployedState, InstalledTalos, kubernetes_images
 from .hooks import Rollout
+from .registry import wait_for_steps
 
 Dependencies = pulumi.Input[Sequence[pulumi.Resource]]
 
@@ -57,7 +59,7 @@ class MachineOrder:
             resource for name in self._control_planes for resource in self._registry.machines[name].resources
         )
         if self._node_order and not await self._survey.is_unhealthy(node):
-            await self._node_order.wait_for_last_steps()
+            await self._node_order.wait_for_turn(node)
         if names := frozenset[str]().union(*await self._survey.predecessors_of(node)):
             urns = (resource.urn.future() for name in names for resource in self._registry.machines[name].resources)
             # A head start is enough. They may be stuck in a drain that needs this worker's change.
@@ -68,7 +70,8 @@ class MachineOrder:
 class NodeOrder:
     """Orders Talos upgrades, the Kubernetes upgrade and config applies in a running cluster.
 
-    In each phase, control planes go before workers, and unhealthy workers before healthy ones.
+    In each phase, control planes go before workers, and unhealthy workers before healthy ones. A group of workers, such
+    as a zone, takes all its steps before the next group begins. Only a Kubernetes upgrade splits that in two.
     """
 
     def __init__(self, plan: Plan, rollout: Rollout, state: DeployedState) -> None:
@@ -76,16 +79,27 @@ class NodeOrder:
         self._rollout = rollout
         self._registry = rollout.registry
         self._state = state
-        self._upgrade_window = asyncio.Semaphore(2 * plan.topology.rollout.workers_at_once)
+        self._order = RolloutOrder.of(plan.topology)
+        self._steps: dict[int, asyncio.Task[None]] = {}
         self._kubernetes_changes = Once(self._compare_kubernetes_images)
+
+    def membership_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:
+        """Return the dependencies of a Membership, which all later steps of a node follow. It waits for its group."""
+
+        async def resolve() -> Sequence[pulumi.Resource]:
+            if await self._follows_control_planes(node):
+                await self.wait_for_turn(node)
+            return list(static)
+
+        is_static = pulumi.runtime.is_dry_run() or not self._order.workers_before_group(node.name)
+        return list(static) if is_static else pulumi.Output.from_input(resolve())
 
     def release_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:
         """Return the dependencies of a Release. A worker's waits for the control planes' steps before Kubernetes."""
 
         async def resolve() -> Sequence[pulumi.Resource]:
             if await self._follows_control_planes(node):
-                last_steps = await self.wait_for_last_steps()
-                await self._queue_for_upgrade(node, static, until=last_steps[node.name])
+                await self._queue_for_upgrade(node, static, await self._wait_for_last_steps())
             return list(static)
 
         return list(static) if pulumi.runtime.is_dry_run() else pulumi.Output.from_input(resolve())
@@ -114,7 +128,35 @@ class NodeOrder:
         etcd_exists = await self._rollout.etcd_exists()
         return self._state.is_bootstrapped if etcd_exists is None else etcd_exists
 
-    async def wait_for_last_steps(self) -> Mapping[str, pulumi.Resource]:
+    async def wait_for_turn(self, node: Node) -> None:
+        """Wait until the control planes and the earlier groups have taken their last steps before Kubernetes."""
+        last_steps = await self._wait_for_last_steps()
+        await self._wait_for_groups(node, self._registry.memberships, last_steps)
+
+    async def _wait_for_groups(self, node: Node, *steps: Mapping[str, pulumi.Resource]) -> None:
+        names = self._order.workers_before_group(node.name)
+        if names and not await self._rollout.goes_first(node):
+            await asyncio.gather(*(self._finished(step[name]) for step in steps for name in names if name in step))
+
+    async def _wait_for_window(self, node: Node, steps: Mapping[str, pulumi.Resource]) -> None:
+        """Register at most two batches at a time. Pulumi runs steps in arrival order, and would apply configs last.
+
+        A replaced machine goes first: it only joins, and pods drained from the nodes before it may need the room.
+        """
+        existing = self._state.releases.keys() | self._state.nodes.keys()
+        peers = [steps[name] for name in self._order.peers_before(node.name) if name in existing and name in steps]
+        excess = len(peers) + 1 - 2 * self._order.group_of(node.name).limit
+        if excess > 0 and not await self._rollout.goes_first(node):
+            for finished in islice(asyncio.as_completed([self._finished(peer) for peer in peers]), excess):
+                await finished
+
+    def _finished(self, resource: pulumi.Resource) -> asyncio.Task[None]:
+        """Return one task for each resource, however many workers wait for it."""
+        if id(resource) not in self._steps:
+            self._steps[id(resource)] = asyncio.create_task(wait_for_steps([resource]))
+        return self._steps[id(resource)]
+
+    async def _wait_for_last_steps(self) -> Mapping[str, pulumi.Resource]:
         """Wait for the control planes' last steps before Kubernetes changes, and return those steps of all nodes."""
         last_steps = self._registry.releases if await self._kubernetes_changes() else self._registry.applies
         await self._wait_for_control_planes(last_steps)
@@ -123,23 +165,22 @@ class NodeOrder:
     async def _wait_for_control_planes(self, resources: Mapping[str, pulumi.Resource]) -> None:
         await _wait_for(resources[node.name] for node in self._plan.topology.controlplanes if node.name in resources)
 
-    async def _queue_for_upgrade(self, node: Node, static: Sequence[pulumi.Resource], until: pulumi.Resource) -> None:
-        """Register at most two batches at a time. Pulumi runs steps in arrival order, and would apply configs last."""
+    async def _queue_for_upgrade(
+        self, node: Node, static: Sequence[pulumi.Resource], last_steps: Mapping[str, pulumi.Resource]
+    ) -> None:
         installed = self._state.releases.get(node.name)
         if installed and not installed.satisfies(InstalledTalos.desired(self._plan, node)):
             await _wait_for(static)
             await self._rollout.wait_for_predecessors(node, is_upgrade=True)
-            if self._upgrade_window.locked() and not await self._rollout.probe.is_configured(node):
-                return  # A replaced machine only joins, and pods drained from the nodes before it may need the room.
-            await self._upgrade_window.acquire()
-            done = asyncio.gather(until.urn.future(), return_exceptions=True)
-            done.add_done_callback(lambda _: self._upgrade_window.release())
+            await self._wait_for_window(node, last_steps)
 
     async def _queue_for_apply(self, node: Node, static: Sequence[pulumi.Resource]) -> None:
         applied, config = self._state.nodes.get(node.name), await self._registry.configs[node.name].future() or ""
         if applied and applied.text != config and not applied.differs_by_installer_only(config):
             await _wait_for(static)
             await self._rollout.wait_for_predecessors(node, is_upgrade=False)
+            await self._wait_for_groups(node, self._registry.applies)
+            await self._wait_for_window(node, self._registry.applies)
 
     async def _compare_kubernetes_images(self) -> bool:
         """Return whether any existing node gets a different Kubernetes image."""

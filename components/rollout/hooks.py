@@ -6,7 +6,7 @@ the node still down, before it touches another one.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
@@ -17,7 +17,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.polling import WaitOptions, label, report_heartbeats
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.rollout.health import HealthProbe
-from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler
+from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutScheduler
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.kernel_arguments import grub_arguments
@@ -33,7 +33,7 @@ from .firewall_access import FirewallAccess
 from .hardware_gate import HardwareGate
 from .machine_change import MachineChangeSteps, PowerBehavior, describe_stopped_machine
 from .migration_gates import MigrationGates
-from .registry import NodeRegistry
+from .registry import NodeRegistry, wait_for_steps
 from .upgrade_config import prepare_upgrade
 from .upgrade_preflight import UpgradePreflight
 from .workload_gate import WorkloadGate
@@ -88,8 +88,13 @@ class Rollout:
         # In a kubeadm migration, a node that has yet to join is not unhealthy: it cannot start any earlier.
         present = (node for node in topology.nodes if not topology.migration or node.name in self._state.joined)
         self._survey = HealthSurvey(self.probe, present)
-        self._scheduler = RolloutScheduler(topology, self.probe, self._survey)
         members = (*topology.controlplanes, *leaving)
+        soak = None
+        if topology.rollout.soak and not pulumi.runtime.is_dry_run():
+            from talos_stacks.lifecycle.rollout.soak import Soak  # not needed in a preview
+
+            soak = Soak.of(topology, members, self._credentials, wait_options)
+        self._scheduler = RolloutScheduler(topology, self.probe, self._survey, soak)
         self._context = context = RolloutContext(
             topology, members, self._credentials, wait_options, self._state, self.registry, schematics
         )
@@ -187,9 +192,14 @@ class Rollout:
 
     async def wait_for_predecessors(self, node: Node, *, is_upgrade: bool) -> None:
         """Wait for the nodes that go before this one, as its gate will, but without occupying a Pulumi step."""
-        if self._topology.rollout.health_checks and not await self._survey.is_unhealthy(node):
-            await self.workload.wait_for_replacements()
+        if self._topology.rollout.health_checks and not await self.goes_first(node):
+            await self.workload.wait_for_replacements(node)
         await self._scheduler.wait_for_predecessors(node, await self._preflight.interrupted() if is_upgrade else ())
+
+    async def goes_first(self, node: Node) -> bool:
+        """Return whether a worker is unhealthy, half done or yet to join, and so does not wait for its zone's turn."""
+        interrupted = await self._preflight.interrupted()
+        return await self._scheduler.goes_first(node, interrupted) or not await self.probe.is_configured(node)
 
     async def remove_leftover_cordons(self) -> None:
         """Uncordon the nodes that an earlier update left drained. Call this once every node has finished."""
@@ -216,8 +226,19 @@ class Rollout:
             await self._machine.prepare(args, node)
             return
         await self._cluster_prepared()
+        machines = {name: machine.resources for name, machine in self.registry.machines.items()}
+        change = self._change("machine", lambda name: machines.get(name, ()))
         prepare, drained = partial(self._prepare_machine, args), await self._left_drained()
-        await self._scheduler.acquire(node, prepare, check_quorum=self._lock_quorum, interrupted=drained)
+        await self._scheduler.acquire(node, prepare, check_quorum=self._lock_quorum, interrupted=drained, change=change)
+
+    def _change(self, kind: str, resources_of: Callable[[str], Iterable[pulumi.Resource | None]]) -> NodeChange:
+        """Describe a change that the resources of a node make. A migration has its own order."""
+
+        async def wait_until_done(name: str) -> None:
+            if name in self._state.joined:
+                await wait_for_steps(filter(None, resources_of(name)))
+
+        return NodeChange(kind, None if self._topology.migration else wait_until_done)
 
     async def _before_upgrade(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
@@ -229,7 +250,8 @@ class Rollout:
             self._has_started_upgrades = True
             self._survey.refresh("worker")  # Workers may have been queued since long before the preflight ended.
         # The provider runs the quorum check itself, right before the reboot.
-        await self._scheduler.acquire(node, self._prepare_upgrade, interrupted=interrupted)
+        change = self._change("upgrade", lambda name: [self.registry.releases.get(name)])
+        await self._scheduler.acquire(node, self._prepare_upgrade, interrupted=interrupted, change=change)
 
     async def _before_join(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
@@ -246,9 +268,11 @@ class Rollout:
         await self._hardware.check_all(node, is_new=False)
         if await self.etcd_exists() is not False and not await self._apply.is_installer_only(node, args.new_inputs):
             await self._wait_for_removals()
-            await self._scheduler.acquire(
-                node, partial(self._prepare_apply, args), interrupted=await self._left_drained()
-            )
+            applied = self._state.nodes.get(node.name)
+            is_done = applied and applied.differs_by_images_only(await config_in(args.new_inputs))
+            change = self._change("" if is_done else "config", lambda name: [self.registry.applies.get(name)])
+            prepare, drained = partial(self._prepare_apply, args), await self._left_drained()
+            await self._scheduler.acquire(node, prepare, interrupted=drained, change=change)
         self._start_heartbeat(node)
 
     async def _after_join(self, args: pulumi.ResourceHookArgs) -> None:
@@ -290,8 +314,8 @@ class Rollout:
     async def _verify(self, node: Node, *, was_ready: bool) -> None:
         """Wait for the config's effects. If a ready node was taken down, also wait for the workload to recover."""
         await self._effects.wait(node)
-        if was_ready and self._topology.rollout.health_checks:
-            await self._uncordon(node, wait=True)  # storage pods are bound to their node
+        if was_ready and (self._topology.rollout.health_checks or self._topology.rollout.soak):
+            await self._uncordon(node, wait=True)  # storage pods are bound to their node, and a soak needs pods
             await self.workload.wait_for_recovery(node)
 
     async def _left_drained(self) -> Sequence[str]:

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 
 import pulumi
 
+from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.topology import KubeadmNode, Migration, Node, Topology
 
 from ..resources.node import KubeadmRemoval
@@ -14,8 +15,8 @@ from .dependencies import Dependencies
 class MigrationOrder:
     """Registers the removals of kubeadm nodes and chains all nodes. It replaces ``NodeOrder`` during a migration.
 
-    A control plane waits for every node before it. A worker waits for the control planes before it, and for the worker
-    that is ``rollout.workersAtOnce`` places ahead. Nodes that joined in an earlier update keep their place.
+    A control plane waits for every node before it. A worker waits for the control planes before it, and for all earlier
+    workers that may not be down together with it. Nodes that joined in an earlier update keep their place.
     """
 
     removals: list[pulumi.Resource]
@@ -25,7 +26,7 @@ class MigrationOrder:
         self._topology, self._migration = topology, migration
         self._etcd_members: list[Node | KubeadmNode] = list(migration.control_planes)
         self._control_plane_steps: list[pulumi.Resource] = []  # the last step of each node so far
-        self._worker_steps: list[pulumi.Resource] = []
+        self._worker_steps: dict[str, pulumi.Resource] = {}
         self.removals = []
         self._dependencies: dict[str, list[pulumi.Resource]] = {}
         self._address_freed: dict[str, asyncio.Future[pulumi.Resource]] = {}
@@ -44,9 +45,11 @@ class MigrationOrder:
     def nodes_in_order(self, removal_options: pulumi.ResourceOptions, *after: pulumi.Resource) -> Iterator[Node]:
         """Yield the nodes in order. The caller must register each one and call `add_apply` before taking the next."""
         self._removal_options = removal_options
+        order = RolloutOrder.of(self._topology)
         for node in self._migration.now:
-            batch_size = 1 if node.is_controlplane else self._topology.rollout.workers_at_once
-            workers = self._worker_steps[: max(0, len(self._worker_steps) - batch_size + 1)]
+            group = order.group_of(node.name)
+            together = [name for name in reversed(self._worker_steps) if name in group.roles][: group.limit - 1]
+            workers = [step for name, step in self._worker_steps.items() if name not in together]
             dependencies = self._dependencies[node.name] = [*after, *self._control_plane_steps, *workers]
             old = self._migration.replaced_by(node)
             if old and old.address == node.address:
@@ -61,7 +64,14 @@ class MigrationOrder:
             self._etcd_members.append(node)
         if old and old.address != node.address:
             last_step = self._register_removal(old, node, [apply])
-        (self._control_plane_steps if node.is_controlplane else self._worker_steps).append(last_step)
+        if node.is_controlplane:
+            self._control_plane_steps.append(last_step)
+        else:
+            self._worker_steps[node.name] = last_step
+
+    def membership_dependencies(self, _node: Node, *static: pulumi.Resource) -> Dependencies:
+        """Return the dependencies of the node's Membership, which waits for no other node."""
+        return list(static)
 
     def release_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:
         """Return the dependencies of the node's Release, which are also those of its ConfigurationApply."""

@@ -1,5 +1,7 @@
 """The resources of each node, for the code that orders them."""
 
+import asyncio
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 import pulumi
@@ -26,3 +28,8 @@ class NodeRegistry:
     async def config_of(self, name: str) -> str:
         """Return a node's desired config, or an empty string if it has none."""
         return (await self.configs[name].future() if name in self.configs else None) or ""
+
+
+async def wait_for_steps(resources: Iterable[pulumi.Resource]) -> None:
+    """Wait until Pulumi has finished the step of each resource, even with an error. Canceling this affects no step."""
+    await asyncio.shield(asyncio.gather(*(resource.urn.future() for resource in resources), return_exceptions=True))

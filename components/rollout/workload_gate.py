@@ -3,15 +3,16 @@
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pulumi
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.health.unmet import Unmet
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.once import Once
 from talos_stacks.topology import Node
 
@@ -28,7 +29,8 @@ class WorkloadGate(RolloutPart):
         super().__init__(context)
         self._probe = probe
         self._replaced: Node | None = None
-        self._replacements_joined = Once(self._wait_for_replacements)
+        self._order = order = RolloutOrder.of(self._topology)
+        self._replacements_joined = [Once(partial(self._wait_for_replacements, group)) for group in order.groups]
 
     async def wait_for_recovery(self, node: Node) -> None:
         """Wait until the workload is healthy again. The node must be back and uncordoned. Raises NotReady."""
@@ -36,21 +38,21 @@ class WorkloadGate(RolloutPart):
             async with self._machine_node(node) as machine_node:
                 await machine_node.wait_for_recovery()
 
-    async def wait_for_replacements(self) -> None:
-        """Hold a worker back until the replaced workers have left and joined again, for at most ``rollout.timeout``.
+    async def wait_for_replacements(self, node: Node) -> None:
+        """Hold a worker back until the replaced workers of its group have rejoined, for at most ``rollout.timeout``.
 
         A removal takes no rollout slot. The worker could go down along with it, or wait for the health checks in the
-        slot that the replacement needs.
+        slot that the replacement needs. The workers of later groups are replaced only after this one has changed.
         """
-        await self._replacements_joined()
+        await self._replacements_joined[self._order.positions[node.name]]()
 
-    async def _wait_for_replacements(self) -> None:
+    async def _wait_for_replacements(self, group: Group) -> None:
         async def wait_for(node: Node) -> None:
             await self._registry.memberships[node.name].urn.future()
             if not await self._probe.is_configured(node):
                 await self._registry.applies[node.name].urn.future()
 
-        existing = (node for node in self._topology.workers if node.name in self._state.memberships)
+        existing = (self._topology.node(name) for name in group.roles if name in self._state.memberships)
         await asyncio.wait(
             [asyncio.gather(*map(wait_for, existing), return_exceptions=True)], timeout=self._wait_options.timeout
         )
@@ -72,13 +74,6 @@ class WorkloadGate(RolloutPart):
                 await self.wait_for_recovery(self._replaced)
         except NotReady as error:
             raise pulumi.RunError(str(error)) from None
-
-    async def find_problem(self, node: Node) -> Unmet | None:
-        """Poll the checks once, however old the status is, and return what fails. Raises NotReady."""
-        if not self._topology.rollout.health_checks:
-            return None
-        async with self._machine_node(node) as machine_node:
-            return await machine_node.find_workload_problem()
 
     async def warn_about_unchecked_systems(self) -> None:
         """Warn about each replicated system in the cluster that no check waits for."""

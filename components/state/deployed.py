@@ -118,6 +118,16 @@ class AppliedConfig:
         old, new = self.images.installer, ConfigImages.of(config).installer
         return old != new and self.text.replace(old, new, 1) == config
 
+    def differs_by_images_only(self, config: str) -> bool:
+        """Return whether another config differs only in images that the upgrades of Talos and Kubernetes roll out."""
+        return _without_images(self.text) == _without_images(config)
+
+
+def _without_images(config: str) -> str:
+    for image in (ConfigImages.of(config).installer, *kubernetes_images(config).values()):
+        config = config.replace(image, "")
+    return config
+
 
 @dataclass(frozen=True)
 class InstalledTalos:

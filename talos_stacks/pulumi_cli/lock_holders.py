@@ -86,12 +86,18 @@ def _parse_file(content: bytes) -> LockHolder:
         return _UNKNOWN_HOLDER
 
 
+def can_read_locks(url: str) -> bool:
+    """Return whether the lock files of a backend can be read without Pulumi."""
+    has_s3_key = bool(os.environ.get("AWS_ACCESS_KEY_ID")) and "profile=" not in url
+    return url.startswith(SCHEME) or (url.startswith("s3://") and has_s3_key)
+
+
 def _read_locks(stack: PulumiStack) -> list[bytes]:
     """Return the lock files, or none if only Pulumi can read them. Pulumi checks the lock in any case."""
     url, project = stack.backend_url(), project_name(stack.folder)
     if url.startswith(SCHEME):
         return list(StateFiles(url, stack.short_name, project).locks())
-    if url.startswith("s3://") and os.environ.get("AWS_ACCESS_KEY_ID") and "profile=" not in url:
+    if can_read_locks(url):
         from talos_stacks.pulumi_cli import state_store  # takes 0.1 s to import
 
         with suppress(state_store.BackendUnreadableError):

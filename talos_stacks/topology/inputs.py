@@ -720,6 +720,9 @@ class OwnRoleArgs:
     """Kubernetes taints for the role's Nodes, by key. Each value is `effect` or `value:effect`."""
     nodes: Mapping[str, Any] | None = None
     """Default values for any node key. A node's own entry and its zone's `nodes` take precedence."""
+    workers_at_once: int | str | None = field(default=None, metadata={"key": "workersAtOnce"})
+    """How many of the role's workers may change at once: a number, or a percentage of them. With this key, they
+    never change together with other roles. Defaults to `rollout.workersAtOnce`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -885,8 +888,12 @@ class RolloutArgs:
     reboot_mode: Literal["default", "powercycle"] | None = field(default=None, metadata={"key": "rebootMode"})
     """How nodes reboot: default uses kexec, which skips the firmware. Use powercycle for hardware that hangs after
     kexec. Setting powercycle reboots nothing; going back to default reboots each node."""
-    workers_at_once: int | None = field(default=None, metadata={"key": "workersAtOnce"})
-    """The number of workers to update in parallel."""
+    workers_at_once: int | str | None = field(default=None, metadata={"key": "workersAtOnce"})
+    """How many workers may change at once: a number, or a percentage such as `25%` of the workers that use this key,
+    rounded down to at least 1. They are always in one zone. A custom role can set its own."""
+    soak: int | None = None
+    """How long to watch the first node of each role after its change, in seconds. If that node reboots, or it or a
+    health check turns unhealthy in this time, the rollout stops."""
     timeout: int | None = None
     """How long to wait for one node to come back and be healthy, in seconds."""
     health_checks: Sequence[Literal["rook-ceph", "longhorn", "cloudnative-pg"] | HealthCheckArgs] | None = field(

@@ -145,6 +145,8 @@ def _homes_of_unknown_key(levels: list[_Level], key: str, value: object) -> list
     if any(key in level.tree.keys for level in levels[:-1]):
         return [level.path for level in levels[:-1] if key in level.tree.keys][-1:]
     anywhere = [path for path, tree in levels[0].tree.sections_with(key) if tree.resembles(value)]
+    if not key.islower():  # for example workersAtOnce, which a role only overrides
+        anywhere = [path for path in anywhere if len(path) == 1] or anywhere
     return anywhere if len(anywhere) == 1 and not nearest(key, here.tree.keys) else []
 
 

@@ -8,7 +8,7 @@ from pydantic import Field, PlainValidator, ValidationInfo, WithJsonSchema, fiel
 
 from talos_stacks.topology.labels import worker_may_set
 from talos_stacks.topology.model import Data, Model, reject, reject_unknown
-from talos_stacks.topology.types import DOMAIN, LABEL, matching, typed
+from talos_stacks.topology.types import DOMAIN, LABEL, CountOrPercentage, matching, typed
 
 MachineType = Literal["controlplane", "worker"]
 _WORD = r"[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
@@ -100,6 +100,16 @@ class OwnRole(Model):
     """Kubernetes taints for the role's Nodes, by key. Each value is `effect` or `value:effect`."""
     nodes: Data = Field(default_factory=dict)
     """Default values for any node key. A node's own entry and its zone's `nodes` take precedence."""
+    workers_at_once: CountOrPercentage | None = None
+    """How many of the role's workers may change at once: a number, or a percentage of them. With this key, they never
+    change together with other roles. Defaults to `rollout.workersAtOnce`."""
+
+    @field_validator("workers_at_once")
+    @classmethod
+    def _validate_workers_at_once(cls, value: int | str | None, info: ValidationInfo) -> int | str | None:
+        if value and info.data.get("machine_type") == "controlplane":
+            reject("does not apply to control plane nodes, which always change one at a time", "remove it")
+        return value
 
     @field_validator("labels")
     @classmethod

@@ -16,6 +16,7 @@ from talos_stacks.topology.types import (
     AnyNetwork,
     CertificateName,
     ContractValue,
+    CountOrPercentage,
     Flag,
     Https,
     Integer,
@@ -242,8 +243,12 @@ class Rollout(Model):
     reboot_mode: Literal["default", "powercycle"] = "default"
     """How nodes reboot: default uses kexec, which skips the firmware. Use powercycle for hardware that hangs after
     kexec. Setting powercycle reboots nothing; going back to default reboots each node."""
-    workers_at_once: Annotated[Integer, Field(ge=1)] = 1
-    """The number of workers to update in parallel."""
+    workers_at_once: CountOrPercentage = 1
+    """How many workers may change at once: a number, or a percentage such as `25%` of the workers that use this key,
+    rounded down to at least 1. They are always in one zone. A custom role can set its own."""
+    soak: Annotated[Integer, Field(ge=0)] = 0
+    """How long to watch the first node of each role after its change, in seconds. If that node reboots, or it or a
+    health check turns unhealthy in this time, the rollout stops."""
     timeout: Annotated[Integer, Field(ge=1)] = 600
     """How long to wait for one node to come back and be healthy, in seconds."""
     health_checks: tuple[Annotated[HealthCheck, OrPresetName()], ...] = ()

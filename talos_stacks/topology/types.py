@@ -245,6 +245,24 @@ OpenStackId = Annotated[
 ]
 Flag = StrictBool
 Integer = StrictInt
+_PERCENTAGE = r"([1-9][0-9]?|100)%"
+
+
+def _parse_count_or_percentage(raw: object) -> int | str:
+    if isinstance(raw, str) and re.fullmatch(_PERCENTAGE, raw):
+        return raw
+    if isinstance(raw, bool) or not isinstance(raw, int):
+        reject("is not a number or a percentage", "use digits without quotes, or a whole percentage from 1% to 100%")
+    if raw < 1:
+        reject("is too small", "use 1 or more")
+    return raw
+
+
+CountOrPercentage = Annotated[
+    int | str,
+    PlainValidator(_parse_count_or_percentage),
+    WithJsonSchema({"anyOf": [{"type": "integer", "minimum": 1}, {"type": "string", "pattern": f"^{_PERCENTAGE}$"}]}),
+]
 Name = Annotated[str, *typed(matching(LABEL, "a valid name", _NAME_HINT), "", LABEL)]
 Domain = Annotated[str, *typed(matching(DOMAIN, "a DNS name", "use a name such as cluster.local"), "cluster.local")]
 Interface = Annotated[

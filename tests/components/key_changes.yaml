@@ -65,6 +65,7 @@ stack:
     applyMode: auto
     rebootMode: default
     workersAtOnce: 1
+    soak: 0
     timeout: 600
     healthChecks:
     - {preset: longhorn, holdFor: 10}
@@ -313,6 +314,7 @@ elsewhere:
   roles.*.machineType: as above
   roles.*.labels: as above
   roles.*.taints: as above
+  roles.*.workersAtOnce: as above
   manifests.folders: the GitOps handoff requires a folder; see tests/machineconfig/test_manifests.py
   manifests.charts.*.apiVersions: each value needs its own rendered chart; see tests/machineconfig/test_manifests.py
   manifests.charts.*.chart: as above

@@ -63,6 +63,8 @@ def test_provider_runs_the_current_checks_for_upgrades_replacements_and_removals
     lab.topology["versions"]["talos"] = "v1.13.10"
     assert update(lab)[1] == "1 of 2"
     assert_rebuilt(lab)
+    lab.cli("reboot", "--all", "--yes")
+    assert_rebuilt(lab)
     lab.cli("replace", "lab-worker-01", "--yes")
     assert_rebuilt(lab)
 

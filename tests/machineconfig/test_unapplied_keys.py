@@ -34,6 +34,7 @@ NOT_IN_MACHINE_CONFIG = (
         "bootstrap.*",
         "bootstrapNode",
         "kubeadm.*",
+        "roles.*.workersAtOnce",
         "rollout.*",
         "secrets.*",
         "waivers.*",

@@ -1,12 +1,14 @@
-"""Upgrade Kubernetes, one component on one node at a time."""
+"""Upgrade Kubernetes, one component at a time: on one control plane after another, and the kubelets in batches."""
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.kubernetes_images import (
+    API_SERVER,
     COMPONENTS,
     CONTROL_PLANE,
     KUBELET,
@@ -24,6 +26,8 @@ from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
 from talos_stacks.lifecycle.kubernetes_upgrade.preflight import Preflight
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
+from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
+from talos_stacks.lifecycle.rollout.soak import Soak
 
 
 @dataclass(frozen=True)
@@ -59,6 +63,13 @@ class _Upgrade:
         self._kubernetes = kubernetes
         self._client_pool = client_pool
         self._wait_options = wait_options
+        names = (member.machine.name for member in kubernetes.in_order)
+        self._order = kubernetes.order or RolloutOrder((Group(dict.fromkeys(names, "")),))
+        control_planes = [member.machine for member in kubernetes.control_planes]
+        self._soak = Soak(self._order.soak, control_planes, self._credentials, wait_options, kubernetes.health_checks)
+
+    async def _credentials(self) -> Credentials:
+        return self._client_pool.credentials
 
     async def run(self, *, adopt: bool) -> None:
         configs = await self._read_configs()
@@ -72,12 +83,46 @@ class _Upgrade:
             checks = Preflight(self._kubernetes.version, members, self._client_pool, self._wait_options)
             await checks.run({config.member.machine.name: config.text for config in configs})
             await self._pull(outdated)
+        await self._upgrade_control_planes([config for config in configs if config.member.is_control_plane], gates)
+        await self._upgrade_kubelets(configs, gates)
+
+    async def _upgrade_control_planes(self, configs: Sequence[NodeConfig], gates: Gates) -> None:
+        """Soak the first API server that changes, and one whose soak an earlier update did not see pass."""
+        first = next((config for config in configs if API_SERVER in config.outdated_components), None)
+        unfinished = await self._find_unfinished_soaks(configs)
         for component in CONTROL_PLANE:
-            for member in control_planes:
-                await self._change(member, component, gates)
-        for configured in configs:
-            await self._pull_kubelet_again(configured)
-            await self._change(configured.member, KUBELET, gates)
+            for config in configs:
+                is_due = component is API_SERVER and (config is first or config.member.machine.name in unfinished)
+                async with self._soaked(config.member, is_due=is_due):
+                    await self._change(config.member, component, gates)
+
+    async def _upgrade_kubelets(self, configs: Sequence[NodeConfig], gates: Gates) -> None:
+        """First wait for the kubelets that an interrupted update has changed, and repeat their soaks."""
+        outdated = {config.member.machine.name: config for config in configs if KUBELET in config.outdated_components}
+        unfinished = await self._find_unfinished_soaks(configs)
+
+        async def upgrade(config: NodeConfig, *, is_first: bool = False) -> None:
+            await self._pull_kubelet_again(config)
+            async with self._soaked(config.member, is_due=is_first or config.member.machine.name in unfinished):
+                await self._change(config.member, KUBELET, gates)
+
+        await all_of(upgrade(config) for config in configs if config.member.machine.name not in outdated)
+        for batch in self._order.batches(outdated):
+            await all_of(upgrade(outdated[name], is_first=bool(batch.soak)) for name in batch.nodes)
+
+    async def _find_unfinished_soaks(self, configs: Sequence[NodeConfig]) -> set[str]:
+        machines = (config.member.machine for config in configs)
+        return await self._soak.find_unfinished(machines) if self._order.soak else set()
+
+    @asynccontextmanager
+    async def _soaked(self, member: NodeImages, *, is_due: bool) -> AsyncIterator[None]:
+        """Watch the node after the block, if that is due and the stack has a soak."""
+        is_due = is_due and bool(self._order.soak)
+        if is_due:
+            await self._soak.begin(member.machine)
+        yield
+        if is_due:
+            await self._soak.watch(member.machine)
 
     async def _read_configs(self) -> list[NodeConfig]:
         """Read all machine configs concurrently. Raises one NotReady that names every unreachable node."""

@@ -4,9 +4,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from talos_stacks.health.workload.spec import HealthChecks
 from talos_stacks.lifecycle.node.spec import NodeInputs
-from talos_stacks.lifecycle.provider.inputs import ResourceInputs, check_inputs, wire, wire_seconds
+from talos_stacks.lifecycle.provider.inputs import NOT_STORED, ResourceInputs, check_inputs, wire, wire_seconds
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
+from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.versions import read_version
 
 
@@ -17,12 +19,27 @@ class NodeImages(NodeInputs):
     images: Mapping[str, str] = field(metadata=wire("images", dict))
 
 
+def _read_order(stored: Mapping[str, Any]) -> RolloutOrder:
+    groups = (
+        Group(dict(zip(group["nodes"], group["roles"], strict=True)), group["limit"]) for group in stored["groups"]
+    )
+    return RolloutOrder(tuple(groups), stored["soak"])
+
+
+def _write_order(order: RolloutOrder) -> dict[str, Any]:
+    """Use lists, because Pulumi sorts the keys of a mapping."""
+    groups = [
+        {"nodes": [*group.roles], "roles": [*group.roles.values()], "limit": group.limit} for group in order.groups
+    ]
+    return {"groups": groups, "soak": order.soak}
+
+
 @dataclass(frozen=True)
 class KubernetesTarget(ResourceInputs):
     """The target Kubernetes version of a cluster. ``timeout`` is in seconds, for each step.
 
     ``cluster_exists`` means that the cluster already exists. A new cluster gets its version with the first machine
-    configs.
+    configs. Without an ``order``, the kubelets are upgraded one at a time. ``health_checks`` are for its soak.
     """
 
     version: str = field(metadata=wire("version", str))
@@ -36,6 +53,10 @@ class KubernetesTarget(ResourceInputs):
     )
     timeout: float = field(metadata=wire_seconds("timeout"))
     cluster_exists: bool = field(metadata=wire("living", bool))
+    order: RolloutOrder | None = field(
+        default=None, metadata=wire("order", dict, decode=_read_order, encode=_write_order, optional=True)
+    )
+    health_checks: HealthChecks = field(default=HealthChecks(), metadata=NOT_STORED)
 
     @property
     def control_planes(self) -> tuple[NodeImages, ...]:
@@ -44,7 +65,7 @@ class KubernetesTarget(ResourceInputs):
 
     @property
     def in_order(self) -> tuple[NodeImages, ...]:
-        """All nodes, in the order in which their kubelets are upgraded."""
+        """All nodes, control planes first."""
         return (*self.control_planes, *(member for member in self.members if not member.is_control_plane))
 
 

@@ -1,4 +1,4 @@
-"""The Node annotations that record an upgrade in progress and our own cordon. See ADR 30."""
+"""The Node annotations that record an upgrade in progress, our own cordon and an unfinished soak. See ADR 30."""
 
 import json
 from collections.abc import Mapping
@@ -7,6 +7,7 @@ from enum import Enum
 
 ANNOTATION = "talos-stacks.dev/release"
 CORDON = "talos-stacks.dev/cordoned"
+SOAK = "talos-stacks.dev/soak"
 
 
 class Phase(Enum):

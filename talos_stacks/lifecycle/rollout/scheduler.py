@@ -1,19 +1,29 @@
-"""Schedule node updates: control planes one at a time, workers in batches, unhealthy nodes first."""
+"""Schedule node updates: control planes one at a time, workers zone by zone, unhealthy nodes first."""
 
 import asyncio
 import contextlib
 import time
 from collections.abc import Awaitable, Callable, Collection
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.propagation import SETTLE
 from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.lifecycle.rollout.slots import Slots
 from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START, HealthSurvey
 from talos_stacks.once import Once
 from talos_stacks.topology import Node, Topology
 
+if TYPE_CHECKING:
+    from talos_stacks.lifecycle.rollout.soak import Soak  # slow to import, and most stacks have none
+
 NodeStep = Callable[[Node], Awaitable[None]]
 
+_JOINING, _UNHEALTHY, _INTERRUPTED, _IN_ORDER = range(4)
+"""The priorities of the nodes that wait for a slot."""
 _SHARED_CHECK_SECONDS = 2.0
 """How long after its start a control plane health check is reused for more workers, unless a slot is released."""
 
@@ -22,21 +32,38 @@ class RolloutStopped(Exception):  # noqa: N818 - the node that stopped the rollo
     """A node was not changed because another node failed."""
 
 
+@dataclass(frozen=True)
+class NodeChange:
+    """What a node needs a slot for.
+
+    Attributes:
+        kind: The first node of each role is soaked once for each kind. Empty if the change cannot harm the node.
+        wait_until_done: Waits until the node with this name has made such a change, or turns out to have none.
+    """
+
+    kind: str = ""
+    wait_until_done: Callable[[str], Awaitable[None]] | None = None
+
+
 class RolloutScheduler:
-    """Hands out rollout slots: one for control planes, and ``rollout.workersAtOnce`` for workers.
+    """Hands out rollout slots: one for control planes, and as many as its `RolloutOrder` allows for a group of workers.
 
     After a node has failed, no further node gets a slot.
     """
 
-    def __init__(self, topology: Topology, probe: HealthProbe, survey: HealthSurvey) -> None:
+    def __init__(
+        self, topology: Topology, probe: HealthProbe, survey: HealthSurvey, soak: "Soak | None" = None
+    ) -> None:
+        """``soak`` is None if the stack has no ``rollout.soak``."""
         self._topology = topology
         self._probe = probe
         self._survey = survey
-        self._slots = {
-            "controlplane": asyncio.Semaphore(1),
-            "worker": asyncio.Semaphore(topology.rollout.workers_at_once),
-        }
-        self._holders: set[str] = set()
+        self._order = RolloutOrder.of(topology)
+        self._slots = {"controlplane": Slots(self._order), "worker": Slots(self._order)}
+        self._soak = soak
+        self._soaked: set[tuple[str, str]] = set()  # each role and kind of change whose soak has passed
+        self._soaking: dict[str, str] = {}  # the kind of change of each holder that is soaked afterwards
+        self._unfinished_soaks = Once(self._find_unfinished_soaks)
         self._queued = {node.name: asyncio.Event() for node in topology.nodes}
         self._waiting_joiners = 0  # control planes that need the slot to join
         self._joiner_is_waiting = asyncio.Event()
@@ -53,6 +80,7 @@ class RolloutScheduler:
         check_quorum: NodeStep | None = None,
         is_joining: bool = False,
         interrupted: Collection[str] = (),
+        change: NodeChange = NodeChange(),
     ) -> None:
         """Acquire a slot for the node, and wait until the other nodes are healthy.
 
@@ -64,19 +92,29 @@ class RolloutScheduler:
             check_quorum: Waits until etcd can do without this control plane. A joining control plane preempts it.
             is_joining: Whether this is the node's first config. A joining control plane always waits for the others.
             interrupted: Nodes with an interrupted upgrade, which go right after the unhealthy ones.
+            change: What the node needs the slot for.
 
         Raises:
             RolloutStopped: Another node has failed.
             NotReady: The other nodes did not become healthy in time.
+            OperationError: A node failed the soak that an earlier rollout left unfinished.
         """
         await self.wait_for_predecessors(node, interrupted)
+        priority = _JOINING if is_joining else await self._priority(node, interrupted)
+        if priority == _IN_ORDER and change.wait_until_done:
+            await self._wait_for_peers(node, change.wait_until_done)
+        take_slot = partial(self._take_slot, node, priority, change.kind, await self._unfinished_soaks())
         self._queued[node.name].set()  # No await follows before the node is in the queue, ahead of its followers.
         is_joining = is_joining and node.is_controlplane
-        await (self._take_slot_to_join(node) if is_joining else self._take_slot(node))
+        await (self._take_slot_to_join(take_slot) if is_joining else take_slot())
         try:
             while not await self._wait_for_others(node, check_quorum, is_joining=is_joining):
                 self.release(node)
-                await self._take_slot(node)
+                await take_slot()
+            if priority > _UNHEALTHY:
+                await self._finish_soaks(node)
+            if self._soak and node.name in self._soaking:
+                await self._soak.begin(node)
             if prepare:
                 await prepare(node)
         except BaseException:
@@ -92,7 +130,7 @@ class RolloutScheduler:
         before: NodeStep | None = None,
         after: NodeStep | None = None,
     ) -> None:
-        """If the node holds a slot, wait until the node is healthy and release the slot. Raises NotReady.
+        """If the node holds a slot, wait until the node is healthy, soak it if it is first, and release the slot.
 
         Args:
             node: The node that has changed.
@@ -100,8 +138,12 @@ class RolloutScheduler:
             reconfigured: A config was just applied, and Talos may not have acted on it yet.
             before: A wait that precedes the health check.
             after: A wait that follows it.
+
+        Raises:
+            NotReady: The node did not become healthy in time.
+            OperationError: The node failed its soak.
         """
-        if node.name not in self._holders:
+        if node.name not in self._slots[node.machine_type]:
             return
         try:
             if reconfigured:
@@ -113,6 +155,10 @@ class RolloutScheduler:
                 await self._probe.wait_until_ready(node)
             if after:
                 await after(node)
+            if self._soak and node.name in self._soaking:
+                await self._soak.watch(node)
+                (await self._unfinished_soaks()).pop(node.name, None)
+                self._soaked.add((node.role, self._soaking[node.name]))
         except BaseException:
             self.release(node, failed=True)
             raise
@@ -120,37 +166,78 @@ class RolloutScheduler:
 
     def release(self, node: Node, *, failed: bool = False) -> None:
         """Release the node's slot, if it holds one, without a health check. ``failed`` stops the rollout."""
-        if node.name not in self._holders:
+        if node.name not in self._slots[node.machine_type]:
             return
-        self._holders.remove(node.name)
+        self._soaking.pop(node.name, None)
         self._shared_check_expiry = 0.0
         if failed:
             self._failed_node = self._failed_node or node.name
-        self._slots[node.machine_type].release()
+        self._slots[node.machine_type].release(node.name)
 
     async def wait_for_predecessors(self, node: Node, interrupted: Collection[str]) -> None:
         """Wait until the nodes that go before this one have queued for a slot, or their head start is over."""
-        for group in await self._survey.predecessors_of(node, interrupted):
+        for group in await self._survey.predecessors_of(node, {*interrupted, *await self._unfinished_soaks()}):
             await asyncio.gather(*map(self._wait_until_queued, group))
+
+    async def goes_first(self, node: Node, interrupted: Collection[str]) -> bool:
+        """Return whether the node goes before the others, whatever its zone."""
+        return await self._priority(node, interrupted) < _IN_ORDER
+
+    async def _priority(self, node: Node, interrupted: Collection[str]) -> int:
+        if await self._survey.is_unhealthy(node):
+            return _UNHEALTHY
+        return _INTERRUPTED if node.name in interrupted or node.name in await self._unfinished_soaks() else _IN_ORDER
+
+    async def _wait_for_peers(self, node: Node, wait_until_done: Callable[[str], Awaitable[None]]) -> None:
+        """Let the earlier nodes of the group queue first. This is limited, because they may need this Pulumi step."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(min(HEAD_START, self._topology.rollout.timeout)):
+                for name in (name for name in self._order.peers_before(node.name) if not self._queued[name].is_set()):
+                    waits = [asyncio.ensure_future(wait) for wait in (self._queued[name].wait(), wait_until_done(name))]
+                    try:
+                        await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+                    finally:
+                        for wait in waits:
+                            wait.cancel()
+
+    async def _find_unfinished_soaks(self) -> dict[str, Once[None]]:
+        """Return the soak of each node that an earlier rollout did not see pass. Passed soaks are removed from it."""
+        if not (soak := self._soak):
+            return {}
+        names = await soak.find_unfinished(self._topology.nodes)
+        return {name: Once(partial(soak.watch, self._topology.node(name))) for name in sorted(names)}
+
+    async def _finish_soaks(self, node: Node) -> None:
+        """Repeat the unfinished soaks of other nodes. A control plane skips the workers', whose fix comes after it."""
+        unfinished = await self._unfinished_soaks()
+        for name in list(unfinished):
+            is_due = name != node.name and (self._topology.node(name).is_controlplane or not node.is_controlplane)
+            if is_due and name in unfinished:
+                await unfinished[name]()
+                unfinished.pop(name, None)
 
     async def _wait_until_queued(self, name: str) -> None:
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(self._queued[name].wait(), min(HEAD_START, self._topology.rollout.timeout))
         self._queued[name].set()  # Each node gets only one head start.
 
-    async def _take_slot(self, node: Node) -> None:
-        await self._slots[node.machine_type].acquire()
-        self._holders.add(node.name)
+    async def _take_slot(self, node: Node, priority: int, kind: str, unfinished_soaks: Collection[str]) -> None:
+        def needs_soak() -> bool:
+            is_first = bool(self._soak and kind) and (node.role, kind) not in self._soaked
+            return is_first or node.name in unfinished_soaks
+
+        if await self._slots[node.machine_type].take(node.name, priority, needs_soak):
+            self._soaking[node.name] = kind
         if self._failed_node:
             self.release(node)
             raise RolloutStopped(f"{node.name} was not changed because {self._failed_node} failed")
 
-    async def _take_slot_to_join(self, node: Node) -> None:
+    async def _take_slot_to_join(self, take_slot: Callable[[], Awaitable[None]]) -> None:
         """Preempt a holder that is waiting for cluster health, because it may need this node."""
         self._waiting_joiners += 1
         self._joiner_is_waiting.set()
         try:
-            await self._take_slot(node)
+            await take_slot()
         finally:
             self._waiting_joiners -= 1
             if not self._waiting_joiners:

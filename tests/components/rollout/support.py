@@ -1,6 +1,7 @@
 """A topology and a fake health probe for testing the rollout without Pulumi or nodes."""
 
 import asyncio
+from collections.abc import Sequence
 from typing import Any
 
 import yaml
@@ -19,6 +20,20 @@ WORKERS = ("lab-worker-01", "lab-worker-02")
 def lab_topology(**overrides: Any) -> Topology:
     cluster = yaml.safe_load((CHECKOUT / "Pulumi.lab.yaml").read_text())["config"]["talos-stacks:cluster"]
     return load(cluster | overrides)
+
+
+def zoned_topology(workers: Sequence[str], db_role: Any = None, **rollout: Any) -> Topology:
+    """Return the lab with workers such as a1, in zone a. Those such as db1 have the role db, and are in zone b."""
+    disk = {"installDisk": {"busPath": "/pci0000:00/0000:00:05.0/virtio2"}}
+    placed = [
+        *((name, "controlplane", zone) for name, zone in zip(CONTROL_PLANES, "abc", strict=True)),
+        *((name, "db" if name.startswith("db") else "worker", name[-2]) for name in workers),
+    ]
+    nodes = [
+        {"name": name, "role": role, "zone": zone, "address": f"127.0.10.{number}", **disk}
+        for number, (name, role, zone) in enumerate(placed, 11)
+    ]
+    return lab_topology(zones={zone: {} for zone in "abc"}, roles={"db": db_role or {}}, nodes=nodes, rollout=rollout)
 
 
 async def settle() -> None:

@@ -14,13 +14,18 @@ from talos_stacks.components.state.deployed import DeployedState, InstalledTalos
 
 from talos_stacks.machineconfig.plan import unchecked_plan
 from tests.components.mocked import requests
-from tests.components.rollout.support import lab_topology, settle
+from tests.components.rollout.support import lab_topology, settle, zoned_topology
 from tests.e2e.support.rehearsal import CHECKOUT
 from tests.e2e.support.small import small_cluster
 
 
 def fake_rollout(probe, **registry):
-    return AsyncMock(probe=probe, etcd_exists=probe.etcd_exists, registry=NodeRegistry(**registry))
+    async def goes_first(node):
+        return node.name in probe.unhealthy | probe.unconfigured
+
+    return AsyncMock(
+        probe=probe, etcd_exists=probe.etcd_exists, goes_first=goes_first, registry=NodeRegistry(**registry)
+    )
 
 
 def resource(done: asyncio.Event):
@@ -71,7 +76,7 @@ async def test_machine_of_a_worker_follows_the_control_planes(probe, is_healthy)
     probe.unhealthy |= set() if is_healthy else {worker.name}
     machines = {node.name: SimpleNamespace(resources=[resource(resized)]) for node in topology.controlplanes}
     rollout = fake_rollout(probe, machines=machines)
-    node_order = SimpleNamespace(wait_for_last_steps=upgraded.wait)
+    node_order = SimpleNamespace(wait_for_turn=lambda _: upgraded.wait())
     registered = resolve(
         MachineOrder(topology, rollout, {*machines, worker.name}, node_order).machine_dependencies(worker)
     )
@@ -135,3 +140,19 @@ def test_preview_leaves_the_bootstrap_endpoint_unknown_for_update_plans():
     assert (
         requests(small_cluster("bare-metal"), preview=True)["Bootstrap", "bootstrap"].object["endpoint"] == rpc.UNKNOWN
     )
+
+
+async def test_healthy_worker_waits_until_the_earlier_zones_have_finished(probe):
+    topology = zoned_topology(("b1", "a1", "b2", "a2"))
+    plan, _ = unchecked_plan(topology, CHECKOUT / "patches")
+    probe.unhealthy.add("a2")
+    done = {node.name: asyncio.Event() for node in topology.workers}
+    rollout = fake_rollout(probe, applies={name: resource(event) for name, event in done.items()})
+    order = NodeOrder(plan, rollout, DeployedState())
+    b1, a1, b2, a2 = (resolve(order.membership_dependencies(node)) for node in topology.workers)
+    await asyncio.wait_for(asyncio.gather(b1, b2, a2), 60)
+    done["b1"].set()
+    await settle()
+    assert not a1.done()
+    done["b2"].set()
+    await asyncio.wait_for(a1, 60)

@@ -1,7 +1,9 @@
 """Upgrading Kubernetes on a simulated cluster: order, preflight checks, and resuming after an interruption."""
 
+import re
 from collections import Counter
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from typing import Any
 from unittest.mock import AsyncMock
@@ -14,6 +16,7 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages, changed
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.provider import refresh
+from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from tests.lifecycle.kubernetes_upgrade.support import MACHINES, PLANES, KubernetesUpgrade, api
 from tests.lifecycle.stuck import stuck_on
 from tests.simulator.machine.lab import Lab, until
@@ -60,6 +63,20 @@ async def test_each_component_changes_once_control_planes_first(cluster: Lab) ->
     assert {node["status"]["nodeInfo"]["kubeletVersion"] for node in await (await api(cluster)).nodes.list_all()} == {
         upgrade.version
     }
+
+
+async def test_kubelets_change_in_batches_after_the_first_has_soaked(cluster: Lab) -> None:
+    """The lab has one worker, so a control plane's kubelet shares its batch."""
+    upgrade = KubernetesUpgrade(cluster)
+    groups = (Group(dict.fromkeys(("cp2", "cp1"), "a")), Group(dict.fromkeys(("w1", "cp3"), "a"), limit=2))
+    upgrade.kubernetes = replace(upgrade.kubernetes, order=RolloutOrder(groups, soak=1))
+    assert KubernetesTarget.of(upgrade.kubernetes.properties()) == upgrade.kubernetes
+    await upgrade.run()
+    lines = (line for line in upgrade.messages if "next: " in line or "passed" in line)
+    steps = [re.sub(r" \(.*\)| v1.*|next: ", "", line) for line in lines]
+    assert steps[:3] == ["cp1: kube-apiserver", "cp1: passed its soak", "cp2: kube-apiserver"]
+    assert steps[-5:-2] == ["cp2: kubelet", "cp2: passed its soak", "cp1: kubelet"]
+    assert sorted(steps[-2:]) == ["cp3: kubelet", "w1: kubelet"]
 
 
 async def test_up_to_date_cluster_is_not_changed(cluster: Lab) -> None:

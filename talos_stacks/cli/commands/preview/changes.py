@@ -16,6 +16,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
 from talos_stacks.health.reconfigure import reconfigure_hint
+from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.impact import Impact, effects
 from talos_stacks.topology import Node, port_forwards
@@ -69,7 +70,7 @@ class Preview:
     manifests: bool = False
     """Whether manifests or their Secrets will be applied to the running cluster again."""
     resources: tuple[Step, ...] = ()
-    workers_at_once: int = field(default=1)
+    order: RolloutOrder = field(default=RolloutOrder(()))
     notes: tuple[str, ...] = ()
     talos_access: tuple[str, ...] = ()
     """The changes that follow from the stack key ``talosAccess``."""
@@ -132,7 +133,7 @@ def build_preview(stack: StackFile, digest: PulumiPreview, state: State, *, quer
         node.name: _config_changes(prepared, node, state.configurations[node.name], upgrades=topology.installs(node))
         for node in nodes
     }
-    summary = replace(summary, changed=_merge_config_changes(planned), workers_at_once=topology.rollout.workers_at_once)
+    summary = replace(summary, changed=_merge_config_changes(planned), order=RolloutOrder.of(topology))
     if not query_nodes:
         return summary
     address_map.use(port_forwards.forwarded_addresses(topology))

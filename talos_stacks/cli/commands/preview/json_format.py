@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from talos_stacks.cli.commands.preview.batches import preview_batches
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
 
 
@@ -26,6 +27,11 @@ def to_json(summary: Preview) -> dict[str, Any]:
         "manifests": summary.manifests,
         "talosAccess": list(summary.talos_access),
         "leaving": list(summary.leaving),
+        "batches": [
+            {"change": change, "zone": batch.zone or None, "machines": list(batch.nodes), "soak": batch.soak}
+            for change, batches in preview_batches(summary).items()
+            for batch in batches
+        ],
     }
 
 

@@ -59,8 +59,9 @@ def _body(preview: Preview) -> Iterator[tuple[Sequence[str], str]]:
     yield _messages("warning", preview.warnings), ""
     for number, (title, rows) in enumerate(sections(preview), 1):
         changes = [row for row in rows if isinstance(row, ValueChange)]
-        items = (f"   - {_code(row)}" for row in rows if isinstance(row, str))
-        yield [f"{number}. **{title}**", "", *(_table(changes) if changes else ()), *items, ""], ""
+        items = [f"   - {_code(row)}" for row in rows if isinstance(row, str)]
+        table = [*_table(changes), *([""] if items else ())] if changes else []
+        yield [f"{number}. **{title}**", "", *table, *items, ""], ""
     yield _messages("note", preview.notes), ""
 
 

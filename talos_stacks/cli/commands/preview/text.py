@@ -2,7 +2,9 @@
 
 from collections.abc import Iterator, Sequence
 
+from talos_stacks.cli.commands.preview.batches import preview_batches
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
+from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.findings import join_names
 
@@ -29,18 +31,23 @@ def lines(preview: Preview) -> Iterator[str]:
 
 def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange]]]:
     """Yield the title and rows of each section: the changes in rollout order, then what `up` leaves alone."""
-    order = f"control planes one at a time, then workers, {preview.workers_at_once} at a time"
+    order = f"control planes one at a time, then workers, {preview.order.describe_workers()}"
+    batches = {change: format_batches(batches) for change, batches in preview_batches(preview).items()}
     manifests = ["objects that differ from Talos's or the stack's manifests are applied"]
     candidates: tuple[tuple[str, Sequence[str | ValueChange]], ...] = (
         (
             "Platform resources",
-            [f"{step.op} {step.kind} {step.name}{_format_reasons(step.diff_reasons)}" for step in preview.resources],
+            [f"{step.op} {step.kind} {step.name}{_format_reasons(step.diff_reasons)}" for step in preview.resources]
+            + batches["machines"],
         ),
-        (f"Talos, with a reboot: {order}", [_format_version(change) for change in preview.talos]),
-        ("Kubernetes, component by component", [_format_version(change) for change in preview.kubernetes]),
+        (f"Talos, with a reboot: {order}", [_format_version(change) for change in preview.talos] + batches["talos"]),
+        (
+            "Kubernetes, component by component",
+            [_format_version(change) for change in preview.kubernetes] + batches["kubelets"],
+        ),
         ("Nodes that join", _node_rows(preview.joining)),
         ("Nodes that rejoin after being reset or recreated", _node_rows(preview.rejoining)),
-        (f"Machine configs: {order}", preview.changed),
+        (f"Machine configs: {order}", [*preview.changed, *batches["configurations"]]),
         ("Manifests", manifests if preview.manifests else ()),
         ("Talos API access", preview.talos_access),
         ("Nodes that leave", _node_rows(preview.leaving)),

@@ -1,5 +1,7 @@
 """The Kubernetes resource, whose update upgrades Kubernetes. Deleting it changes nothing on the nodes."""
 
+from dataclasses import replace
+
 from pulumi.provider.experimental.provider import DiffResponse
 
 from talos_stacks.lifecycle.kubernetes_upgrade import spec
@@ -34,5 +36,6 @@ class KubernetesResource(Resource):
     async def _upgrade(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
         from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
 
-        await upgrade_kubernetes(KubernetesTarget.of(inputs), call.credentials, call.report, adopt=adopt)
+        target = replace(KubernetesTarget.of(inputs), health_checks=call.health_checks)
+        await upgrade_kubernetes(target, call.credentials, call.report, adopt=adopt)
         return {}

@@ -1,0 +1,97 @@
+"""`talos-stacks reboot`: reboot nodes through the gates of a rollout."""
+
+import argparse
+import asyncio
+import hashlib
+import tempfile
+from collections.abc import Collection
+from functools import partial
+from pathlib import Path
+
+from talos_stacks.cli.deployed.backend import pulumi_executable
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
+from talos_stacks.cli.output.batches import format_batches
+from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.output.terminal import print_progress, print_result
+from talos_stacks.findings import did_you_mean, plural
+from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.lifecycle.rollout.reboot import RollingReboot
+from talos_stacks.pulumi_cli import locks
+from talos_stacks.pulumi_cli.lock_holders import can_read_locks, require_unlocked
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+
+_ABOUT = """Reboot nodes in the order of a rollout and through its gates: control planes one at a time, if etcd
+keeps quorum, then the workers zone by zone. Each node is drained first, and must be healthy again before
+the next one starts. The settings under `rollout` apply, including the health checks and the soak.
+
+Nothing is rebooted while an update of the stack runs. After a failure or an interruption, the command
+names the nodes that are left."""
+_EPILOG = """examples:
+  talos-stacks reboot talos-worker-01 talos-worker-02 --stack homelab
+  talos-stacks reboot --all --stack homelab --yes"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    summary = "drain and reboot nodes, in rollout order"
+    parser = add_command(parsers, "reboot", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser.add_argument("nodes", metavar="NODE", nargs="*", help="a node's name in the stack file")
+    parser.add_argument("--all", action="store_true", help="reboot every node")
+    add_stack_option(parser, SINGLE_STACK)
+    add_yes_option(parser)
+    parser.set_defaults(talosconfig=None)  # Only the Pulumi backend knows whether an update runs.
+
+
+def run(options: argparse.Namespace) -> int:
+    """Show the batches, confirm, and reboot the nodes."""
+    if bool(options.nodes) == options.all:
+        raise CliError("name the nodes to reboot, or use --all, but not both")
+    context = load_context(options)
+    deployed = context.state.applied if context.state else {}
+    names = _select_nodes(context, options.nodes, deployed)
+    target = PulumiStack(pulumi_executable(), context.stack.name, context.stack.folder)
+    _check_no_update(target)
+    if not can_read_locks(target.backend_url()):
+        print_progress(f"warning: only Pulumi can read this backend's lock; make sure that {target.name} has no update")
+    cluster, batches = context.topology.name, list(RolloutOrder.of(context.topology).batches(names))
+    lines = format_batches(batches) or names
+    confirm(options, "\n  ".join([f"{plural(len(names), 'node')} of {cluster} will be rebooted:", *lines]), cluster)
+    check = partial(asyncio.to_thread, _check_no_update, target)
+    reboot = RollingReboot(context.topology, deployed, context.credentials, context.wait_options, check)
+    lock = Path(tempfile.gettempdir(), f"talos-stacks-{hashlib.sha256(context.credentials.ca).hexdigest()[:16]}.reboot")
+    try:
+        with locks.hold(lock, lambda: print_progress(f"waiting for another reboot of {cluster} to finish")):
+            run_async(lambda: reboot.run(names))
+    finally:
+        if left := [name for name in names if name not in reboot.rebooted]:
+            print_progress(f"to continue, run: talos-stacks reboot {' '.join(left)} --stack {context.stack.name}")
+    print_result(f"rebooted {plural(len(names), 'node')}")
+    return 0
+
+
+def _select_nodes(context: ClusterContext, requested: list[str], deployed: Collection[str]) -> list[str]:
+    """Return the requested nodes, or else all, in rollout order. Raises CliError with every unknown name."""
+    topology = context.topology
+    known = list(RolloutOrder.of(topology).positions)
+    errors = [
+        f"there is no node {name} in {topology.name}{did_you_mean(name, known)}"
+        for name in requested
+        if name not in known
+    ]
+    errors += [
+        f"{name} has not joined {topology.name} yet; run `talos-stacks up --stack {context.stack.name}` first"
+        for name in requested or known
+        if name in known and name not in deployed
+    ]
+    if errors:
+        raise CliError("\n".join(errors))
+    return [name for name in known if name in requested or not requested]
+
+
+def _check_no_update(target: PulumiStack) -> None:
+    try:
+        require_unlocked(target)
+    except PulumiError as error:
+        raise CliError(str(error).replace("nothing was changed", "no further node is rebooted")) from None

@@ -1,0 +1,106 @@
+"""The order in which nodes change: control planes one at a time, then the workers zone by zone. Makes no calls."""
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from talos_stacks.findings import plural
+
+if TYPE_CHECKING:
+    from talos_stacks.topology import Node, Topology  # slow to import, and the provider does not need it
+
+
+@dataclass(frozen=True)
+class Group:
+    """Nodes that may be down together, at most ``limit`` of them. ``roles`` has the role of each node, in order.
+
+    The control planes are one group. So are the workers of a zone, except that a role with its own limit is another.
+    """
+
+    roles: Mapping[str, str]
+    limit: int = 1
+    zone: str = ""
+
+
+@dataclass(frozen=True)
+class Batch:
+    """Nodes that start together. ``soak`` is the number of seconds for which the rollout then watches the only one."""
+
+    nodes: tuple[str, ...]
+    zone: str = ""
+    soak: int = 0
+
+
+@dataclass(frozen=True)
+class RolloutOrder:
+    """The groups of a cluster, each of which is finished before the next begins. ``soak`` is in seconds."""
+
+    groups: tuple[Group, ...]
+    soak: int = 0
+
+    @classmethod
+    def of(cls, topology: "Topology") -> "RolloutOrder":
+        """Group the nodes. Zones and roles follow their first worker, because Pulumi sorts the keys of a mapping."""
+        pools: dict[str, list[Node]] = {}  # the workers that share a limit, by the role that sets it
+        zones: dict[str, dict[str, dict[str, str]]] = {}
+        for node in topology.workers:
+            role = topology.roles.get(node.role)
+            pool = node.role if role and role.workers_at_once else ""
+            pools.setdefault(pool, []).append(node)
+            zones.setdefault(node.zone or "", {}).setdefault(pool, {})[node.name] = node.role
+
+        def limit(pool: str) -> int:
+            own = topology.roles[pool].workers_at_once if pool else None
+            return _count(own or topology.rollout.workers_at_once, len(pools[pool]))
+
+        workers = (Group(roles, limit(pool), zone) for zone, parts in zones.items() for pool, roles in parts.items())
+        control_planes = Group({node.name: node.role for node in topology.controlplanes})
+        return cls((control_planes, *workers), topology.rollout.soak)
+
+    @cached_property
+    def positions(self) -> Mapping[str, int]:
+        """The index of each node's group."""
+        return {name: index for index, group in enumerate(self.groups) for name in group.roles}
+
+    def group_of(self, name: str) -> Group:
+        """Return a node's group."""
+        return self.groups[self.positions[name]]
+
+    def peers_before(self, name: str) -> list[str]:
+        """Return the nodes that precede a node in its group."""
+        names = list(self.group_of(name).roles)
+        return names[: names.index(name)]
+
+    def workers_before_group(self, name: str) -> list[str]:
+        """Return the workers that must have finished before a node's group begins."""
+        return [worker for group in self.groups[1 : self.positions[name]] for worker in group.roles]
+
+    def batches(self, names: Collection[str]) -> Iterator[Batch]:
+        """Yield the batches of a change to these nodes. With a soak, the first node of each role is alone."""
+        soaked: set[str] = set()
+        for group in self.groups:
+            batch: list[str] = []
+            for name in (name for name in group.roles if name in names):
+                is_first = bool(self.soak) and group.roles[name] not in soaked
+                if batch and (is_first or len(batch) == group.limit):
+                    yield Batch(tuple(batch), group.zone)
+                    batch = []
+                if is_first:
+                    soaked.add(group.roles[name])
+                    yield Batch((name,), group.zone, self.soak)
+                else:
+                    batch.append(name)
+            if batch:
+                yield Batch(tuple(batch), group.zone)
+
+    def describe_workers(self, noun: str = "") -> str:
+        """Describe the pace of the workers, such as ``2 at a time, zone by zone``. ``noun`` follows the number."""
+        limits = {group.limit for group in self.groups[1:]} or {1}
+        pace = f"{'up to ' if len(limits) > 1 else ''}{plural(max(limits), noun) if noun else max(limits)} at a time"
+        return pace + (", zone by zone" if len({group.zone for group in self.groups[1:]}) > 1 else "")
+
+
+def _count(at_once: int | str, workers: int) -> int:
+    """Convert a percentage of the workers to a number, which is rounded down, but at least 1."""
+    return at_once if isinstance(at_once, int) else max(1, int(at_once.removesuffix("%")) * workers // 100)

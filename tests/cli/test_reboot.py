@@ -1,0 +1,118 @@
+"""`talos-stacks reboot` and its soak, against simulated nodes with real etcd."""
+
+import asyncio
+import json
+import re
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.cli.deployed import state
+from talos_stacks.lifecycle.node.annotations import ANNOTATION, SOAK, Marker, Phase
+from talos_stacks.lifecycle.rollout import soak
+from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_cli.statefiles import lock_folder
+from tests.cli.machines import Commands
+from tests.lifecycle.kubernetes_upgrade.support import MACHINES, api
+from tests.simulator.machine.lab import Lab, until
+
+pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
+
+
+@pytest.fixture
+def commands(cluster: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Commands:
+    runner = Commands(cluster, tmp_path / "checkout")
+    runner.patch_state(monkeypatch)
+    deployed = replace(state.read(None), applied=dict.fromkeys(MACHINES, ""))
+    monkeypatch.setattr(state, "read", lambda _: deployed)
+    monkeypatch.setattr("talos_stacks.cli.commands.reboot.pulumi_executable", lambda: Path("pulumi"))
+    monkeypatch.setattr(PulumiStack, "backend_url", lambda _: f"file://{tmp_path}")
+    monkeypatch.setattr("sys.stdin.isatty", lambda: False)
+    monkeypatch.setattr(soak, "POLL_SECONDS", 0.1)
+    return runner
+
+
+def lock_stack(commands: Commands) -> None:
+    folder = commands.folder.parent / lock_folder("talos-stacks", "demo")
+    folder.mkdir(parents=True, exist_ok=True)
+    holder = {"hostname": "runner", "pid": 1, "username": "ci", "timestamp": "2026-01-01T00:00:00Z"}
+    (folder / "lock.json").write_text(json.dumps(holder))
+
+
+def reboots(lab: Lab) -> list[str]:
+    return [event["machine"] for event in lab.events("reboot")]
+
+
+async def node(lab: Lab, name: str) -> dict:
+    return await (await api(lab)).nodes.one(name)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ((), "name the nodes to reboot, or use --all"),
+        (("w1", "--all"), "but not both"),
+        (("cp1", "cp11", "--yes"), 'there is no node cp11 in demo (did you mean "cp1"?)'),
+        (("--all",), "4 nodes of demo will be rebooted:\n  batches: [cp1] [cp2] [cp3] [w1]\n"),
+    ],
+)
+async def test_nothing_is_rebooted_without_valid_names_and_confirmation(commands, arguments, message) -> None:
+    before = reboots(commands.lab)
+    code, _, err = await commands.run("reboot", *arguments)
+    assert code == 1 and message in err and reboots(commands.lab) == before
+
+
+async def test_node_with_an_unfinished_upgrade_is_not_rebooted(commands: Commands) -> None:
+    nodes, marker = (await api(commands.lab)).nodes, Marker(Phase.INSTALLED, "boot", "image")
+    await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: marker.text}}})
+    code, _, err = await commands.run("reboot", "w1", "--yes")
+    await nodes.patch("w1", {"metadata": {"annotations": {ANNOTATION: None}}})
+    assert code == 1 and "w1: a Talos upgrade is unfinished" in err
+
+
+async def test_update_that_starts_stops_the_reboot_before_the_next_node(commands: Commands) -> None:
+    lab, since = commands.lab, len(reboots(commands.lab))
+    lab.journal.watch(lambda entry: entry["event"] == "reboot" and lock_stack(commands))
+    code, _, err = await commands.run("reboot", "w1", "cp2", "--yes")
+    assert code == 1 and "demo is locked" in err and "talos-stacks reboot w1 --stack demo" in err
+    assert reboots(lab)[since:] == ["cp2"] and not (await node(lab, "cp2"))["spec"].get("unschedulable")
+
+
+async def start_soak(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> asyncio.Task:
+    """Reboot the worker, and return the command once its soak has polled."""
+    polls, find_problem = [], soak.Soak._find_problem
+
+    async def counted(*arguments):
+        polls.append(await find_problem(*arguments))
+        return polls[-1]
+
+    monkeypatch.setattr(soak.Soak, "_find_problem", counted)
+    commands.cluster["rollout"]["soak"] = 120
+    reboot = asyncio.create_task(commands.run("reboot", "w1", "--yes"))
+    await until(lambda: polls or reboot.done(), "the soak")
+    return reboot
+
+
+async def test_health_check_that_turns_unhealthy_fails_the_soak(commands: Commands, monkeypatch) -> None:
+    check = {"apiVersion": "v1", "kind": "Node", "name": "cp1", "expr": "!('broken' in metadata.labels)", "holdFor": 0}
+    commands.cluster["rollout"]["healthChecks"] = [check]
+    reboot, nodes = await start_soak(commands, monkeypatch), (await api(commands.lab)).nodes
+    await nodes.patch("cp1", {"metadata": {"labels": {"broken": "true"}}})
+    code, _, err = await reboot
+    await nodes.patch("cp1", {"metadata": {"labels": {"broken": None}}})
+    assert code == 1 and re.search("failed its soak .*Node cp1", err), err
+
+
+async def test_crash_fails_the_soak_and_the_next_rollout_repeats_it(commands: Commands, monkeypatch) -> None:
+    lab, reboot = commands.lab, await start_soak(commands, monkeypatch)
+    assert not (await node(lab, "w1"))["spec"].get("unschedulable")
+    await lab.named("w1").power_off()
+    await lab.named("w1").power_on()
+    code, _, err = await reboot
+    assert code == 1 and "failed its soak" in err and SOAK in (await node(lab, "w1"))["metadata"]["annotations"]
+
+    commands.cluster["rollout"]["soak"] = 1
+    code, out, err = await commands.run("reboot", "w1", "--yes")
+    assert (code, out) == (0, "rebooted 1 node\n") and "passed its soak" in err
+    assert SOAK not in (await node(lab, "w1"))["metadata"]["annotations"]

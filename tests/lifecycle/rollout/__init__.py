@@ -1,0 +1,1 @@
+"""Tests of the rollout's order, soak and reboot."""
