@@ -14,9 +14,11 @@ from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
 from talos_stacks.cli.commands.preview.text import lines
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
+from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.machineconfig.impact import Impact
 from tests.cli.fake_nodes import FakeNodes
 from tests.compatibility.pins import assert_pinned_keys
+from tests.components.rollout.support import zoned_topology
 
 RECORDED = Path(__file__).with_name("drift.json")
 """A shortened `pulumi preview --refresh --json` from the lab, after manual changes: lab-worker-02 got another kubelet
@@ -166,7 +168,27 @@ def test_json_has_the_pinned_keys() -> None:
     changes = (ValueChange("machine.env.A", "+ machine.env.A: a", Impact.NOTHING, ""),)
     resources = (Step("create", "proxmoxve", "Vm", "w1", (), {}, {}),)
     summary = Preview("lab", talos=versions, kubernetes=versions, changed=changes, edited=changes, resources=resources)
-    assert_pinned_keys("preview", json_format.to_json(summary))
+    order = RolloutOrder((Group({"cp1": "controlplane"}),))
+    assert_pinned_keys("preview", json_format.to_json(replace(summary, order=order)))
+
+
+def test_each_change_lists_its_batches_unless_an_upgrade_makes_it() -> None:
+    workers = ("b1", "a1", "b2", "b3")
+    changes = (
+        ValueChange("machine.kubelet.image", "image", Impact.SERVICE, "", workers),
+        ValueChange("machine.env.A", "env", Impact.REBOOT, "", ("a1", "b3")),
+    )
+    order = RolloutOrder.of(zoned_topology(workers, workersAtOnce=2, soak=60))
+    summary = Preview("lab", talos=(VersionChange("v1", "v2", workers),), changed=changes, order=order)
+    text = list(lines(summary))
+    assert "workers, 2 at a time, zone by zone" in text[0]
+    assert [line.strip() for line in text if "batches" in line] == [
+        "batches in zone b: [b1] (soak 60 s) [b2, b3]",
+        "batches in zone a: [a1]",
+        "batches in zone b: [b3] (soak 60 s)",
+        "batches in zone a: [a1]",
+    ]
+    assert " |\n\n   - `batches in zone b: [b3] (soak 60 s)`" in "\n".join(markdown.lines(summary))
 
 
 MANY_CHANGES = tuple(ValueChange("", f"+ machine.sysctls.own{number}: 1", Impact.NOTHING, "") for number in range(3000))

@@ -72,6 +72,13 @@ def test_workers_migrate_in_batches(stack: Any) -> None:
     assert waits_for(resources, "ConfigurationApply", "worker-3") == {*control_planes, "+worker-1"}
     assert waits_for(resources, "ConfigurationApply", "worker-4") == {*control_planes, "+worker-1", "-node-2"}
 
+    stack["zones"] = {zone: {} for zone in "abc"}
+    for node in stack["nodes"]:
+        node["zone"] = {"cp-2": "b", "cp-3": "c", "worker-2": "b"}.get(node["name"], "a")
+    resources = requests(stack)
+    assert waits_for(resources, "ConfigurationApply", "worker-2") == {*control_planes, "+worker-1"}
+    assert "-node-2" in waits_for(resources, "ConfigurationApply", "worker-3")
+
 
 def test_kubeadm_cas_are_provider_secrets_only_during_a_migration(stack: Any) -> None:
     resources = requests(stack)
