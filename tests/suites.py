@@ -51,6 +51,7 @@ INTEGRATION = (
     "tests/pulumi_cli/test_entrypoint.py",
     "tests/pulumi_cli/test_recover.py",
     # These wait for a real etcd to elect leaders and change members.
+    "tests/cli/test_reboot.py",
     "tests/cli/test_reset_wipe.py",
     "tests/cli/test_etcd.py",
     "tests/cli/test_status.py",
@@ -62,6 +63,7 @@ INTEGRATION = (
     "tests/health/test_conditions.py",
     "tests/health/test_etcd.py",
     "tests/health/test_running_configuration.py",
+    "tests/lifecycle/node/test_health_checks.py",
     "tests/lifecycle/node/test_staged_config.py",
     "tests/lifecycle/node/test_uncordon.py",
     "tests/migration/talos/test_operation.py",

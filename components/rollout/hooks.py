@@ -9,7 +9,7 @@ is not registered. It takes the names of all other hooks here from the running p
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
@@ -19,26 +19,27 @@ import pulumi
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.polling import WaitOptions, label, report_heartbeats
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
+from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutScheduler
+from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.kernel_arguments import grub_arguments
+from talos_stacks.once import Once
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..changes.config_impact import config_in
-from ..once import Once
 from ..state.deployed import DeployedState
 from .config_apply import ConfigApplySteps
 from .context import RolloutContext
 from .dead_member import remove_dead_member
 from .firewall_access import FirewallAccess
 from .hardware_gate import HardwareGate
-from .health import HealthProbe
 from .machine_change import MachineChangeSteps, PowerBehavior, describe_stopped_machine
 from .migration_gates import MigrationGates
-from .registry import NodeRegistry
-from .scheduler import RolloutScheduler
-from .unhealthy_first import HealthSurvey
+from .registry import NodeRegistry, wait_for_steps
 from .upgrade_config import prepare_upgrade
 from .upgrade_preflight import UpgradePreflight
+from .workload_gate import WorkloadGate
 
 if TYPE_CHECKING:
     from .effect_gate import EffectGate
@@ -85,12 +86,18 @@ class Rollout:
             self._credentials,
             wait_options,
             without_etcd=self._blank_machines if is_half_created else (),
+            warn=pulumi.log.warn,
         )
         # In a kubeadm migration, a node that has yet to join is not unhealthy: it cannot start any earlier.
         present = (node for node in topology.nodes if not topology.migration or node.name in self._state.joined)
         self._survey = HealthSurvey(self.probe, present)
-        self._scheduler = RolloutScheduler(topology, self.probe, self._survey)
         members = (*topology.controlplanes, *leaving)
+        soak = None
+        if topology.rollout.soak and not pulumi.runtime.is_dry_run():
+            from talos_stacks.lifecycle.rollout.soak import Soak  # not needed in a preview
+
+            soak = Soak.of(topology, members, self._credentials, wait_options)
+        self._scheduler = RolloutScheduler(topology, self.probe, self._survey, soak)
         self._context = context = RolloutContext(
             topology, members, self._credentials, wait_options, self._state, self.registry, schematics
         )
@@ -100,6 +107,7 @@ class Rollout:
         self._preflight = UpgradePreflight(context)
         self._migration = MigrationGates(context)
         self._hardware = HardwareGate(context)
+        self.workload = WorkloadGate(context, self.probe)
         self._retiring = next((node for node in leaving if isinstance(node, Node)), None)
         self._etcd_exists = Once(self.probe.etcd_exists)
         self._firewalls = FirewallAccess(context)
@@ -190,7 +198,14 @@ class Rollout:
 
     async def wait_for_predecessors(self, node: Node, *, is_upgrade: bool) -> None:
         """Wait for the nodes that go before this one, as its gate will, but without occupying a Pulumi step."""
+        if self._topology.rollout.health_checks and not await self.goes_first(node):
+            await self.workload.wait_for_replacements(node)
         await self._scheduler.wait_for_predecessors(node, await self._preflight.interrupted() if is_upgrade else ())
+
+    async def goes_first(self, node: Node) -> bool:
+        """Return whether a worker is unhealthy, half done or yet to join, and so does not wait for its zone's turn."""
+        interrupted = await self._preflight.interrupted()
+        return await self._scheduler.goes_first(node, interrupted) or not await self.probe.is_configured(node)
 
     async def remove_leftover_cordons(self) -> None:
         """Uncordon the nodes that an earlier update left drained. Call this once every node has finished."""
@@ -217,7 +232,19 @@ class Rollout:
             await self._machine.prepare(args, node)
             return
         await self._cluster_prepared()
-        await self._scheduler.acquire(node, partial(self._prepare_machine, args), check_quorum=self._lock_quorum)
+        machines = {name: machine.resources for name, machine in self.registry.machines.items()}
+        change = self._change("machine", lambda name: machines.get(name, ()))
+        prepare, drained = partial(self._prepare_machine, args), await self._left_drained()
+        await self._scheduler.acquire(node, prepare, check_quorum=self._lock_quorum, interrupted=drained, change=change)
+
+    def _change(self, kind: str, resources_of: Callable[[str], Iterable[pulumi.Resource | None]]) -> NodeChange:
+        """Describe a change that the resources of a node make. A migration has its own order."""
+
+        async def wait_until_done(name: str) -> None:
+            if name in self._state.joined:
+                await wait_for_steps(filter(None, resources_of(name)))
+
+        return NodeChange(kind, None if self._topology.migration else wait_until_done)
 
     async def _before_upgrade(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
@@ -229,7 +256,8 @@ class Rollout:
             self._has_started_upgrades = True
             self._survey.refresh("worker")  # Workers may have been queued since long before the preflight ended.
         # The provider runs the quorum check itself, right before the reboot.
-        await self._scheduler.acquire(node, self._prepare_upgrade, interrupted=interrupted)
+        change = self._change("upgrade", lambda name: [self.registry.releases.get(name)])
+        await self._scheduler.acquire(node, self._prepare_upgrade, interrupted=interrupted, change=change)
 
     async def _before_join(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
@@ -246,12 +274,17 @@ class Rollout:
         await self._hardware.check_all(node, is_new=False)
         if await self.etcd_exists() is not False and not await self._apply.is_installer_only(node, args.new_inputs):
             await self._wait_for_removals()
-            await self._scheduler.acquire(node, partial(self._prepare_apply, args))
+            applied = self._state.nodes.get(node.name)
+            is_done = applied and applied.differs_by_images_only(await config_in(args.new_inputs))
+            change = self._change("" if is_done else "config", lambda name: [self.registry.applies.get(name)])
+            prepare, drained = partial(self._prepare_apply, args), await self._left_drained()
+            await self._scheduler.acquire(node, prepare, interrupted=drained, change=change)
         self._start_heartbeat(node)
 
     async def _after_join(self, args: pulumi.ResourceHookArgs) -> None:
         await self._after_change(args, is_joining=True)
         node, migration = self._topology.node(args.name), self._topology.migration
+        self.workload.record_join(node)
         if migration and any(old.address == node.address for old in migration.control_planes):
             await self._migration.wait_until_serving(node)
 
@@ -274,11 +307,26 @@ class Rollout:
             ready = self._apply.must_become_ready(node) or self._machine.must_become_ready(node)
             installed = self.probe.wait_until_installed if is_joining else None
             await self._scheduler.release_when_healthy(
-                node, ready=ready, reconfigured=reconfigured, before=installed, after=self._effects.wait
+                node,
+                ready=ready,
+                reconfigured=reconfigured,
+                before=installed,
+                after=partial(self._verify, was_ready=ready),
             )
             is_healthy = True
         finally:
             await self._uncordon(node, wait=is_healthy)
+
+    async def _verify(self, node: Node, *, was_ready: bool) -> None:
+        """Wait for the config's effects. If a ready node was taken down, also wait for the workload to recover."""
+        await self._effects.wait(node)
+        if was_ready and (self._topology.rollout.health_checks or self._topology.rollout.soak):
+            await self._uncordon(node, wait=True)  # storage pods are bound to their node, and a soak needs pods
+            await self.workload.wait_for_recovery(node)
+
+    async def _left_drained(self) -> Sequence[str]:
+        """Return the nodes that an interrupted update has drained, if health checks may need them back first."""
+        return await self._preflight.interrupted() if self._topology.rollout.health_checks else ()
 
     async def _on_machine_error(self, args: pulumi.ErrorHookArgs) -> bool:
         if args.failed_operation == "update":

@@ -409,6 +409,33 @@ class GitopsArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
+class HealthCheckArgs:
+    """A condition on Kubernetes objects: a preset, or `apiVersion`, `kind` and `expr`. It must hold for every
+    selected object, and at least one must exist."""
+
+    preset: Literal["rook-ceph", "longhorn", "cloudnative-pg"] | None = None
+    """A built-in check. Its name alone is a complete entry."""
+    api_version: str | None = field(default=None, metadata={"key": "apiVersion"})
+    """The API group and version of the objects."""
+    kind: str | None = None
+    """The kind of the objects."""
+    namespace: str | None = None
+    """Select only the objects in this namespace. Defaults to all namespaces."""
+    name: str | None = None
+    """Select only the objects with this name."""
+    label_selector: Mapping[str, str] | None = field(default=None, metadata={"key": "labelSelector"})
+    """Select only the objects with all of these labels."""
+    expr: str | None = None
+    """A CEL expression that is true for a healthy object. It can use `metadata`, `spec`, `status` and `object`."""
+    heartbeat: str | None = None
+    """A CEL expression for a value that changes with each status report, such as a timestamp. A status counts only
+    if this value has changed since the check began."""
+    hold_for: int | None = field(default=None, metadata={"key": "holdFor"})
+    """How long the check must pass without a break, in seconds. Make it longer than the delay of the objects'
+    status. Defaults to 60, or to 0 with a preset or a heartbeat."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class ImageArgs:
     """The contents of a boot image and installer. Each image is one Image Factory schematic."""
 
@@ -693,6 +720,9 @@ class OwnRoleArgs:
     """Kubernetes taints for the role's Nodes, by key. Each value is `effect` or `value:effect`."""
     nodes: Mapping[str, Any] | None = None
     """Default values for any node key. A node's own entry and its zone's `nodes` take precedence."""
+    workers_at_once: int | str | None = field(default=None, metadata={"key": "workersAtOnce"})
+    """How many of the role's workers may change at once: a number, or a percentage of them. With this key, they
+    never change together with other roles. Defaults to `rollout.workersAtOnce`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -858,10 +888,21 @@ class RolloutArgs:
     reboot_mode: Literal["default", "powercycle"] | None = field(default=None, metadata={"key": "rebootMode"})
     """How nodes reboot: default uses kexec, which skips the firmware. Use powercycle for hardware that hangs after
     kexec. Setting powercycle reboots nothing; going back to default reboots each node."""
-    workers_at_once: int | None = field(default=None, metadata={"key": "workersAtOnce"})
-    """The number of workers to update in parallel."""
+    workers_at_once: int | str | None = field(default=None, metadata={"key": "workersAtOnce"})
+    """How many workers may change at once: a number, or a percentage such as `25%` of the workers that use this key,
+    rounded down to at least 1. They are always in one zone. A custom role can set its own."""
+    soak: int | None = None
+    """How long to watch the first node of each role after its change, in seconds. If that node reboots, or it or a
+    health check turns unhealthy in this time, the rollout stops."""
     timeout: int | None = None
     """How long to wait for one node to come back and be healthy, in seconds."""
+    health_checks: Sequence[Literal["rook-ceph", "longhorn", "cloudnative-pg"] | HealthCheckArgs] | None = field(
+        default=None, metadata={"key": "healthChecks"}
+    )
+    """What must be healthy before a node is drained and after it is back: rook-ceph, longhorn, cloudnative-pg, or
+    your own conditions on Kubernetes objects."""
+    health_check_timeout: int | None = field(default=None, metadata={"key": "healthCheckTimeout"})
+    """How long to wait for the health checks before or after one node, in seconds."""
     drain: DrainArgs | None = None
     """How nodes are drained before a reboot, an upgrade or their removal."""
     reset: ResetArgs | None = None

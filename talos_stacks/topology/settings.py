@@ -6,6 +6,7 @@ from pydantic import AfterValidator, Field, StrictStr, ValidationInfo, field_val
 
 from talos_stacks.talos_features import encrypts_in_steps
 from talos_stacks.topology.extensions import ALIASES
+from talos_stacks.topology.health_checks import HealthCheck, OrPresetName
 from talos_stacks.topology.image_source import Customization, InstallerName, Repository, SchematicId
 from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.talos_access import TalosRole
@@ -15,6 +16,7 @@ from talos_stacks.topology.types import (
     AnyNetwork,
     CertificateName,
     ContractValue,
+    CountOrPercentage,
     Flag,
     Https,
     Integer,
@@ -241,10 +243,19 @@ class Rollout(Model):
     reboot_mode: Literal["default", "powercycle"] = "default"
     """How nodes reboot: default uses kexec, which skips the firmware. Use powercycle for hardware that hangs after
     kexec. Setting powercycle reboots nothing; going back to default reboots each node."""
-    workers_at_once: Annotated[Integer, Field(ge=1)] = 1
-    """The number of workers to update in parallel."""
+    workers_at_once: CountOrPercentage = 1
+    """How many workers may change at once: a number, or a percentage such as `25%` of the workers that use this key,
+    rounded down to at least 1. They are always in one zone. A custom role can set its own."""
+    soak: Annotated[Integer, Field(ge=0)] = 0
+    """How long to watch the first node of each role after its change, in seconds. If that node reboots, or it or a
+    health check turns unhealthy in this time, the rollout stops."""
     timeout: Annotated[Integer, Field(ge=1)] = 600
     """How long to wait for one node to come back and be healthy, in seconds."""
+    health_checks: tuple[Annotated[HealthCheck, OrPresetName()], ...] = ()
+    """What must be healthy before a node is drained and after it is back: rook-ceph, longhorn, cloudnative-pg, or
+    your own conditions on Kubernetes objects."""
+    health_check_timeout: Annotated[Integer, Field(ge=1)] = 7200
+    """How long to wait for the health checks before or after one node, in seconds."""
     drain: Drain = Drain()
     """How nodes are drained before a reboot, an upgrade or their removal."""
     reset: Reset = Reset()

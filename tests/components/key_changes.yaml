@@ -65,7 +65,12 @@ stack:
     applyMode: auto
     rebootMode: default
     workersAtOnce: 1
+    soak: 0
     timeout: 600
+    healthChecks:
+    - {preset: longhorn, holdFor: 10}
+    - {apiVersion: apps/v1, kind: StatefulSet, namespace: kafka, name: broker, labelSelector: {app: kafka}, expr: status.readyReplicas == spec.replicas, heartbeat: status.reportedAt, holdFor: 10}
+    healthCheckTimeout: 7200
     drain: {timeout: 300, onTimeout: stop}
     reset: {systemLabelsToWipe: [STATE, EPHEMERAL], reboot: true}
     staged: false
@@ -217,6 +222,10 @@ edits:
   rollout.applyMode: staged
   rollout.rebootMode: powercycle
   rollout.drain.onTimeout: continue
+  rollout.healthChecks.*.preset: rook-ceph
+  rollout.healthChecks.*.apiVersion: apps/v2
+  rollout.healthChecks.*.kind: Deployment
+  rollout.healthChecks.*.expr: status.readyReplicas > 0
   rollout.reset.systemLabelsToWipe: []
   backup.to: s3://backups/other
   backup.recipients: [age1lggyhqrw2nlhcxprm67z43rta597azn8gknawjehu9d9dl0jq3yqqvfafg]
@@ -305,6 +314,7 @@ elsewhere:
   roles.*.machineType: as above
   roles.*.labels: as above
   roles.*.taints: as above
+  roles.*.workersAtOnce: as above
   manifests.folders: the GitOps handoff requires a folder; see tests/machineconfig/test_manifests.py
   manifests.charts.*.apiVersions: each value needs its own rendered chart; see tests/machineconfig/test_manifests.py
   manifests.charts.*.chart: as above
