@@ -112,6 +112,11 @@ class _Machine(MachineServiceBase):
     async def Logs(self, stream: Any) -> None:
         await stream.recv_message()
 
+    async def EtcdAlarmList(self, stream: Any) -> None:
+        raise GRPCError(Status.UNIMPLEMENTED, "only a `before` hook answers this call")
+
+    EtcdForfeitLeadership = EtcdAlarmList
+
     async def EtcdStatus(self, stream: Any) -> None:
         await stream.recv_message()
         leader = next((id for id, (_, learner) in self._machine.etcd.members.items() if not learner), 0)
