@@ -54,6 +54,7 @@ _SYNONYMS = {
 }
 """Words that users guess from other tools, and the commands that they mean."""
 _LAB_SYNONYMS = {"up": "talos-stacks rehearse", "restore": "talos-stacks rehearse --snapshot FILE"}
+_OPTION_SYNONYMS = {"-s": "--stack", "-y": "--yes", "-C": "--project", "--json": "--output json"}
 _HOMONYMS = {
     "update": (
         r"--stack.*|--refresh",
@@ -188,6 +189,9 @@ def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
     if pattern and any(re.fullmatch(pattern, word) for word in unknown):
         root.error(correction)
     if "pulumi_options" not in options:
+        for word in unknown:
+            if (meant := _OPTION_SYNONYMS.get(word)) and meant.split()[0].removeprefix("--") in options:
+                root.error(f"unknown option {word} (did you mean `{meant}`?)")
         return root.parse_args(arguments) if unknown else options
     options.pulumi_options = unknown
     return options

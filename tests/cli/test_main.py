@@ -73,6 +73,12 @@ def test_project_with_several_stacks_asks_for_the_option(typed, run, tmp_path, m
     assert code == 1 and "name one with --stack: prod, stage" in err
 
 
+@pytest.mark.parametrize(("typed", "meant"), [("check -s lab", "--stack"), ("check --json", "--output json")])
+def test_option_of_pulumi_gets_a_suggestion(typed: str, meant: str, run: Run) -> None:
+    code, _, err = run(*typed.split())
+    assert code == 1 and f"(did you mean `{meant}`?)" in err
+
+
 @pytest.mark.parametrize("typed", ["up prod", "rehearse STACK=prod", "lab down prod", "status prod"])
 def test_stack_without_its_option_is_corrected(typed: str, run: Run) -> None:
     code, out, err = run(*typed.split())

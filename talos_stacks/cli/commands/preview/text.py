@@ -33,7 +33,9 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
     """Yield the title and rows of each section: the changes in rollout order, then what `up` leaves alone."""
     order = f"control planes one at a time, then workers, {preview.order.describe_workers()}"
     batches = {change: format_batches(batches) for change, batches in preview_batches(preview).items()}
-    manifests = ["objects that differ from Talos's or the stack's manifests are applied"]
+    manifests = [
+        "objects that differ from Talos's or the stack's manifests are applied, right after the control planes"
+    ]
     candidates: tuple[tuple[str, Sequence[str | ValueChange]], ...] = (
         (
             "Platform resources",

@@ -115,7 +115,7 @@ class Progress:
         elif not (step := _NODE_STEPS.get((token, operation))):
             if operation not in _VERBS or not state.get("custom") or token.partition(":")[0] in tokens.NODE_PACKAGES:
                 return
-            kind, (running, done) = token.rpartition(":")[2], _VERBS[operation]
+            kind, (running, done) = token.rpartition(":")[2].removesuffix("Legacy"), _VERBS[operation]
             step = Step(f"{running} the {kind}", f"{kind} {done}")
         row = self._owners[urn] = self._row(name)
         row.running[urn] = step._replace(done=step.done.format(version=(state.get("inputs") or {}).get("version")))
