@@ -371,7 +371,6 @@ silent:
   backup.recipients: affects only the next snapshot
   backup.region: affects only the next snapshot
   backup.to: affects only the next snapshot
-  rollout.workersAtOnce: affects only the next rollout
 
 # Keys common to all platforms whose change has a different effect on some.
 different:

@@ -78,7 +78,7 @@ def bucket(stored: Rehearsal, *arguments: str) -> "subprocess.CompletedProcess[s
 
 
 def recover(stored: Rehearsal, *options: str, fails: bool = False) -> str:
-    """Run the command behind ``make recover``."""
+    """Run what ``talos-stacks recover`` runs."""
     command = (sys.executable, "-m", "talos_stacks.pulumi_cli", "recover", "--stack", "lab", *options)
     return stored.command("env", "CI=", BACKEND, *command, fails=fails)
 
@@ -127,7 +127,7 @@ def test_unreadable_state_is_restored_from_a_backup_on_request(damage: str, stor
         put_state(stored, json.dumps(state).encode())
     output = recover(stored, fails=True)
     assert "the state of lab cannot be read; nothing was changed. Available backups: 20" in output
-    newest = re.search(r"RESTORE=(\S+)`", output)
+    newest = re.search(r"--restore (20\S+)`", output)
     assert newest and "there is no backup from tomorrow" in recover(stored, "--restore", "tomorrow", fails=True)
     assert f"restored the state from the backup of {newest[1]}" in recover(stored, "--restore", "yes")
     assert {resource["urn"] for resource in stored.state()} == urns

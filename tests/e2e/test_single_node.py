@@ -22,7 +22,7 @@ from tests.machinery.samples import secrets_yaml
 pytestmark = pytest.mark.stack
 
 NODE = "lab-controlplane-01"
-READ_ONLY = {"Version", "List", "Get", "ServiceList", "EtcdStatus", "EtcdMemberList"}
+READ_ONLY = {"Kubeconfig", "Version", "List", "Get", "ServiceList", "EtcdStatus", "EtcdMemberList"}
 """Talos API methods that change nothing."""
 
 

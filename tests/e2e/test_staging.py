@@ -28,7 +28,7 @@ CONNECT_SCRIPT = "import socket; socket.create_connection(('{}', {}), timeout=5)
 
 @pytest.fixture(scope="module")
 def staging(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
-    """The stack as `make rehearse STACK=staging` deploys it."""
+    """The stack as `talos-stacks rehearse` deploys it."""
     rehearsal = Rehearsal(tmp_path_factory.mktemp("staging"), "staging")
     try:
         assert bringup.up(rehearsal.run, read("staging", rehearsal.project), print) == 0
@@ -210,7 +210,9 @@ def test_recovery_from_killed_image_import_closes_ports_and_deletes_snapshot(sta
 def test_failed_image_import_succeeds_after_following_the_hint(staging: Rehearsal) -> None:
     up = (*staging.engine, "up", "--yes", "--skip-preview", "--non-interactive")
     output = staging.command("env", f"{LIMITS}=import=0", *up, fails=True)
-    hint = re.search(r"`pulumi (state taint)` with the URN of (Snapshot) (\S+), then `up`", " ".join(output.split()))
+    hint = re.search(
+        r"`talos-stacks pulumi (state taint)` with the URN of (Snapshot) (\S+), then `up`", " ".join(output.split())
+    )
     assert hint
     (urn,) = [resource["urn"] for resource in staging.state() if resource["urn"].endswith(f":{hint[2]}::{hint[3]}")]
     staging.pulumi(*hint[1].split(), urn, "--yes")
