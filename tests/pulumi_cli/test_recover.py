@@ -109,7 +109,7 @@ def test_pulumi_cloud_is_not_asked_for_files(stack, monkeypatch):
 
 def test_lock_in_pulumi_cloud_needs_force(stack):
     holders = lock_holders.holders_in_error("error: [409] Conflict: Another update is currently in progress.")
-    with pytest.raises(PulumiError, match="FORCE=yes"):
+    with pytest.raises(PulumiError, match="recover --stack trial --force"):
         lock_holders.require_dead_holders(stack, holders, force=False)
 
 
