@@ -8,11 +8,11 @@ from talos_stacks.cli.main import parser
 from talos_stacks.cli.options import selected_stack_ref
 
 
-@pytest.mark.parametrize(("stacks", "default"), [(["home"], "home"), (["home", "prod"], "lab")])
+@pytest.mark.parametrize(("stacks", "default"), [(["home"], "home"), (["home", "lab"], "lab")])
 def test_only_stack_of_a_project_is_the_default(checkout, stacks, default):
+    example = (checkout / "Pulumi.lab.yaml").rename(checkout / "example.yaml")
     for name in stacks:
-        shutil.copy(checkout / "Pulumi.lab.yaml", checkout / f"Pulumi.{name}.yaml")
-    (checkout / "Pulumi.lab.yaml").unlink()
+        shutil.copy(example, checkout / f"Pulumi.{name}.yaml")
     assert selected_stack_ref(parser(["status"]).parse_args(["status"])).name == default
 
 
