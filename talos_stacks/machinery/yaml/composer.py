@@ -101,6 +101,15 @@ def compose(text: str) -> list[Node]:
     return documents
 
 
+def parse_events(text: str) -> list[Any]:
+    """Return the parser's events, which have the position of each value. Raises ConfigError for invalid YAML."""
+    compose_shared(text)
+    try:
+        return list(yaml.parse(text, _Composer))
+    except yaml.YAMLError:
+        return list(yaml.parse(text, _SlowComposer))
+
+
 @lru_cache(maxsize=1024)
 def compose_shared(text: str) -> tuple[Node, ...]:
     """Like ``compose``, for the several readers of a patch. They share the nodes, and must not modify them."""
