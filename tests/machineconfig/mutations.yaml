@@ -284,7 +284,7 @@
   stack: contract-1.14
   line: >-
     patches/worker/70-x.yaml:1 (w1): machine.network.interfaces is replaced by a document in contract v1.14; use a
-    LinkConfig, a BondConfig or a VLANConfig [form-of-contract]
+    LinkConfig and a DHCPv4Config [form-of-contract]
   files:
     worker/70-x.yaml: |
       machine: {network: {interfaces: [{interface: eth1, dhcp: true}]}}

@@ -122,7 +122,7 @@ PATCH_CHECKS: tuple[Check[NodePatches], ...] = (
     Check("document-twice", collisions.check_duplicate_documents),
     Check("document-rivals", collisions.check_conflicting_kinds),
     Check("document-and-field", collisions.check_conflicting_fields),
-    Check("form-of-contract", contract_format.check_contract_format, per_patch=True),
+    Check("form-of-contract", contract_format.check_contract_format),
     Check("volume-name", collisions.check_volume_names),
     Check("interface-twice", interfaces.check_duplicate_interfaces),
     Check("vlan-twice", interfaces.check_duplicate_vlans),

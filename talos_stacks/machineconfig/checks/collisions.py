@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from talos_stacks.findings import Finding, format_path
-from talos_stacks.machineconfig.checks.contract_format import REPLACEMENT_ADVICE
+from talos_stacks.machineconfig.checks.moved_fields import CONFLICTING, REPLACED
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import deletes_document
 from talos_stacks.talos_features import uses_documents
@@ -75,9 +75,10 @@ def check_conflicting_fields(node_patches: NodePatches) -> Iterator[Finding]:
     for kind, path in CONFLICTING_FIELDS:
         for part in node_patches.of_kind(kind):
             for other, entry in node_patches.fields(*path):
-                if not entry.is_empty and not (
-                    path in REPLACEMENT_ADVICE and uses_documents(contract)
-                ):  # see form-of-contract
+                is_moved = uses_documents(contract) and (
+                    path in REPLACED or path in CONFLICTING
+                )  # see form-of-contract
+                if not entry.is_empty and not is_moved:
                     message = f"{kind} conflicts with {format_path(path)} at {other.location_of(entry)}"
                     finding = node_patches.finding(part, None, message, "set it in only one of them")
                     location = replace(finding.location, document=other.document.qualified_name, path=entry.path)

@@ -3,44 +3,33 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, format_path
-from talos_stacks.machineconfig.checks.components import COMPONENTS
+from talos_stacks.machineconfig.checks.moved_fields import (
+    CONFLICTING,
+    MOVED,
+    REMOVED,
+    REPLACED,
+    hint_for,
+    hint_for_older_contract,
+)
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
-from talos_stacks.machineconfig.deletes import PATCH
+from talos_stacks.machineconfig.deletes import PATCH, deletes_document
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
-from talos_stacks.machinery.fields import FIELD_MAPPINGS, FieldMapping, v1alpha1_field_of
+from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
+from talos_stacks.machinery.fields import FIELD_MAPPINGS, FieldMapping, Path
 from talos_stacks.machinery.values import get
 from talos_stacks.talos_features import uses_documents
 
-MOVED = tuple(
-    move
-    for move in FIELD_MAPPINGS
-    if any(move.field[: len(prefix)] == prefix for prefix in conflicting_fields(move.kind))
-)
-"""Fields that conflict with their replacement document."""
-REPLACEMENT_ADVICE: dict[tuple[str, ...], str] = {
-    ("machine", "install", "disk"): "provisioning.diskSelector in an UnattendedInstallConfig",
-    ("machine", "network", "interfaces"): "a LinkConfig, a BondConfig or a VLANConfig",
-    ("machine", "network", "searchDomains"): "searchDomains.domains in a ResolverConfig",
-    ("machine", "network", "nameservers"): "nameservers in a ResolverConfig",
-    ("machine", "kubelet", "credentialProviderConfig"): "configuration in a KubeCredentialProviderConfig",
-    ("cluster", "apiServer", "admissionControl"): "a KubeAdmissionControlConfig",
-    ("cluster", "apiServer", "authorizationConfig"): "a KubeAuthorizerConfig",
-}
-"""Advice for fields that have no one-to-one replacement in a document."""
-_REPLACEMENTS = {**{move.field: f"{format_path(move.key)} in a {move.kind}" for move in MOVED}, **REPLACEMENT_ADVICE}
 _KINDS = frozenset(move.kind for move in MOVED)
-_REMOVED_FIELDS = {
-    ("machine", "kubelet", "extraMounts"): "remove it: the kubelet already sees everything under /var/mnt",
-    **{("cluster", section, "extraVolumes"): "remove it: extra volumes are not supported" for section in COMPONENTS},
-}
-"""Fields without a replacement, and the hint for each."""
+_GENERATED_KINDS = frozenset(move.kind for move in FIELD_MAPPINGS)
+_HOST_DNS = ("machine", "features", "hostDNS")
 _WHOLE_DOCUMENTS = {
     "KubeAdmissionControlConfig": ("cluster", "apiServer", "admissionControl"),
     "KubeAuthorizerConfig": ("cluster", "apiServer", "authorizationConfig"),
     "KubeInlineManifestConfig": ("cluster", "inlineManifests"),
     "KubeExternalManifestConfig": ("cluster", "extraManifests"),
+    "KubeCredentialProviderConfig": ("machine", "kubelet", "credentialProviderConfig"),
     "TimeSyncConfig": ("machine", "time"),
     **dict.fromkeys(("LinkConfig", "BondConfig", "VLANConfig", "DHCPv4Config"), ("machine", "network", "interfaces")),
     **dict.fromkeys(("RegistryAuthConfig", "RegistryTLSConfig"), ("machine", "registries", "config")),
@@ -57,24 +46,53 @@ _REPLACED = (
 def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a setting in the wrong format for the contract: v1alpha1 fields up to v1.13, documents from v1.14."""
     contract = node_patches.topology.versions.contract
-    # If the node's Talos release does not know these documents either, unknown-kind reports them.
-    for part in (
-        node_patches.parts
-        if not uses_documents(contract) and uses_documents(node_patches.topology.talos_of(node_patches.node))
-        else ()
-    ):
-        kind = part.document.kind
-        for entry in part.document.root.keys if kind in _KINDS else ():
-            if field := v1alpha1_field_of(kind, entry.path):
-                message = f"{kind} cannot be used with contract {contract}"
-                yield node_patches.finding(part, entry, message, f"use {format_path(field)}")
-    for field, replacement in _REPLACEMENTS.items() if uses_documents(contract) else ():
-        for part, entry in _entries_at(node_patches, field):
-            message = f"{format_path(field)} is replaced by a document in contract {contract}"
-            yield node_patches.finding(part, entry, message, f"use {replacement}")
-    for field, hint in _REMOVED_FIELDS.items() if uses_documents(contract) else ():
-        for part, entry in _entries_at(node_patches, field):
-            yield node_patches.finding(part, entry, f"{format_path(field)} does not exist in contract {contract}", hint)
+    if uses_documents(contract):
+        conflicting = {field: advice for field, advice in CONFLICTING.items() if _conflicts(node_patches, field)}
+        for table, problem in (
+            (REPLACED, "is replaced by a document"),
+            (REMOVED, "does not exist"),
+            (conflicting, "is not allowed"),
+        ):
+            for field, advice in table.items():
+                for part, entry in _entries_at(node_patches, field):
+                    if hint := hint_for(advice, entry):
+                        message = f"{format_path(field)} {problem} in contract {contract}"
+                        yield node_patches.finding(part, entry, message, _with_layer(hint, part))
+    elif uses_documents(node_patches.topology.talos_of(node_patches.node)):  # otherwise, see unknown-kind
+        for part in node_patches.parts:
+            kind = part.document.kind
+            for entry in part.document.root.keys if kind in _KINDS else ():
+                if hint := hint_for_older_contract(kind, entry):
+                    yield node_patches.finding(part, entry, f"{kind} cannot be used with contract {contract}", hint)
+
+
+def fields_replaced_by(kind: str) -> list[Path]:
+    """Return the v1alpha1 fields that a document kind replaces."""
+    return [move.field for move in _REPLACED if move.kind == kind]
+
+
+def _conflicts(node_patches: NodePatches, field: Path) -> bool:
+    """Return whether a patch sets a field, and the node keeps a generated document that conflicts with it."""
+    if not any(_entries_at(node_patches, field)):
+        return False
+    kinds = (
+        {"ResolverConfig"}
+        if field == _HOST_DNS
+        else {
+            kind for kind in _GENERATED_KINDS if any(field[: len(other)] == other for other in conflicting_fields(kind))
+        }
+    )
+    for document in (part.document for part in node_patches.parts):
+        if deletes_document(document) or (field == _HOST_DNS and document.root.get("hostDNS", PATCH)):
+            kinds.discard(document.kind)
+    return any(node_patches.node.is_controlplane or kind not in CONTROL_PLANE_KINDS for kind in kinds)
+
+
+def _with_layer(hint: str, part: PatchPart) -> str:
+    """Add where to put a document that workers reject, if the patch may also apply to them."""
+    is_shared = part.layer.partition("/")[0] in ("all", "zone", "platform")
+    is_restricted = any(kind in hint for kind in CONTROL_PLANE_KINDS)
+    return f"{hint} (in a patch in controlplane/)" if is_shared and is_restricted else hint
 
 
 def check_ineffective_deletes(final: FinalConfig) -> Iterator[Finding]:

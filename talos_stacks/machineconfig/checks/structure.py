@@ -6,7 +6,7 @@ from functools import lru_cache
 
 from talos_stacks.findings import Finding, Path, format_path, nearest
 from talos_stacks.machineconfig.checks.collisions import CONFLICTING_FIELDS
-from talos_stacks.machineconfig.checks.contract_format import REPLACEMENT_ADVICE
+from talos_stacks.machineconfig.checks.contract_format import fields_replaced_by
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.typed import struct_of, typed_entries, without_deletions, without_directives
 from talos_stacks.machineconfig.deletes import DELETE, PATCH
@@ -60,8 +60,7 @@ def _equivalent_fields(part: PatchPart) -> tuple[str, ...]:
     """Return the v1alpha1 fields for a document's keys, or else all the fields that its kind replaces."""
     kind = part.document.kind
     by_key = [v1alpha1_field_of(kind, tuple(map(str, key.path))) for key in part.document.root.keys]
-    replaced = [field for field, advice in REPLACEMENT_ADVICE.items() if kind in advice]
-    replaced += [field for other, field in CONFLICTING_FIELDS if other == kind]
+    replaced = [field for other, field in CONFLICTING_FIELDS if other == kind] or fields_replaced_by(kind)
     replaced += [_EQUIVALENT_FIELDS[kind]] if kind in _EQUIVALENT_FIELDS else []
     return tuple(dict.fromkeys(format_path(field) for field in (*filter(None, by_key),) or replaced))
 

@@ -7,7 +7,7 @@ from talos_stacks.machinery.checks.problems import Problems
 from talos_stacks.machinery.configuration import Configuration
 from talos_stacks.machinery.values import get
 
-_CONTROL_PLANE_ONLY = (
+CONTROL_PLANE_KINDS = (
     "KubeAPIServerConfig",
     "KubeAdmissionControlConfig",
     "KubeAggregatorCAConfig",
@@ -36,7 +36,7 @@ def check_cross_document(configuration: Configuration, mode: str, problems: Prob
         _check_control_plane(configuration, problems)
         return
     for document in configuration.documents:
-        if document.kind in _CONTROL_PLANE_ONLY:
+        if document.kind in CONTROL_PLANE_KINDS:
             problems.for_document(document.title).error("", "this document is allowed only on control plane nodes")
 
 
