@@ -7,9 +7,11 @@ tests. All three targets write the duration of each test to ``out/``.
 """
 
 INTEGRATION = (
-    # These need other programs: Kubernetes, helm, Talos's library, talhelper, linters, MkDocs, a browser, wheels.
+    # These need other programs: Git, Pulumi, Kubernetes, helm, Talos's library, talhelper, linters, a browser.
+    "tests/cli/test_etcd_key.py",
     "tests/cli/test_login.py",
     "tests/cli/test_manifests.py",
+    "tests/cli/test_update.py",
     "tests/topology/test_misplaced_keys.py::test_every_shift_that_changes_the_meaning_is_reported_at_its_line",
     "tests/docs/test_site.py",
     "tests/test_project.py::test_file_history",
@@ -29,15 +31,19 @@ INTEGRATION = (
     "tests/pipelines/test_renovate.py::test_renovates_validator",
     "tests/tools/release/test_release.py::test_release_has",
     "tests/tools/release/test_release.py::test_wheel_installs",
-    "tests/tools/release/test_release.py::test_bundle_installs",
     # Whole stacks and labs.
     "tests/chaos/",
+    "tests/contract/test_simulator.py",
     "tests/simulator/simulation/test_lab.py",
     "tests/simulator/simulation/test_base_revision.py",
     "tests/pulumi_cli/test_language_host.py",
     "tests/e2e/",
     # Each of these tests runs several updates.
+    "tests/components/platforms/test_disk_identity.py",
+    "tests/components/platforms/test_failed_updates.py",
+    "tests/components/platforms/test_machines.py",
     "tests/components/platforms/test_openstack.py",
+    "tests/components/platforms/test_openstack_quota.py",
     "tests/components/platforms/test_proxmox_changes.py",
     "tests/components/platforms/test_replacements.py",
     "tests/components/platforms/test_shared_site.py",

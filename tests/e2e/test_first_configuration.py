@@ -71,6 +71,7 @@ def test_first_update_stops_at_each_broken_machine_and_resumes(rehearsal: Rehear
     assert rehearsal.journal("violation") == []
 
 
+@pytest.mark.exhaustive
 def test_staged_mode_on_talos_1_12_applies_first_config_and_stages_next(rehearsal: Rehearsal) -> None:
     rehearsal.topology["nodes"] = rehearsal.topology["nodes"][:1]
     rehearsal.topology["versions"] = {"talos": "v1.12.4", "kubernetes": "v1.35.0", "contract": "v1.12"}

@@ -9,7 +9,7 @@ import pytest
 from tests.e2e.support.killing import Progress, kill_when, recover, state_file
 from tests.e2e.support.rehearsal import Rehearsal, kind_and_name
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 USER = "User app"
 
 

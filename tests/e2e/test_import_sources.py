@@ -88,6 +88,7 @@ def observe(rehearsal: Rehearsal, talosconfig: str, configs: dict[str, str]) -> 
     }
 
 
+@pytest.mark.exhaustive
 def test_imported_project_is_unchanged_and_then_upgrades(
     rehearsal: Rehearsal, tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -88,6 +88,7 @@ def test_first_update_killed_after_any_step_converges(new_lab: NewRehearsal) -> 
         assert_survives_kill_after(steps, new_lab)
 
 
+@pytest.mark.exhaustive
 def test_recover_needs_force_while_the_lock_holder_may_be_alive(rehearsal: Rehearsal) -> None:
     """Pulumi was also killed while it wrote the attributes file of the state."""
     rehearsal.start()

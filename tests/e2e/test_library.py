@@ -11,7 +11,7 @@ from talos_stacks.pulumi_state import reveal
 from tests.checkout import ROOT
 from tests.e2e.support.rehearsal import Rehearsal
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 EXAMPLE = ROOT / "docs/examples/library"
 READ_NODE = """

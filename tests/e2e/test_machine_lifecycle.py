@@ -13,7 +13,7 @@ from tests.e2e.support.limits import room_for
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.e2e.support.small import small_cluster
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 
 @dataclass(frozen=True)
@@ -62,9 +62,7 @@ def assert_settled(rehearsal: Rehearsal, *names: str) -> None:
     assert rehearsal.journal("violation") == []
 
 
-@pytest.mark.parametrize(
-    "kind", [pytest.param(kind, marks=() if kind == "proxmox" else pytest.mark.exhaustive) for kind in PLATFORMS]
-)
+@pytest.mark.parametrize("kind", PLATFORMS)
 def test_failed_vm_is_replaced_then_vms_are_resized_and_retired(rehearsal: Rehearsal, kind: str) -> None:
     *staying, retiring = start(rehearsal, kind, more_control_planes=2)
     with room_for(3, rehearsal.project.parent):
@@ -89,7 +87,6 @@ def test_failed_vm_is_replaced_then_vms_are_resized_and_retired(rehearsal: Rehea
     assert_settled(rehearsal, *staying, WORKER)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", PLATFORMS)
 def test_failed_vm_recovers_after_refresh_and_killed_resize_resumes(rehearsal: Rehearsal, kind: str) -> None:
     start(rehearsal, kind, worker=False)
@@ -107,7 +104,6 @@ def test_failed_vm_recovers_after_refresh_and_killed_resize_resumes(rehearsal: R
     assert_settled(rehearsal, CONTROL_PLANE)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", PLATFORMS)
 def test_control_plane_that_an_earlier_release_protected_can_retire(rehearsal: Rehearsal, kind: str) -> None:
     *staying, retiring = start(rehearsal, kind, more_control_planes=1, worker=False)

@@ -6,10 +6,10 @@ import pytest
 
 from tests.e2e.support.rehearsal import Rehearsal
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 
-@pytest.mark.parametrize("options", [(), pytest.param(("--continue-on-error",), marks=pytest.mark.exhaustive)])
+@pytest.mark.parametrize("options", [(), ("--continue-on-error",)])
 def test_failure_stops_queued_workers_and_configs_follow_their_upgrades(
     rehearsal: Rehearsal, options: tuple[str, ...]
 ) -> None:

@@ -23,7 +23,7 @@ from tests.impostor import pose_as_node
 from tests.pulumi_cli.environments import without_the_checkout
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 WORKER = "lab-worker-01"
 BUNDLE = generate_secrets("v1.13")

@@ -145,6 +145,7 @@ def test_secrets_move_over_in_place_and_are_updated_and_pruned(cluster: Rehearsa
     assert cluster.steps("--refresh") == {}
 
 
+@pytest.mark.exhaustive
 def test_talos_upgrade_stops_at_disruption_budget_and_resumes(cluster: Rehearsal, kubeconfig: str) -> None:
     """The upgrade changes only the schematic, and is killed once."""
     since = len(cluster.journal())

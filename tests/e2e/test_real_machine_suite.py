@@ -1,4 +1,4 @@
-"""The suite for real machines (tests/real), run against simulated ones. CI runs three of its steps."""
+"""The suite for real machines (tests/real), run against simulated ones."""
 
 import json
 import os
@@ -18,7 +18,7 @@ from tests.programs import find_program
 from tests.real.settings import NODES
 from tests.real.steps import STEPS
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 
 @pytest.fixture(scope="module")
@@ -121,7 +121,6 @@ def test_run_skips_recording_steps_by_default(lab):
     assert passed_steps(result) == [] and "REAL_RECORD is not set" in result.stdout
 
 
-@pytest.mark.exhaustive
 @pytest.mark.skipif(not find_program("kubectl"), reason="kubectl is not on PATH")
 def test_complete_run_passes_and_records_no_secrets(lab, tmp_path):
     result = run_suite(lab, REAL_ERASE="yes", REAL_RECORD=str(tmp_path))

@@ -65,6 +65,7 @@ def test_control_planes_change_one_at_a_time_and_workers_last(cluster: Rehearsal
     assert len(configured) == 5
 
 
+@pytest.mark.exhaustive
 def test_ctrl_c_leaves_other_nodes_unchanged_and_next_update_resumes(cluster: Rehearsal) -> None:
     before = len(cluster.journal("configuration"))
     cluster.patch("all/90-change.yaml", REBOOTS_EVERY_NODE.format(number=3))

@@ -18,7 +18,7 @@ from tests.e2e.support.upgrades import (
     set_talos_version,
 )
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 TAILSCALE = "apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: tailscale\nenvironment: [TS_ROUTES=10.0.0.0/8]\n"
 

@@ -125,6 +125,7 @@ def test_wheel_installs_with_pipx_and_uv(installer: list[str], tmp_path: Path) -
     assert "no findings" in run(program, "check", "--project", "mine", "--without-secrets")
 
 
+@pytest.mark.exhaustive
 def test_bundle_installs_and_rehearses_offline(tmp_path: Path) -> None:
     wheels = tmp_path / "wheels"
     shutil.copytree(WHEELS, wheels, ignore=shutil.ignore_patterns("talos_stacks*"))
