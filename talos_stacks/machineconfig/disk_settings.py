@@ -18,6 +18,8 @@ DISK_TYPE_CEL = {
     "sd": 'disk.transport == "mmc"',
 }
 """The CEL expression for each disk type."""
+REAL_DISK_CEL = 'disk.transport != ""'
+"""The condition with which Talos keeps loop devices out of an install disk selector."""
 _PREFIXES = {
     "VolumeConfig": "",
     "UserVolumeConfig": "u-",
@@ -61,14 +63,18 @@ def cel_comparison(key: str, value: str) -> str:
     return f"glob({json.dumps(value)}, disk.{key})" if "*" in value else f"disk.{key} == {json.dumps(value)}"
 
 
+def install_expression(selector: Mapping[str, str]) -> str:
+    """Return machine.install.diskSelector as a CEL expression. Raises ValueError for an invalid size."""
+    return " && ".join([*(_install_term(key, value) for key, value in selector.items() if value), REAL_DISK_CEL])
+
+
 def install_disk(config: Configuration) -> InstallDisk | None:
     """Return the disk that the config installs to. A diskSelector takes precedence over a path."""
     for document in config.of_kind("UnattendedInstallConfig"):
         expression = get(document.values, "provisioning", "diskSelector", "match")
         return InstallDisk(expression, expression) if expression else None
     if selector := config.find("machine", "install", "diskSelector"):
-        terms = [_install_term(key, value) for key, value in selector.items() if value]
-        return InstallDisk(json.dumps(selector), " && ".join([*terms, 'disk.transport != ""']))
+        return InstallDisk(json.dumps(selector), install_expression(selector))
     if path := config.find("machine", "install", "disk"):
         return InstallDisk(path, f"disk.dev_path == {json.dumps(path)} || {json.dumps(path)} in disk.symlinks")
     return None

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from talos_stacks.machineconfig.contracts.meaning import in_same_format
 from talos_stacks.machineconfig.paths import MAIN, Documents, as_v1alpha1, format_config_path, locate_field
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
@@ -98,6 +99,7 @@ def parse_pair(old_text: str, new_text: str) -> tuple[Documents, Documents] | No
 
 def immutable_changes(old: Documents, new: Documents) -> tuple[ImmutableChange, ...]:
     """Return the changed read-once fields between two parsed configs."""
+    old, new = in_same_format(old, new)
     return (*_fields(old, new), *_volumes(old, new))
 
 

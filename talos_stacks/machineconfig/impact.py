@@ -6,15 +6,18 @@ from enum import Enum
 from itertools import takewhile
 
 from talos_stacks.findings import Path
+from talos_stacks.machineconfig.contracts.meaning import format_of, in_same_format
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.immutable_fields import ENCRYPTION_KEYS, immutable_changes, parse_pair
 from talos_stacks.machineconfig.paths import MAIN, Documents, format_config_path
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.values import get
-from talos_stacks.talos_features import never_reboots_to_apply, restarts_containerd_for_credentials
+from talos_stacks.talos_features import never_reboots_to_apply, restarts_containerd_for_credentials, uses_documents
 from talos_stacks.versions import Contract, ImageRef
 
+FORMAT = "the config's format"
+"""The path of the effect of a move from v1alpha1 fields to documents. Settings that only move have no other effect."""
 _INSTALLER = ("machine", "install", "image")
 NO_KEXEC = ("machine", "sysctls", "kernel.kexec_load_disabled")
 """The sysctl that disables kexec. The kernel rejects every attempt to reset it, and Talos keeps trying."""
@@ -127,6 +130,9 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
 
     Pass ``upgrades`` if the node is also upgraded to its installer image. A config change alone does not upgrade it.
     """
+    formats = {format_of(old), format_of(new)}
+    moves_to_documents = len(formats) > 1 and uses_documents.contract in formats  # the API server gets other flags
+    old, new = in_same_format(old, new)
     immutable = immutable_changes(old, new)
     table = {**_MAIN, **(_SINCE_1_14 if never_reboots_to_apply(Contract(1, minor)) else _BEFORE_1_14)}
     # Talos loads added modules at once, but never unloads one or changes its parameters.
@@ -156,7 +162,7 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
         default = Impact.SERVICE if kind in _RESTARTING_KINDS else Impact.LIVE
         return kinds.get(kind, _lookup(table, field_path) if field_path else default)
 
-    impacts = dict[str, Impact]()
+    impacts = {FORMAT: Impact.SERVICE} if moves_to_documents else {}
     for change in compare(old, new):
         path, level = _display_path(change, old, new), impact(change)
         impacts[path] = max(impacts.get(path, level), level, key=[*Impact].index)

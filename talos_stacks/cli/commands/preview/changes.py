@@ -20,7 +20,7 @@ from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.machineconfig.diff import compare
-from talos_stacks.machineconfig.impact import Impact, effects
+from talos_stacks.machineconfig.impact import FORMAT, Impact, effects
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node, port_forwards
 
@@ -173,6 +173,8 @@ def _config_changes(prepared: PreparedStack, node: Node, text: str, *, upgrades:
     cause = cause_finder(lambda: origins_table(prepared.origins(node)), None)
     minor = prepared.plan.topology.talos_of(node).minor
     impacts = {effect.path: effect.impact for effect in effects(old.documents, new.documents, minor, upgrades=upgrades)}
+    if FORMAT in impacts:  # nearly every value moves, which would hide those that change
+        return [ValueChange(path, f"~ {path}", impact, "") for path, impact in impacts.items()]
     return [
         ValueChange(
             change.display_path,

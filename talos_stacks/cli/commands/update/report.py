@@ -28,9 +28,9 @@ def report_lines(plan: UpdatePlan) -> Iterator[str]:
     if plan.environment.value:
         yield plan.environment.value
     yield from _impact_lines(plan.impact)
-    yield from _section("left to you:", plan.notes)
+    yield from section("left to you:", plan.notes)
     conflict = "conflict: patches/ keeps its copies of the built-in patches, because removing them leaves these errors:"
-    yield from _section(conflict, plan.conflicts)
+    yield from section(conflict, plan.conflicts)
     if plan.conflicts:
         yield "  fix them, or delete the modified copies that you no longer need, then run the update again"
 
@@ -40,8 +40,13 @@ def _file_lines(change: FileChange) -> Iterator[str]:
     yield f"{colorize(action, 'bold')} {change.name}"
     if change.old is None or change.new is None or change.name in (LOCK_FILE, "patches/README.md"):
         return
-    old, new = (content.decode(errors="replace").splitlines() for content in (change.old, change.new))
-    diff = difflib.unified_diff(old, new, lineterm="", n=0 if change.name in _HAVE_USER_LINES else 2)
+    yield from diff_lines(change.old, change.new, context=0 if change.name in _HAVE_USER_LINES else 2)
+
+
+def diff_lines(before: bytes, after: bytes, *, context: int) -> Iterator[str]:
+    """Yield the indented lines of a unified diff, without the credentials in URLs."""
+    old, new = (content.decode(errors="replace").splitlines() for content in (before, after))
+    diff = difflib.unified_diff(old, new, lineterm="", n=context)
     for line in list(diff)[2:]:
         text = re.sub(URL_CREDENTIALS, lambda login: f"{login[0].partition('://')[0]}://***@", line)
         yield f"  {colorize(text, _COLORS[line[0]]) if line[0] in _COLORS else text}"
@@ -49,14 +54,15 @@ def _file_lines(change: FileChange) -> Iterator[str]:
 
 def _impact_lines(impact: UpdateImpact) -> Iterator[str]:
     changes = (line for difference in impact.differences for line in difference.lines(name_stack=True))
-    yield from _section(f"the machine config of {plural(len(impact.differences), 'node')} changes:", changes)
+    yield from section(f"the machine config of {plural(len(impact.differences), 'node')} changes:", changes)
     heading = "machine configs may change; compare them with the running nodes using `talos-stacks diff`:"
-    yield from _section(heading, impact.possible)
+    yield from section(heading, impact.possible)
     if not (impact.differences or impact.possible or impact.conflicts):
         yield f"\n{colorize('no machine config changes', 'green')}"
-    yield from _section("`talos-stacks check` reports these errors:", (*impact.errors, *impact.conflicts))
+    yield from section("`talos-stacks check` reports these errors:", (*impact.errors, *impact.conflicts))
 
 
-def _section(heading: str, lines: Iterable[str]) -> Iterator[str]:
+def section(heading: str, lines: Iterable[str]) -> Iterator[str]:
+    """Yield a heading and its indented lines, or nothing if there are none."""
     if body := [f"  {line}" for line in lines]:
         yield from ("", colorize(heading, "yellow"), *body)

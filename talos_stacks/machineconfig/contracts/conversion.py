@@ -1,0 +1,346 @@
+"""Convert the fields of a v1alpha1 document, or of a patch for one, to the documents of a contract.
+
+Covers Talos 1.10 to 1.14. Source: the bridges in Talos v1.14.1, pkg/machinery/config/types/v1alpha1.
+"""
+
+import hashlib
+import posixpath
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from talos_stacks.findings import Path
+from talos_stacks.machineconfig.contracts.link_conversion import convert_interface
+from talos_stacks.machineconfig.contracts.moves import (
+    Converter,
+    NotMechanicalError,
+    Put,
+    as_list,
+    as_map,
+    as_text,
+    copies,
+    decode_pem,
+    deletion,
+    is_true,
+    key_pair,
+)
+from talos_stacks.machineconfig.deletes import PATCH
+from talos_stacks.machineconfig.disk_settings import install_expression
+from talos_stacks.machineconfig.paths import all_at
+from talos_stacks.machinery.fields import FIELD_MAPPINGS
+from talos_stacks.machinery.values import deep_copy, get
+from talos_stacks.talos_features import uses_documents, uses_hostname_document
+from talos_stacks.versions import Contract
+
+CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
+HOSTNAME = ("machine", "network", "hostname")
+_DISCOVERY = "https://discovery.talos.dev/"
+
+
+@dataclass(frozen=True)
+class Move:
+    """A field, and the values in documents that replace it."""
+
+    source: Path
+    puts: tuple[Put, ...]
+
+
+def convert(values: Mapping[str, Any], contract: Contract) -> list[Move]:
+    """Return a move for each field that the contract has a mechanical replacement for, in the order of ``values``."""
+    rules = _DOCUMENT_RULES if uses_documents(contract) else _HOSTNAME_RULES if uses_hostname_document(contract) else {}
+    moves = []
+    for field, converter in rules.items():
+        for path, value in all_at(values, *field.split(".")):
+            try:
+                if PATCH not in path or PATCH in field:
+                    moves.append(Move(path, tuple(converter(value, path))))
+            except NotMechanicalError:
+                continue
+    return sorted(_with_install_disk(moves), key=lambda move: _position(values, move.source))
+
+
+def without_sources(values: Mapping[str, Any], moves: list[Move]) -> dict[str, Any]:
+    """Return what the moves leave of the values, without the parents that become empty."""
+    rest = deep_copy(dict(values))
+    for move in reversed(moves):
+        parents: list[Any] = [rest]
+        for key in move.source[:-1]:
+            parents.append(parents[-1][key])
+        for parent, key in reversed([*zip(parents, move.source, strict=True)]):
+            del parent[key]
+            if parent:
+                break
+    return rest
+
+
+def put_into(document: dict[str, Any], key: Path, value: Any) -> None:
+    """Set a value in a document. Maps are merged, and lists are appended."""
+    if not key:
+        for name, item in value.items():
+            put_into(document, (name,), item)
+        return
+    first, old = str(key[0]), document.get(str(key[0]))
+    if len(key) > 1 or (isinstance(old, dict) and isinstance(value, dict)):
+        document[first] = dict(old) if isinstance(old, dict) else {}
+        put_into(document[first], key[1:], value)
+    else:
+        document[first] = [*old, *value] if isinstance(old, list) and isinstance(value, list) else value
+
+
+def _position(values: Any, path: Path) -> list[int]:
+    if not path:
+        return []
+    index = path[0] if isinstance(path[0], int) else list(values).index(path[0])
+    return [index, *_position(values[path[0]], path[1:])]
+
+
+def _with_install_disk(moves: list[Move]) -> Iterator[Move]:
+    """Let a disk selector take precedence over a disk, as Talos does."""
+    has_selector = any(move.source == ("machine", "install", "diskSelector") and move.puts for move in moves)
+    for move in moves:
+        yield Move(move.source, ()) if has_selector and move.source == ("machine", "install", "disk") else move
+
+
+def _copy(kind: str, key: str) -> Converter:
+    return lambda value, _: [Put(kind, tuple(key.split(".")), value, below=())]
+
+
+def _negate(kind: str) -> Converter:
+    return lambda disabled, _: [Put(kind, ("enabled",), not is_true(disabled))]
+
+
+def _delete(kind: str, name: str = "") -> Converter:
+    return lambda _value, _path: [deletion(kind, name)]
+
+
+def _drop(value: Any, path: Path) -> list[Put]:
+    return []
+
+
+def _drop_if(expected: bool) -> Converter:
+    def drop(value: Any, _: Path) -> list[Put]:
+        if is_true(value) != expected:
+            raise NotMechanicalError
+        return []
+
+    return drop
+
+
+def _named(kind: str, keys: str, name_key: str = "name") -> Converter:
+    """Convert each entry of a list to a document that is named after one of its keys."""
+
+    def converter(entry: Any, _: Path) -> Iterator[Put]:
+        name = as_text(get(entry, name_key))
+        yield Put(kind, (), {}, name)
+        yield from copies(kind, entry, keys, name=name, skip=name_key)
+
+    return converter
+
+
+def _hostname(value: Any, _: Path) -> list[Put]:
+    return [Put("HostnameConfig", (), {"auto": "off", "hostname": as_text(value)})] if value else []
+
+
+def _install_disk(value: Any, path: Path) -> list[Put]:
+    if path[-1] == "disk":
+        disk = as_text(value)
+        match = f'"{disk}" in disk.symlinks' if disk.startswith("/dev/disk/") else f'disk.dev_path == "{disk}"'
+    else:
+        selector = as_map(value, "size model serial modalias uuid wwid type busPath")
+        try:
+            match = install_expression({key: as_text(item) for key, item in selector.items()})
+        except ValueError:
+            raise NotMechanicalError from None
+    return [Put("UnattendedInstallConfig", ("provisioning", "diskSelector", "match"), match)] if value else []
+
+
+def _wipe(wipes: Any, _: Path) -> list[Put]:
+    return [Put("UnattendedInstallConfig", ("provisioning", "wipe"), True)] if is_true(wipes) else []
+
+
+def _kubelet_mount(value: Any, _: Path) -> list[Put]:
+    """Drop a mount of a user volume. From Talos 1.14, the kubelet sees everything under /var/mnt."""
+    mount = as_map(value, "source destination type options")
+    source = posixpath.normpath(as_text(mount.get("source")))
+    if source != posixpath.normpath(as_text(mount.get("destination"))) or not f"{source}/".startswith("/var/mnt/"):
+        raise NotMechanicalError
+    return []
+
+
+def _scheduling(is_allowed: Any, _: Path) -> list[Put]:
+    taint = {PATCH: "delete"} if is_true(is_allowed) else "NoSchedule"
+    return [Put("KubeNodeConfig", ("taints", CONTROL_PLANE_ROLE), taint)]
+
+
+def _kube_prism(value: Any, _: Path) -> list[Put]:
+    prism = as_map(value, "enabled port")
+    if not is_true(prism.get("enabled", True)):
+        return [deletion("KubePrismConfig")]
+    return [Put("KubePrismConfig", ("port",), prism.get("port") or 7445)]
+
+
+def _talos_api_access(value: Any, _: Path) -> list[Put]:
+    kind = "KubeTalosAPIAccessConfig"
+    puts = copies(kind, value, "allowedRoles allowedKubernetesNamespaces", skip="enabled")
+    return [Put(kind, (), {}), *puts] if is_true(value.get("enabled", True)) else [deletion(kind)]
+
+
+def _discovery(value: Any, _: Path) -> list[Put]:
+    discovery = as_map(value, "enabled registries")
+    registries = as_map(discovery.get("registries"), "kubernetes service")
+    service = as_map(registries.get("service"), "disabled endpoint")
+    is_enabled = is_true(discovery.get("enabled", True))
+    if is_enabled and not is_true(as_map(registries.get("kubernetes"), "disabled").get("disabled", True)):
+        raise NotMechanicalError
+    if not is_enabled or is_true(service.get("disabled")):
+        return [deletion("DiscoveryServiceConfig", "default")]
+    is_set = "enabled" in discovery or service
+    endpoint = service.get("endpoint") or _DISCOVERY
+    return [Put("DiscoveryServiceConfig", ("endpoint",), endpoint, "default")] if is_set else []
+
+
+def _cni(value: Any, path: Path) -> Iterator[Put]:
+    kind, cni = "KubeFlannelCNIConfig", as_map(value, "name urls flannel")
+    if cni.get("name") in ("none", "custom"):
+        yield deletion(kind)
+        for url in as_list(cni.get("urls")) if cni["name"] == "custom" else ():
+            yield from _external_manifest(url, path)
+    elif cni.get("name") in ("flannel", None) and not cni.get("urls"):
+        yield Put(kind, (), {"backendType": "vxlan", "backendPort": 4789} if "name" in cni else {})
+        yield from copies(kind, cni.get("flannel"), "extraArgs kubeNetworkPoliciesEnabled", below=("flannel",))
+    else:
+        raise NotMechanicalError
+
+
+def manifest_name(url: str) -> str:
+    """Return a document name for a URL. It has no part of the host or the query, which may hold a token."""
+    path = re.sub(r"\.(ya?ml|json)$", "", "/".join(url.lower().partition("?")[0].split("/")[3:]))
+    words = [*dict.fromkeys(re.findall(r"[a-z][a-z0-9]+", path))][-3:]
+    return "-".join([*words, hashlib.sha256(url.encode()).hexdigest()[:6]])
+
+
+def _external_manifest(url: Any, _: Path) -> list[Put]:
+    return [Put("KubeExternalManifestConfig", ("url",), url, manifest_name(as_text(url)), below=())]
+
+
+def _static_pod(pod: Any, _: Path) -> list[Put]:
+    name = "-".join(as_text(get(pod, "metadata", key) or "default") for key in ("namespace", "name"))
+    return [Put("KubeStaticPodConfig", ("pod",), pod, name)]
+
+
+def _nameservers(servers: Any, _: Path) -> list[Put]:
+    return [Put("ResolverConfig", ("nameservers",), [{"address": server} for server in as_list(servers)])]
+
+
+def _time(value: Any, _: Path) -> Iterator[Put]:
+    kind, servers = "TimeSyncConfig", as_list(get(value, "servers"))
+    devices = [server for server in servers if as_text(server).startswith("/dev/")]
+    if devices not in ([], servers):
+        raise NotMechanicalError
+    yield from copies(
+        kind, value, f"servers={'ptp.devices' if devices else 'ntp.servers'} bootTimeout", skip="disabled"
+    )
+    if "disabled" in value:
+        yield Put(kind, ("enabled",), not is_true(value["disabled"]))
+
+
+def _mirror(value: Any, path: Path) -> Iterator[Put]:
+    kind, name = "RegistryMirrorConfig", str(path[-1])
+    yield from copies(kind, value, "skipFallback", name=name, skip="endpoints overridePath")
+    option = {"overridePath": True} if is_true(value.get("overridePath")) else {}
+    if not (urls := as_list(value.get("endpoints"))):
+        raise NotMechanicalError
+    yield Put(kind, ("endpoints",), [{"url": url, **option} for url in urls], name)
+
+
+def _registry_auth(value: Any, path: Path) -> list[Put]:
+    return copies("RegistryAuthConfig", value, "username password auth identityToken", name=str(path[-2]))
+
+
+def _registry_tls(value: Any, path: Path) -> Iterator[Put]:
+    kind, name = "RegistryTLSConfig", str(path[-2])
+    yield from copies(kind, value, "insecureSkipVerify", name=name, skip="ca clientIdentity")
+    if value.get("ca"):
+        yield Put(kind, ("ca",), decode_pem(value["ca"]), name)
+    if value.get("clientIdentity"):
+        yield Put(kind, ("clientIdentity",), key_pair(value["clientIdentity"]), name)
+
+
+def _kubernetes_ca(value: Any, _: Path) -> list[Put]:
+    kind, pair = "KubeAPIServerCAConfig", key_pair(value)
+    return [Put(kind, ("issuingCA",), pair) if "key" in pair else Put(kind, ("acceptedCAs",), [*pair.values()])]
+
+
+def _accepted_ca(value: Any, _: Path) -> list[Put]:
+    return [Put("KubeAPIServerCAConfig", ("acceptedCAs",), [*key_pair(value).values()])]
+
+
+_HOSTNAME_RULES: dict[str, Converter] = {".".join(HOSTNAME): _hostname, "machine.features.stableHostname": _drop}
+_COPIED = {
+    "machine.kubelet.defaultRuntimeSeccompProfileEnabled": "KubeletConfig defaultRuntimeSeccompProfileEnabled",
+    "machine.kubelet.credentialProviderConfig": "KubeCredentialProviderConfig configuration",
+    "machine.network.searchDomains": "ResolverConfig searchDomains.domains",
+    "machine.network.disableSearchDomain": "ResolverConfig searchDomains.disableDefault",
+    "machine.features.imageCache.localEnabled": "ImageCacheConfig local.enabled",
+    "machine.baseRuntimeSpecOverrides": "CRIBaseRuntimeSpecConfig overrides",
+    "machine.udev.rules": "UdevRulesConfig rules",
+}
+"""The fields that a document has unchanged, in addition to those in ``FIELD_MAPPINGS``."""
+_DOCUMENT_RULES: dict[str, Converter] = {
+    **_HOSTNAME_RULES,
+    **{
+        ".".join(mapping.field): _copy(mapping.kind, ".".join(mapping.key))
+        for mapping in FIELD_MAPPINGS
+        if mapping.convert is deep_copy and mapping.kind != "KubePrismConfig"
+    },
+    **{field: _copy(*target.split()) for field, target in _COPIED.items()},
+    # Talos ignores these, or a document implies them. The proof reports a node whose kernel command line changes.
+    **dict.fromkeys(("machine.features.rbac", "machine.features.apidCheckExtKeyUsage"), _drop),
+    **dict.fromkeys(("machine.install.bootloader", "machine.install.grubUseUKICmdline"), _drop),
+    "cluster.apiServer.disablePodSecurityPolicy": _drop,
+    **dict.fromkeys((f"machine.install.disk.{PATCH}", f"machine.install.extraKernelArgs.{PATCH}"), _drop),
+    f"machine.features.kubePrism.{PATCH}": _delete("KubePrismConfig"),
+    f"cluster.apiServer.admissionControl.{PATCH}": _delete("KubeAdmissionControlConfig", "PodSecurity"),
+    f"cluster.discovery.{PATCH}": _delete("DiscoveryServiceConfig", "default"),
+    "machine.install.legacyBIOSSupport": _drop_if(False),
+    "machine.kubelet.disableManifestsDirectory": _drop_if(True),
+    "machine.install.wipe": _wipe,
+    "machine.install.disk": _install_disk,
+    "machine.install.diskSelector": _install_disk,
+    "machine.kubelet.extraMounts.*": _kubelet_mount,
+    "machine.controlPlane.controllerManager.disabled": _negate("KubeControllerManagerConfig"),
+    "machine.controlPlane.scheduler.disabled": _negate("KubeSchedulerConfig"),
+    "machine.features.kubePrism": _kube_prism,
+    "machine.features.kubernetesTalosAPIAccess": _talos_api_access,
+    "machine.kernel.modules.*": _named("KernelModuleConfig", f"parameters {PATCH}"),
+    "machine.network.extraHostEntries.*": _named("StaticHostConfig", "aliases=hostnames", "ip"),
+    "machine.network.interfaces.*": convert_interface,
+    "machine.network.kubespan": lambda value, _: copies(
+        "KubeSpanConfig",
+        value,
+        "enabled advertiseKubernetesNetworks allowDownPeerBypass harvestExtraEndpoints mtu filters",
+    ),
+    "machine.network.nameservers": _nameservers,
+    "machine.pods.*": _static_pod,
+    "machine.registries.mirrors.*": _mirror,
+    "machine.registries.config.*.auth": _registry_auth,
+    "machine.registries.config.*.tls": _registry_tls,
+    "machine.time": _time,
+    "cluster.acceptedCAs.*": _accepted_ca,
+    "cluster.aggregatorCA": lambda value, _: [Put("KubeAggregatorCAConfig", ("issuingCA",), key_pair(value))],
+    "cluster.allowSchedulingOnControlPlanes": _scheduling,
+    "cluster.allowSchedulingOnMasters": _scheduling,
+    "cluster.apiServer.admissionControl.*": _named("KubeAdmissionControlConfig", f"configuration {PATCH}"),
+    "cluster.apiServer.authorizationConfig.*": _named("KubeAuthorizerConfig", "type webhook"),
+    "cluster.ca": _kubernetes_ca,
+    "cluster.coreDNS.disabled": _negate("KubeCoreDNSConfig"),
+    "cluster.discovery": _discovery,
+    "cluster.extraManifests.*": _external_manifest,
+    "cluster.inlineManifests.*": _named("KubeInlineManifestConfig", "contents=manifest"),
+    "cluster.network.cni": _cni,
+    "cluster.proxy.disabled": _negate("KubeProxyConfig"),
+    "cluster.serviceAccount.key": lambda value, _: [
+        Put("KubeServiceAccountConfig", ("issuer", "privateKey"), decode_pem(value))
+    ],
+}

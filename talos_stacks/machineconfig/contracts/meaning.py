@@ -1,0 +1,278 @@
+"""Reduce a machine config to what it makes a node do, so that configs of different contracts can be compared.
+
+The result has the documents of the newest contract, with explicit defaults. A field without a document stays in the
+v1alpha1 document, so nothing escapes a comparison. Covers Talos 1.10 to 1.14.
+"""
+
+from collections.abc import Callable, Mapping
+from typing import Any
+from urllib.parse import urlsplit
+
+from talos_stacks.compatibility import NEWEST_TALOS
+from talos_stacks.machineconfig.contracts.conversion import (
+    CONTROL_PLANE_ROLE,
+    HOSTNAME,
+    Move,
+    convert,
+    manifest_name,
+    put_into,
+    without_sources,
+)
+from talos_stacks.machineconfig.contracts.link_conversion import ALIAS_KIND, DEFAULT_DESTINATIONS
+from talos_stacks.machineconfig.deletes import PATCH
+from talos_stacks.machineconfig.disk_settings import REAL_DISK_CEL
+from talos_stacks.machineconfig.link_settings import LINK_KINDS
+from talos_stacks.machineconfig.oidc import jwt_authenticators
+from talos_stacks.machineconfig.paths import MAIN, Documents
+from talos_stacks.machinery.base_multidoc import AUDIT_POLICY
+from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
+from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, encryption_config
+from talos_stacks.machinery.fields import SECRETBOX_KEY
+from talos_stacks.machinery.values import deep_copy, get
+from talos_stacks.talos_features import uses_documents, uses_hostname_document
+from talos_stacks.versions import Contract
+
+BEHAVIOR = "behavior"
+"""The title of what follows from a config's format or order, rather than from one of its values."""
+Meaning = dict[str, dict[str, Any]]
+_FORMATS = {"KubeClusterConfig": uses_documents, "HostnameConfig": uses_hostname_document}
+"""The kind that marks each format, newest first."""
+_MERGED_KINDS = ("SysctlConfig", "SysfsConfig", "ResolverConfig", "StaticHostConfig", *LINK_KINDS)
+"""The kinds that add to the v1alpha1 fields. Any other document hides them."""
+_IGNORED_BY_WORKERS = (*CONTROL_PLANE_KINDS, "KubeInlineManifestConfig", "KubeExternalManifestConfig")
+_IMPLIED_FIELDS = {
+    "machine.features.kubePrism.enabled": False,
+    "machine.features.kubernetesTalosAPIAccess.enabled": False,
+    "machine.kubelet.disableManifestsDirectory": False,
+    "cluster.discovery.enabled": False,
+}
+"""What an omission means in a whole config. In a patch, it keeps the earlier value."""
+_DEFAULTS: Mapping[str, Mapping[str, Any]] = {
+    "BondConfig": {"updelay": 0, "downdelay": 0, "miimon": 0},
+    "DHCPv4Config": {"clientIdentifier": "mac", "routeMetric": 1024},
+    "DHCPv6Config": {"clientIdentifier": "mac", "routeMetric": 1024},
+    "KubeAPIServerConfig": {"apiPort": 6443, "startupProbes": True},
+    "KubeControllerManagerConfig": {"enabled": True},
+    "KubeCoreDNSConfig": {"enabled": True},
+    "KubeProxyConfig": {"enabled": True},
+    "KubeSchedulerConfig": {"enabled": True},
+}
+
+
+def format_of(documents: Documents) -> Contract | None:
+    """Return the first contract with a config's format, or None for the format of a single document."""
+    return next((since.contract for kind, since in _FORMATS.items() if kind in documents), None)
+
+
+def format_for(contract: Contract) -> Contract | None:
+    """Return the result of ``format_of`` for the configs that a contract generates."""
+    return next((since.contract for since in _FORMATS.values() if since(contract)), None)
+
+
+def in_same_format(old: Documents, new: Documents) -> tuple[Documents, Documents]:
+    """Return two configs of a node in one format, so that a setting that only moves is no change."""
+    formats = {format_of(old), format_of(new)}
+    if len(formats) == 1:
+        return old, new
+    one, other = map(_without_behavior if uses_documents.contract in formats else _with_hostname_document, (old, new))
+    return one, other
+
+
+def _without_behavior(documents: Documents) -> Documents:
+    return {title: values for title, values in meaning(documents).items() if title != BEHAVIOR}
+
+
+def _with_hostname_document(documents: Documents) -> Documents:
+    """Move only the hostname. Talos before 1.14 reboots even for a change of a feature that it ignores."""
+    main = documents.get(MAIN, {})
+    moves = [Move(HOSTNAME, ())] if get(main, *HOSTNAME) else []
+    return {**documents, MAIN: _pruned(without_sources(main, moves)), "HostnameConfig": _hostname(documents)}
+
+
+def meaning(documents: Documents) -> Meaning:
+    """Return the canonical form of a node's whole config, on a Talos release that supports both compared contracts."""
+    main = _with_implied_fields(documents.get(MAIN, {}))
+    moves = convert(main, NEWEST_TALOS)
+    result = _documents_of(moves)
+    for title, values in documents.items():
+        own = {key: deep_copy(value) for key, value in values.items() if key not in ("apiVersion", "kind", "name")}
+        if _kind(title) in _MERGED_KINDS:
+            put_into(result.setdefault(title, {}), (), own)
+        elif title != MAIN:
+            result[title] = own
+    result |= {MAIN: without_sources(main, moves), "HostnameConfig": _hostname(documents)}
+    result[BEHAVIOR] = {
+        "ukiCmdline": "UnattendedInstallConfig" in documents
+        or bool(get(main, "machine", "install", "grubUseUKICmdline")),
+        "defaultDhcp": not any(_kind(title) in LINK_KINDS for title in documents if _is_link_or_dhcp(title)),
+    }
+    if get(main, "machine", "type") in ("controlplane", "init"):
+        _complete_control_plane(result, documents)
+    else:
+        _complete_worker(result, documents)
+    for step in _STEPS:
+        step(result)
+    return {title: _pruned({**_DEFAULTS.get(_kind(title), {}), **values}) for title, values in result.items()}
+
+
+def _kind(title: str) -> str:
+    return title.partition("/")[0]
+
+
+def _is_link_or_dhcp(title: str) -> bool:
+    return _kind(title) not in (ALIAS_KIND, "Layer2VIPConfig")
+
+
+def _with_implied_fields(values: Mapping[str, Any]) -> dict[str, Any]:
+    main = deep_copy(dict(values))
+    for field, default in _IMPLIED_FIELDS.items():
+        *parents, key = field.split(".")
+        if (parent := get(main, *parents)) is not None:
+            parent.setdefault(key, default)
+    cluster = main.get("cluster") or {}
+    if "discovery" in cluster and get(cluster, "discovery", "registries", "kubernetes", "disabled") is None:
+        put_into(cluster, ("discovery", "registries", "kubernetes", "disabled"), False)
+    if "network" in cluster and not get(cluster, "network", "cni", "name"):
+        put_into(cluster, ("network", "cni", "name"), "flannel")
+    if "allowSchedulingOnControlPlanes" in cluster:
+        cluster.pop("allowSchedulingOnMasters", None)
+    if get(main, "machine", "type") not in ("controlplane", "init"):
+        for key in ("allowSchedulingOnControlPlanes", "allowSchedulingOnMasters", "apiServer", "proxy"):
+            cluster.pop(key, None)
+    return main
+
+
+def _documents_of(moves: list[Move]) -> Meaning:
+    result: Meaning = {}
+    for put in (put for move in moves for put in move.puts):
+        put_into(result.setdefault(put.title, {}), put.key, put.value)
+    return {title: values for title, values in result.items() if PATCH not in values}
+
+
+def _hostname(documents: Documents) -> dict[str, Any]:
+    main = documents.get(MAIN, {})
+    auto = "stable" if get(main, "machine", "features", "stableHostname") else "talos-addr"
+    values = documents.get("HostnameConfig") or {"hostname": get(main, *HOSTNAME), "auto": auto}
+    return {"hostname": values["hostname"]} if values.get("hostname") else {"auto": values.get("auto")}
+
+
+def _complete_worker(result: Meaning, documents: Documents) -> None:
+    for title in [title for title in result if _kind(title) in _IGNORED_BY_WORKERS]:
+        del result[title]
+    node = result.setdefault("KubeNodeConfig", {})
+    result[BEHAVIOR]["managedTaints"] = sorted(node.get("taints") or ())
+    for taint in (get(result, "KubeletConfig", "config") or {}).pop("registerWithTaints", None) or ():
+        value = f"{get(taint, 'value') or ''}:{get(taint, 'effect')}"
+        put_into(node, ("taints", get(taint, "key")), value)
+    node["taints"] = {key: value.removeprefix(":") for key, value in (node.get("taints") or {}).items()}
+
+
+def _complete_control_plane(result: Meaning, documents: Documents) -> None:
+    """Add what Talos derives from the v1alpha1 fields of a control plane, and what documents state explicitly."""
+    endpoint = get(result, "KubeClusterConfig", "endpoint") or ""
+    server = result.setdefault("KubeAPIServerConfig", {})
+    server["certExtraSANs"] = sorted({*(server.get("certExtraSANs") or ()), urlsplit(endpoint).hostname or ""})
+    authorizers = {title: values for title, values in result.items() if _kind(title) == "KubeAuthorizerConfig"}
+    order = [*authorizers]
+    if "KubeAPIServerConfig" not in documents:
+        server["startupProbes"] = False
+        result["KubeAuthenticationConfig"] = {"configuration": _authentication(server)}
+        for position, kind in enumerate(("Node", "RBAC")):
+            if all(values.get("type") != kind for values in authorizers.values()):
+                order.insert(position, f"KubeAuthorizerConfig/{kind.lower()}")
+                result[order[position]] = {"type": kind}
+    if "KubeNodeConfig" not in documents:
+        node = result.setdefault("KubeNodeConfig", {})
+        put_into(node, ("labels", CONTROL_PLANE_ROLE), "")
+        taints = {CONTROL_PLANE_ROLE: "NoSchedule", **(node.get("taints") or {})}
+        node["taints"] = {key: value for key, value in taints.items() if not isinstance(value, dict)}
+    if "KubeServiceAccountConfig" not in documents:
+        put_into(result.setdefault("KubeServiceAccountConfig", {}), ("issuer", "issuerURL"), endpoint)
+    result.setdefault(ENCRYPTION_KIND, {"config": _encryption(result[MAIN].get("cluster") or {})})
+    result.setdefault("KubeCoreDNSConfig", {})
+    if not get(result, "KubeAuditPolicyConfig", "configuration"):
+        result["KubeAuditPolicyConfig"] = {"configuration": AUDIT_POLICY}
+    has_proxy = get(result, "KubeProxyConfig", "enabled") is not False
+    result[BEHAVIOR] |= {"authorizerOrder": order, "kubeProxyConfigFile": has_proxy and "KubeProxyConfig" in documents}
+
+
+def _authentication(server: dict[str, Any]) -> dict[str, Any]:
+    """Move the API server's authentication flags to the configuration that has the same effect."""
+    arguments = server["extraArgs"] = dict(server.get("extraArgs") or {})
+    anonymous = {"enabled": arguments.pop("anonymous-auth", "") == "true"}
+    jwt, used = jwt_authenticators(arguments)
+    for flag in used:
+        del arguments[flag]
+    return {"anonymous": anonymous, "jwt": jwt}
+
+
+def _encryption(cluster: dict[str, Any]) -> dict[str, Any]:
+    """Move the encryption keys to the configuration that Talos writes for them."""
+    providers = [
+        {provider: {"keys": [{"name": name, "secret": secret}]}}
+        for provider, name in (("secretbox", SECRETBOX_KEY), ("aescbc", "key1"))
+        if (secret := cluster.pop(f"{provider}EncryptionSecret", ""))
+    ]
+    return encryption_config([*providers, {IDENTITY: {}}])
+
+
+def _name_links_by_selector(result: Meaning) -> None:
+    """Replace each alias with its selector, and drop the documents that only name a link."""
+    aliases = [title for title in result if _kind(title) == ALIAS_KIND]
+    names = {
+        title.partition("/")[2]: f"({_sorted_terms(get(result.pop(title), 'selector', 'match'))})" for title in aliases
+    }
+    for title in [title for title in result if _kind(title) in LINK_KINDS]:
+        values, (kind, _, name) = result.pop(title), title.partition("/")
+        for key in values.keys() & {"parent", "link"}:
+            values[key] = names.get(values[key], values[key])
+        if "links" in values:
+            values["links"] = [names.get(link, link) for link in values["links"]]
+        for route in values.get("routes") or ():
+            if route.get("gateway") and route.get("destination") in DEFAULT_DESTINATIONS:
+                del route["destination"]
+        if values or kind != "LinkConfig":
+            put_into(result.setdefault(f"{kind}/{names.get(name, name)}", {}), (), values)
+
+
+def _name_manifests_by_url(result: Meaning) -> None:
+    for title in [title for title in result if _kind(title) == "KubeExternalManifestConfig"]:
+        values = result.pop(title)
+        result[f"KubeExternalManifestConfig/{manifest_name(values.get('url', ''))}"] = values
+
+
+def _normalize_mirrors(result: Meaning) -> None:
+    for title in result:
+        for endpoint in result[title].get("endpoints", ()) if _kind(title) == "RegistryMirrorConfig" else ():
+            endpoint.setdefault("overridePath", False)
+
+
+def _normalize_disks(result: Meaning) -> None:
+    if selector := get(result, "UnattendedInstallConfig", "provisioning", "diskSelector"):
+        selector["match"] = _sorted_terms(selector.get("match"))
+        provisioning = result["UnattendedInstallConfig"]["provisioning"]
+        provisioning["wipe"] = bool(provisioning.get("wipe"))
+    # EPHEMERAL is mounted securely as soon as it has a document, unless that says otherwise.
+    is_secure = "VolumeConfig/EPHEMERAL" in result
+    volume = result.setdefault("VolumeConfig/EPHEMERAL", {})
+    volume["mount"] = {"secure": is_secure, **(volume.get("mount") or {})}
+
+
+def _sorted_terms(expression: str | None) -> str:
+    if not expression or "||" in expression or "?" in expression:
+        return expression or ""
+    return " && ".join(sorted(set(expression.split(" && ")) - {REAL_DISK_CEL}))
+
+
+_STEPS: tuple[Callable[[Meaning], None], ...] = (
+    _name_links_by_selector,
+    _name_manifests_by_url,
+    _normalize_mirrors,
+    _normalize_disks,
+)
+
+
+def _pruned(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Drop nulls and empty maps and lists, which Talos reads as omissions. The content of a list is kept."""
+    pruned = {key: _pruned(value) if isinstance(value, dict) else value for key, value in values.items()}
+    return {key: value for key, value in pruned.items() if value not in (None, {}, [])}
