@@ -349,7 +349,7 @@ async def create_machines(cluster: Cluster, change: CheckedChange, shared: Share
     reboots = RebootWarnings(topology, module.reboots)
     gates = prepend_hook(shared.obstacles.hook, prepend_hook(reboots.hook, rollout.machine_gates))
     migration = MigrationOrder(topology, topology.migration) if topology.migration else None
-    node_order = NodeOrder(plan, rollout, deployed)
+    node_order = NodeOrder(plan, rollout, deployed, shared.replacements.rejoining)
     existing = deployed.nodes if module.reboots else ()
     machine_order = MachineOrder(topology, rollout, existing, None if migration else node_order)
     blank = blank_machines(topology, deployed.configured)

@@ -10,6 +10,7 @@ from pulumiverse_talos import machine
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import Identity
+from talos_stacks.lifecycle.rollout.order import by_zone
 from talos_stacks.lifecycle.rotation.spec import CA_KINDS, KINDS
 from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.pulumi_state import tokens
@@ -110,10 +111,11 @@ def is_rotation_due(topology: Topology, state: DeployedState) -> bool:
 
 
 def _node_inputs(topology: Topology, state: DeployedState) -> dict[str, Any]:
-    """List only the nodes in the state. A new node gets the newest secrets with its first config."""
+    """List only the nodes in the state, zone by zone. A new node gets the newest secrets with its first config."""
     remaining = {node.name for node in topology.nodes}
     inputs: dict[str, Any] = {"controlPlanes": [], "workers": [], "timeout": topology.rollout.timeout}
-    for name, node in sorted(state.nodes.items()):
+    ranks = {name: rank for rank, name in enumerate(by_zone(topology, (*topology.nodes, *topology.retiring)))}
+    for name, node in sorted(state.nodes.items(), key=lambda item: (ranks.get(item[0], len(ranks)), item[0])):
         entry = {"node": name, "address": node.address, "leaves": name not in remaining}
         inputs["controlPlanes" if node.is_controlplane else "workers"].append(entry)
     return inputs

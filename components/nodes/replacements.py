@@ -48,6 +48,12 @@ class ReplacementGuard:
                 self._nodes |= {_key(item): name for item in guarded}
             self.requested |= {name} if targeted else set()
             self._machine_urns.update(urns)
+        self.rejoining = {
+            name
+            for name, item in memberships.items()
+            if name in self.requested or item.is_tainted or is_targeted(item.urn, targets)
+        }
+        """The nodes that this update removes and joins again on request, with or without a new machine."""
         self.rejections = Rejections("a provider wants to replace machines, which would erase their nodes:")
         self._ignored: dict[tuple[str, str], Collection[str]] = {}
         options = pulumi.ResourceHookOptions(on_dry_run=True)

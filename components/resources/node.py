@@ -11,6 +11,7 @@ from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval as Kubead
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes, outage_fields, task_fields
 from talos_stacks.lifecycle.node_removal.spec import Membership as MembershipInputs
+from talos_stacks.lifecycle.rollout.order import by_zone
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.pulumi_state import tokens
@@ -110,6 +111,7 @@ class Membership(pulumi.CustomResource):
             labels=tuple(reset.system_labels_to_wipe),
             reboot=reset.reboot,
             is_new_machine=machine.succeeds_lost_machine,
+            retiring=tuple(by_zone(topology, topology.retiring)) if node.is_controlplane else (),
         )
         super().__init__(tokens.MEMBERSHIP, node.name, inputs.properties(), opts)
 

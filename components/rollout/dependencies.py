@@ -20,6 +20,7 @@ from talos_stacks.versions import image_version
 from ..state.deployed import DeployedState, InstalledTalos, kubernetes_images
 from .hooks import Rollout
 from .registry import wait_for_steps
+from .replacement_order import ReplacementOrder
 
 Dependencies = pulumi.Input[Sequence[pulumi.Resource]]
 
@@ -50,9 +51,13 @@ class MachineOrder:
 
     def machine_dependencies(self, node: Node) -> Dependencies:
         """Return an empty list, which for a worker resolves only after the nodes before it have changed."""
-        if pulumi.runtime.is_dry_run() or node.name not in self._workers:
+        if pulumi.runtime.is_dry_run():
             return []
-        return pulumi.Output.from_input(self._wait_for_predecessors(node))
+        if node.name in self._workers:
+            return pulumi.Output.from_input(self._wait_for_predecessors(node))
+        if self._node_order and node.name in self._control_planes:
+            return self._node_order.control_plane_dependencies(node)
+        return []
 
     async def _wait_for_predecessors(self, node: Node) -> Sequence[pulumi.Resource]:
         await _wait_for(
@@ -74,7 +79,9 @@ class NodeOrder:
     as a zone, takes all its steps before the next group begins. Only a Kubernetes upgrade splits that in two.
     """
 
-    def __init__(self, plan: Plan, rollout: Rollout, state: DeployedState) -> None:
+    def __init__(self, plan: Plan, rollout: Rollout, state: DeployedState, replaced: Collection[str] = ()) -> None:
+        """``replaced`` names the nodes that this update removes and joins again."""
+        self._replacements = ReplacementOrder(plan.topology, rollout, replaced)
         self._plan = plan
         self._rollout = rollout
         self._registry = rollout.registry
@@ -82,6 +89,15 @@ class NodeOrder:
         self._order = RolloutOrder.of(plan.topology)
         self._steps: dict[int, asyncio.Task[None]] = {}
         self._kubernetes_changes = Once(self._compare_kubernetes_images)
+
+    def control_plane_dependencies(self, node: Node) -> Dependencies:
+        """Return an empty list, which for a replaced control plane resolves only after the others' machines."""
+
+        async def resolve() -> Sequence[pulumi.Resource]:
+            await self._replacements.wait_for_other_machines(node)
+            return []
+
+        return pulumi.Output.from_input(resolve()) if node.name in self._replacements.names else []
 
     def membership_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:
         """Return the dependencies of a Membership, which all later steps of a node follow. It waits for its group."""
@@ -91,7 +107,8 @@ class NodeOrder:
                 await self.wait_for_turn(node)
             return list(static)
 
-        is_static = pulumi.runtime.is_dry_run() or not self._order.workers_before_group(node.name)
+        can_wait = node.name in self._replacements.names or self._order.workers_before_group(node.name)
+        is_static = pulumi.runtime.is_dry_run() or not can_wait
         return list(static) if is_static else pulumi.Output.from_input(resolve())
 
     def release_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:
@@ -131,7 +148,9 @@ class NodeOrder:
     async def wait_for_turn(self, node: Node) -> None:
         """Wait until the control planes and the earlier groups have taken their last steps before Kubernetes."""
         last_steps = await self._wait_for_last_steps()
-        await self._wait_for_groups(node, self._registry.memberships, last_steps)
+        if not await self._replacements.is_down(node):
+            await self._wait_for_groups(node, self._registry.memberships, last_steps)
+            await self._replacements.wait_before_machine(node, last_steps)
 
     async def _wait_for_groups(self, node: Node, *steps: Mapping[str, pulumi.Resource]) -> None:
         names = self._order.workers_before_group(node.name)
@@ -171,6 +190,7 @@ class NodeOrder:
         installed = self._state.releases.get(node.name)
         if installed and not installed.satisfies(InstalledTalos.desired(self._plan, node)):
             await _wait_for(static)
+            await self._replacements.wait_before_change(node, last_steps)
             await self._rollout.wait_for_predecessors(node, is_upgrade=True)
             await self._wait_for_window(node, last_steps)
 
@@ -178,6 +198,7 @@ class NodeOrder:
         applied, config = self._state.nodes.get(node.name), await self._registry.configs[node.name].future() or ""
         if applied and applied.text != config and not applied.differs_by_installer_only(config):
             await _wait_for(static)
+            await self._replacements.wait_before_change(node, self._registry.applies)
             await self._rollout.wait_for_predecessors(node, is_upgrade=False)
             await self._wait_for_groups(node, self._registry.applies)
             await self._wait_for_window(node, self._registry.applies)

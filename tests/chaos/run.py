@@ -163,6 +163,7 @@ class Update:
             health_checks=health_checks_of(self._topology),
             labels=rollout.reset.system_labels_to_wipe,
             reboot=True,
+            retiring=tuple(node.name for node in self._topology.retiring),
         )
 
     def _save_state(self) -> None:

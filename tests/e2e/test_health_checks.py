@@ -1,6 +1,7 @@
 """Rollouts over simulated Ceph, with and without its health check."""
 
 from collections.abc import Iterator
+from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
@@ -73,3 +74,38 @@ def test_provider_runs_the_current_checks_for_upgrades_replacements_and_removals
     lab.save()
     assert "the cluster has no kind Missing" in lab.up(fails=True)
     assert lab.machines_with("reset") == ["lab-worker-01"]
+
+
+@pytest.mark.exhaustive
+def test_resizes_replacements_and_retirements_never_overlap(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("LAB_SPEED", "60")
+    lab, workers = Rehearsal(tmp_path, "homelab"), ("b1", "a1", "b2", "a2", "b3")
+    first, worker = lab.topology["nodes"][0], next(node for node in lab.topology["nodes"] if node["role"] == "worker")
+    start = ip_address(first["address"])
+    lab.topology["zones"] = {zone: {} for zone in "abc"}
+    lab.topology["nodes"] = [
+        (worker if name in workers else first) | {"name": name, "zone": name[0], "address": str(start + number)}
+        for number, name in enumerate(("a0", "b0", "c0", *workers))
+    ]
+    lab.topology["rollout"] = {"healthChecks": ["rook-ceph"], "healthCheckTimeout": 120}
+    lab.save()
+    with lab.deployed():
+        since = len(lab.journal())
+        lab.node("b2")["memory"] += 1024
+        lab.node("a2")["memory"] += 1024
+        lab.save()
+        lab.cli("replace", "b1", "--yes")
+        events = [entry for entry in lab.journal()[since:] if entry["event"] in ("node-cordoned", "redundancy")]
+        steps = [entry.get("healthy", entry["machine"]) for entry in events]
+        assert steps == ["b2", 1, 2, "b1", 1, 2, "a2", 1, 2]
+
+        since = len(lab.journal())
+        for name in ("a1", "b2", "b3"):
+            lab.node(name)["retire"] = True
+        lab.save()
+        lab.up()
+        assert lab.machines_with("reset", since) == ["b2", "b3", "a1"]
+        assert_rebuilt(lab)
+        lab.topology["nodes"] = [node for node in lab.topology["nodes"] if not node.get("retire")]
+        lab.save()
+        lab.up("--expect-no-changes")

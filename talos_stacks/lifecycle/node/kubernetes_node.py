@@ -55,6 +55,7 @@ class MachineNode:
         self._has_pods_left = False
         self._has_checked_workload = False
         self._was_down = False
+        self._runs_workload = not task.is_control_plane or task.health_checks.has_schedulable_control_planes
 
     async def read(self, wait_options: WaitOptions | None = None) -> Node | None:
         """Return the Node, or None if the machine has none."""
@@ -95,7 +96,7 @@ class MachineNode:
         name, report = label(self._task.machine), self._wait_options.report
         if is_skipped():
             report(f"{name}: skipping the health checks, because {SKIP} is set")
-        elif not await self._is_up(is_unhealthy=is_unhealthy):
+        elif not await self.is_up(is_unhealthy=is_unhealthy):
             self._was_down = True
             report(f"{name}: skipping the health checks, because its Node is not ready")
         else:
@@ -113,7 +114,8 @@ class MachineNode:
         probe = WorkloadProbe(self._task.health_checks.checks, needs_proof=False)
         return None if is_skipped() else await probe.poll(await self._api())
 
-    async def _is_up(self, *, is_unhealthy: bool) -> bool:
+    async def is_up(self, *, is_unhealthy: bool) -> bool:
+        """Return whether the Node is ready. If Kubernetes cannot tell, a node that ``is_unhealthy`` is not."""
         try:
             node = await self.read(_QUICK_PROBE if is_unhealthy else None)
         except (NotReady, KubernetesError):
@@ -124,8 +126,9 @@ class MachineNode:
 
     async def _wait_for_checks(self) -> None:
         checks = self._task.health_checks
-        is_dedicated = self._task.is_control_plane and not checks.has_schedulable_control_planes
-        if is_dedicated and not await self._with_retries(self._has_workload_pods):
+        # Remembered, because the pods are gone after the drain.
+        self._runs_workload = self._runs_workload or await self._with_retries(self._has_workload_pods)
+        if not self._runs_workload:
             return
         probe = WorkloadProbe(checks.checks)
 

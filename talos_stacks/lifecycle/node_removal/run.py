@@ -8,7 +8,7 @@ from contextlib import AbstractAsyncContextManager
 from functools import partial
 
 from talos_stacks.clients.kubernetes import KubernetesError, Node
-from talos_stacks.clients.talos import Client, Credentials, RebootMode, TalosError
+from talos_stacks.clients.talos import Client, Credentials, NotReady, RebootMode, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.clients.talos.volumes import awaits_installation, labels_to_wipe
@@ -58,6 +58,12 @@ async def remove_node(membership: Membership, credentials: Credentials, report: 
             await _Removal(membership, client_pool, wait_options, alone=alone).run()
 
 
+async def is_up(membership: Membership, credentials: Credentials) -> bool:
+    """Return whether the machine's Node is ready. If Kubernetes cannot tell, it is not."""
+    async with _QUICK_PROBE.client_pool(credentials) as client_pool:
+        return await MachineNode(membership, client_pool, _QUICK_PROBE).is_up(is_unhealthy=True)
+
+
 async def remove_old_name(membership: Membership, credentials: Credentials, report: Report) -> None:
     """Delete the stale Node of a machine that keeps running under a new name. Raises OperationError."""
     report(f"{label(membership.machine)}: the machine keeps running under a new name; deleting its old Node")
@@ -97,6 +103,7 @@ class _Removal:
         self._etcd_member = EtcdMembership(membership, client_pool, wait_options)
         self._reset_boot_id = ""  # the boot ID at the time of the reset request
         self._resets = 0
+        self._has_drained = False
         self._reset_wait = wait_options
         self._steps: Mapping[RemovalStep, Callable[[], Awaitable[None]]] = {
             RemovalStep.LEAVE: self._leave,
@@ -114,13 +121,23 @@ class _Removal:
                 observed = await self._observe()
                 step = next_step(observed)
                 if step is RemovalStep.NOTHING:
-                    return
+                    break
                 self._wait_options.report(f"{label(self._machine)}: {observed.state.value}; next: {step.value}")
                 await self._steps[step]()
             except (KubernetesError, TalosError) as error:
                 attempts -= 1
                 if not attempts or not _was_interrupted(error):
                     raise
+        if self._has_drained and self._machine.name in self._membership.retiring:
+            await self._wait_for_recovery()
+
+    async def _wait_for_recovery(self) -> None:
+        try:
+            await self._node.wait_for_recovery()
+        except NotReady as error:
+            raise OperationError(
+                f"{self._machine.name} was removed, but the workload has not recovered: {error}"
+            ) from None
 
     async def _observe(self) -> RemovalObservation:
         """Poll until the state of the machine, its etcd member and its Node are all known. Raises NotReady."""
@@ -276,6 +293,7 @@ class _Removal:
             await self._etcd_member.wait_until_safe_to_leave()
         if not self._alone and await self._node.read() is not None:
             await self._node.drain()
+            self._has_drained = True
 
 
 def _was_interrupted(error: KubernetesError | TalosError) -> bool:

@@ -21,12 +21,16 @@ class Membership(Task):
 
     ``labels`` are the system partitions to wipe; without any, the whole system disk is wiped. With ``reboot`` the
     machine reboots after the reset, and otherwise it powers off. ``is_new_machine`` is true only in the update that
-    creates a machine in place of one that was deleted.
+    creates a machine in place of one that was deleted. ``retiring`` names the nodes that leave permanently, in order.
+    The provider learns them from the control planes that stay, because the state of a retiring node is older.
     """
 
     labels: tuple[str, ...] = field(metadata=wire("systemLabelsToWipe", list, decode=tuple, encode=list))
     reboot: bool = field(metadata=wire("reboot", bool))
     is_new_machine: bool = field(default=False, metadata=wire(_NEW_MACHINE, bool, optional=True))
+    retiring: tuple[str, ...] = field(
+        default=(), metadata=wire("retiring", list, decode=tuple, encode=list, optional=True)
+    )
 
 
 _IDENTITY = ("address", "machineType")

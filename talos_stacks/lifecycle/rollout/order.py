@@ -1,6 +1,6 @@
 """The order in which nodes change: control planes one at a time, then the workers zone by zone. Makes no calls."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -99,6 +99,15 @@ class RolloutOrder:
         limits = {group.limit for group in self.groups[1:]} or {1}
         pace = f"{'up to ' if len(limits) > 1 else ''}{plural(max(limits), noun) if noun else max(limits)} at a time"
         return pace + (", zone by zone" if len({group.zone for group in self.groups[1:]}) > 1 else "")
+
+
+def by_zone(topology: "Topology", nodes: Iterable["Node"]) -> list[str]:
+    """Return the names of some nodes, which may be retiring: the control planes, then the workers zone by zone."""
+    nodes = list(nodes)
+    zones = list(dict.fromkeys(node.zone for node in (*topology.workers, *nodes)))
+    return [
+        node.name for node in sorted(nodes, key=lambda node: -1 if node.is_controlplane else zones.index(node.zone))
+    ]
 
 
 def _count(at_once: int | str, workers: int) -> int:

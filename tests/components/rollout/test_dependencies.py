@@ -14,7 +14,7 @@ from talos_stacks.components.state.deployed import DeployedState, InstalledTalos
 
 from talos_stacks.machineconfig.plan import unchecked_plan
 from tests.components.mocked import requests
-from tests.components.rollout.support import lab_topology, settle, zoned_topology
+from tests.components.rollout.support import CONTROL_PLANES, lab_topology, settle, zoned_topology
 from tests.e2e.support.rehearsal import CHECKOUT
 from tests.e2e.support.small import small_cluster
 
@@ -156,3 +156,56 @@ async def test_healthy_worker_waits_until_the_earlier_zones_have_finished(probe)
     assert not a1.done()
     done["b2"].set()
     await asyncio.wait_for(a1, 60)
+
+
+def order_replacements(probe, replaced):
+    """Return a topology, its order, and the events that end each machine step and apply."""
+    topology = zoned_topology(("b1", "b2", "b3", "a1"))
+    plan, _ = unchecked_plan(topology, CHECKOUT / "patches")
+    changed, applied = ({node.name: asyncio.Event() for node in topology.nodes} for _ in range(2))
+    for name in CONTROL_PLANES:
+        applied[name].set()
+    rollout = fake_rollout(
+        probe,
+        machines={name: SimpleNamespace(resources=[resource(event)]) for name, event in changed.items()},
+        applies={name: resource(event) for name, event in applied.items()},
+    )
+    state = DeployedState(releases=dict.fromkeys(changed, InstalledTalos("v1.13.0", "")))
+    order = NodeOrder(plan, rollout, state, replaced)
+    return topology, order, changed, applied
+
+
+async def test_replacements_follow_the_resizes_of_their_zone_one_at_a_time_and_precede_its_upgrades(probe):
+    topology, order, changed, applied = order_replacements(probe, {"b2", "b3"})
+    upgrade = resolve(order.release_dependencies(topology.node("b1")))
+    first, second = (resolve(order.membership_dependencies(topology.node(name))) for name in ("b2", "b3"))
+    for event, released in ((changed["b1"], first), (applied["b2"], second), (applied["b3"], upgrade)):
+        await settle()
+        assert not released.done()
+        event.set()
+        await asyncio.wait_for(released, 60)
+
+
+async def test_replaced_worker_that_is_down_rejoins_before_any_other_changes(probe):
+    probe.unconfigured.add("a1")
+    topology, order, _, applied = order_replacements(probe, {"a1"})
+    resize = asyncio.ensure_future(order.wait_for_turn(topology.node("b1")))
+    upgrade = resolve(order.release_dependencies(topology.node("b2")))
+    await asyncio.wait_for(order.wait_for_turn(topology.node("a1")), 60)
+    await settle()
+    assert not resize.done() and not upgrade.done()
+    applied["a1"].set()
+    await asyncio.wait_for(asyncio.gather(resize, upgrade), 60)
+
+
+@pytest.mark.parametrize("is_healthy", [True, False])
+async def test_healthy_control_plane_is_replaced_after_the_others_are_resized(probe, is_healthy):
+    replaced, *others = CONTROL_PLANES
+    probe.unhealthy |= set() if is_healthy else {replaced}
+    topology, order, changed, _ = order_replacements(probe, {replaced})
+    registered = resolve(order.control_plane_dependencies(topology.node(replaced)))
+    await settle()
+    assert registered.done() is not is_healthy
+    for name in others:
+        changed[name].set()
+    await asyncio.wait_for(registered, 60)

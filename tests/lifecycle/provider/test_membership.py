@@ -1,9 +1,11 @@
 """A removal uses the control planes of the current update, not only those stored with the removed node."""
 
+import asyncio
 from typing import Any
 
 import pytest
 
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
 from talos_stacks.lifecycle.node_removal import run
 from talos_stacks.lifecycle.node_removal.spec import Membership
@@ -57,3 +59,38 @@ async def test_kubeadm_control_planes_are_used_only_while_in_the_stack(used: lis
 async def test_destroy_uses_the_stored_control_planes(used: list[Any]) -> None:
     await MembershipResource().delete(properties(OLD, OLD, NEW), call())
     assert used == [NodeRef("cp-1", "192.0.2.1"), NodeRef("cp-2", "192.0.2.2")]
+
+
+async def retire(monkeypatch: pytest.MonkeyPatch, *, down: str = "", failing: str = "") -> tuple[list[str], list[Any]]:
+    """Delete three retiring nodes in reverse order. Return the order of their removals, and the results."""
+    removed, order = [], ["b1", "b2", "a1"]
+
+    async def remove(membership: Membership, *_: object) -> None:
+        assert membership.retiring == tuple(order)
+        removed.append(membership.machine.name)
+        await asyncio.sleep(0)
+        assert removed[-1] == membership.machine.name
+        if membership.machine.name == failing:
+            raise OperationError("blocked")
+
+    async def is_up(membership: Membership, _: object) -> bool:
+        return membership.machine.name != down
+
+    monkeypatch.setattr(run, "remove_node", remove)
+    monkeypatch.setattr(run, "is_up", is_up)
+    resource = MembershipResource()
+    assert not resource.diff(properties(NEW, NEW), {**properties(NEW, NEW), "retiring": order}).changes
+    deletions = (resource.delete(properties({"node": name, "address": name}, NEW), call()) for name in reversed(order))
+    return removed, await asyncio.gather(*deletions, return_exceptions=True)
+
+
+@pytest.mark.parametrize(("down", "order"), [("", ["b1", "b2", "a1"]), ("a1", ["a1", "b1", "b2"])])
+async def test_nodes_retire_in_order_after_those_that_are_down(
+    monkeypatch: pytest.MonkeyPatch, down: str, order: list[str]
+) -> None:
+    assert await retire(monkeypatch, down=down) == (order, [None] * 3)
+
+
+async def test_failed_retirement_stops_the_others(monkeypatch: pytest.MonkeyPatch) -> None:
+    removed, results = await retire(monkeypatch, failing="b2")
+    assert removed == ["b1", "b2"] and str(results[0]) == "a1 was not removed because b2 failed"

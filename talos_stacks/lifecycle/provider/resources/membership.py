@@ -1,11 +1,13 @@
 """The Membership resource, whose deletion removes a node from the cluster."""
 
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
 from talos_stacks.lifecycle.node_removal import spec
+from talos_stacks.lifecycle.node_removal.queue import RetirementQueue
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 
@@ -23,6 +25,8 @@ class MembershipResource(Resource):
         """Pulumi diffs or creates the remaining nodes before it deletes any, which fills these in."""
         self._node_at: dict[str, str] = {}
         self._control_planes: list[dict[str, Any]] = []
+        self._retiring: tuple[str, ...] = ()
+        self._retirements = RetirementQueue()
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Replace a membership that has ended. Delete first, so that its leftovers are gone before it rejoins."""
@@ -45,18 +49,24 @@ class MembershipResource(Resource):
 
     async def delete(self, state: Values, call: Call) -> None:
         """Remove the node from the cluster. If its machine was only renamed, delete just the old Node."""
-        from talos_stacks.lifecycle.node_removal.run import remove_node, remove_old_name
+        from talos_stacks.lifecycle.node_removal.run import is_up, remove_node, remove_old_name
 
         membership = Membership.of({**state, "controlPlanes": self._merge_control_planes(state["controlPlanes"])})
-        if self._node_at.get(membership.machine.address, membership.machine.name) != membership.machine.name:
+        membership = replace(membership, health_checks=call.health_checks, retiring=self._retiring)
+        name = membership.machine.name
+        if self._node_at.get(membership.machine.address, name) != name:
             await remove_old_name(membership, call.credentials, call.report)
+        elif name in self._retiring:
+            async with self._retirements.slot(name, self._retiring, partial(is_up, membership, call.credentials)):
+                await remove_node(membership, call.credentials, call.report)
         else:
-            await remove_node(replace(membership, health_checks=call.health_checks), call.credentials, call.report)
+            await remove_node(membership, call.credentials, call.report)
 
     def _remember(self, inputs: Values) -> None:
         self._node_at[str(inputs.get("address"))] = str(inputs.get("node"))
         if isinstance(control_planes := inputs.get("controlPlanes"), list):
             self._control_planes = control_planes
+        self._retiring = tuple(inputs.get("retiring") or self._retiring)
 
     def _merge_control_planes(self, recorded: list[dict[str, Any]]) -> list[dict[str, Any]]:
         """Return the current control planes, plus the stored ones, which may also be being removed.
