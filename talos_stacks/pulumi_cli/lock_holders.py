@@ -2,8 +2,9 @@
 
 import json
 import os
+import re
 import socket
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
@@ -11,6 +12,10 @@ from talos_stacks.pulumi_cli.processes import command_line, current_user
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, project_name
 from talos_stacks.pulumi_cli.stack_errors import LOCK_ENTRY, LOCK_ENTRY_FORMAT
 from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
+
+_UNCHANGED = "nothing was changed"
+_HOLDER_COMMAND = re.compile(r"pulumi|talos.stacks\b.* reboot\b")
+"""Matches the command lines of the programs that take a stack's lock."""
 
 
 @dataclass(frozen=True)
@@ -29,7 +34,7 @@ class LockHolder:
         """
         if self.host != socket.gethostname():
             return None
-        if self.pid != os.getpid() and "pulumi" in command_line(self.pid):
+        if self.pid != os.getpid() and _HOLDER_COMMAND.search(command_line(self.pid)):
             return True
         is_ci = os.environ.get("CI", "").lower() not in ("", "0", "false")
         return None if is_ci or self.user != current_user().name else False
@@ -56,29 +61,31 @@ def current_holders(stack: PulumiStack) -> list[LockHolder]:
     return holders_in_files(_read_locks(stack))
 
 
-def require_dead_holders(stack: PulumiStack, holders: Sequence[LockHolder], force: bool) -> None:
+def require_dead_holders(
+    stack: PulumiStack, holders: Sequence[LockHolder], force: bool, consequence: str = _UNCHANGED
+) -> None:
     """Raise PulumiError unless every holder is dead. ``force`` assumes that for holders that cannot be checked."""
     for holder in holders:
         if holder.is_alive():
             raise PulumiError(
-                f"an update of {stack.name} is still running: {holder.text}; nothing was changed. Wait for it, or"
+                f"an update of {stack.name} is still running: {holder.text}; {consequence}. Wait for it, or"
                 " interrupt it with Ctrl-C, which lets it finish its current steps and save the state"
             )
     remote = [holder.text for holder in holders if holder.is_alive() is None]
     if remote and not force:
         raise PulumiError(
             f"{stack.name} is locked ({'; '.join(remote)}), and this host cannot check whether that update is still"
-            " running; nothing was changed. Wait for it. Only if it has stopped, run:"
+            f" running; {consequence}. Wait for it. Only if it has stopped, run:"
             f" talos-stacks recover --stack {stack.name} --force"
         )
 
 
-def require_unlocked(stack: PulumiStack) -> None:
+def require_unlocked(stack: PulumiStack, consequence: str = _UNCHANGED, ignoring: Collection[LockHolder] = ()) -> None:
     """Raise PulumiError if the stack is locked. Pulumi's own error advises removing the lock, whoever holds it."""
-    if holders := current_holders(stack):
-        require_dead_holders(stack, holders, force=False)
+    if holders := [holder for holder in current_holders(stack) if holder not in ignoring]:
+        require_dead_holders(stack, holders, force=False, consequence=consequence)
         raise PulumiError(
-            f"the stack is currently locked by an update that was killed: {holders[0].text}; nothing was changed."
+            f"the stack is currently locked by an update that was killed: {holders[0].text}; {consequence}."
             f" Run `talos-stacks recover --stack {stack.name}`"
         )
 

@@ -40,6 +40,10 @@ def lock_stack(commands: Commands) -> None:
     (folder / "lock.json").write_text(json.dumps(holder))
 
 
+def lock_files(commands: Commands) -> list[Path]:
+    return list((commands.folder.parent / lock_folder("talos-stacks", "demo")).iterdir())
+
+
 def reboots(lab: Lab) -> list[str]:
     return [event["machine"] for event in lab.events("reboot")]
 
@@ -75,6 +79,7 @@ async def test_update_that_starts_stops_the_reboot_before_the_next_node(commands
     lab, since = commands.lab, len(reboots(commands.lab))
     lab.journal.watch(lambda entry: entry["event"] == "reboot" and lock_stack(commands))
     code, _, err = await commands.run("reboot", "w1", "cp2", "--yes")
+    assert "no further node is rebooted" in err and len(lock_files(commands)) == 1
     assert code == 1 and "demo is locked" in err and "talos-stacks reboot w1 --stack demo" in err
     assert reboots(lab)[since:] == ["cp2"] and not (await node(lab, "cp2"))["spec"].get("unschedulable")
 
@@ -106,7 +111,7 @@ async def test_health_check_that_turns_unhealthy_fails_the_soak(commands: Comman
 
 async def test_crash_fails_the_soak_and_the_next_rollout_repeats_it(commands: Commands, monkeypatch) -> None:
     lab, reboot = commands.lab, await start_soak(commands, monkeypatch)
-    assert not (await node(lab, "w1"))["spec"].get("unschedulable")
+    assert not (await node(lab, "w1"))["spec"].get("unschedulable") and len(lock_files(commands)) == 1
     await lab.named("w1").power_off()
     await lab.named("w1").power_on()
     code, _, err = await reboot
@@ -114,5 +119,5 @@ async def test_crash_fails_the_soak_and_the_next_rollout_repeats_it(commands: Co
 
     commands.cluster["rollout"]["soak"] = 1
     code, out, err = await commands.run("reboot", "w1", "--yes")
-    assert (code, out) == (0, "rebooted 1 node\n") and "passed its soak" in err
+    assert (code, out) == (0, "rebooted 1 node\n") and "passed its soak" in err and not lock_files(commands)
     assert SOAK not in (await node(lab, "w1"))["metadata"]["annotations"]

@@ -4,6 +4,7 @@ import json
 import os
 import signal
 import subprocess
+import sys
 from collections.abc import Iterator
 from ipaddress import ip_address
 
@@ -151,3 +152,19 @@ def test_replacement_takes_the_turn_of_its_zone_while_health_checks_run(rehearsa
     order = [name for name in rehearsal.machines_with("node-cordoned", since) if name in WORKERS]
     assert [order[0], sorted(order[1:3]), order[3:]] == ["b1", ["b2", "b3"], ["a2", "a1"]]
     assert rehearsal.journal("violation") == []
+
+
+@pytest.mark.exhaustive
+def test_no_update_starts_during_a_reboot(rehearsal: Rehearsal) -> None:
+    rehearsal.topology["rollout"] = {"soak": 300}
+    rehearsal.save()
+    rehearsal.start()
+    rehearsal.up()
+    command = (sys.executable, "-m", "talos_stacks.cli", "reboot", "lab-worker-01", "--yes", "--stack", "lab")
+    with rehearsal.spawn(*command, stderr=subprocess.PIPE, text=True, start_new_session=True) as reboot:
+        assert any("waiting for the soak" in line for line in reboot.stderr)
+        by_pulumi, by_recover = rehearsal.up(fails=True), rehearsal.cli("recover", "--force", fails=True)
+        os.killpg(reboot.pid, signal.SIGKILL)
+    assert "the stack is currently locked" in by_pulumi and "is still running" in by_recover
+    rehearsal.cli("recover", "--force")
+    rehearsal.up("--expect-no-changes")

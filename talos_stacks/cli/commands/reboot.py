@@ -4,7 +4,8 @@ import argparse
 import asyncio
 import hashlib
 import tempfile
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 
@@ -21,16 +22,18 @@ from talos_stacks.lifecycle.rollout.reboot import RollingReboot
 from talos_stacks.pulumi_cli import locks
 from talos_stacks.pulumi_cli.lock_holders import can_read_locks, require_unlocked
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock
 
 _ABOUT = """Reboot nodes in the order of a rollout and through its gates: control planes one at a time, if etcd
 keeps quorum, then the workers zone by zone. Each node is drained first, and must be healthy again before
 the next one starts. The settings under `rollout` apply, including the health checks and the soak.
 
-Nothing is rebooted while an update of the stack runs. After a failure or an interruption, the command
-names the nodes that are left."""
+The command holds the stack's lock in a directory or S3 backend, so no update runs beside it. After a
+failure or an interruption, it names the nodes that are left."""
 _EPILOG = """examples:
   talos-stacks reboot talos-worker-01 talos-worker-02 --stack homelab
   talos-stacks reboot --all --stack homelab --yes"""
+_STOPPED = "no further node is rebooted"
 
 
 def add(parsers: Parsers) -> None:
@@ -52,18 +55,22 @@ def run(options: argparse.Namespace) -> int:
     deployed = context.state.applied if context.state else {}
     names = _select_nodes(context, options.nodes, deployed)
     target = PulumiStack(pulumi_executable(), context.stack.name, context.stack.folder)
-    _check_no_update(target)
+    with _as_cli_error():
+        require_unlocked(target, _STOPPED)
     if not can_read_locks(target.backend_url()):
-        print_progress(f"warning: only Pulumi can read this backend's lock; make sure that {target.name} has no update")
+        print_progress(f"warning: only Pulumi can take this backend's lock; make sure that {target.name} has no update")
     cluster, batches = context.topology.name, list(RolloutOrder.of(context.topology).batches(names))
     lines = format_batches(batches) or names
     confirm(options, "\n  ".join([f"{plural(len(names), 'node')} of {cluster} will be rebooted:", *lines]), cluster)
-    check = partial(asyncio.to_thread, _check_no_update, target)
-    reboot = RollingReboot(context.topology, deployed, context.credentials, context.wait_options, check)
+    reboot = RollingReboot(context.topology, deployed, context.credentials, context.wait_options)
     lock = Path(tempfile.gettempdir(), f"talos-stacks-{hashlib.sha256(context.credentials.ca).hexdigest()[:16]}.reboot")
     try:
-        with locks.hold(lock, lambda: print_progress(f"waiting for another reboot of {cluster} to finish")):
-            run_async(lambda: reboot.run(names))
+        with (
+            locks.hold(lock, lambda: print_progress(f"waiting for another reboot of {cluster} to finish")),
+            _as_cli_error(),
+            _stack_lock(target) as check,
+        ):
+            run_async(lambda: reboot.run(names, partial(asyncio.to_thread, check)))
     finally:
         if left := [name for name in names if name not in reboot.rebooted]:
             print_progress(f"to continue, run: talos-stacks reboot {' '.join(left)} --stack {context.stack.name}")
@@ -90,8 +97,13 @@ def _select_nodes(context: ClusterContext, requested: list[str], deployed: Colle
     return [name for name in known if name in requested or not requested]
 
 
-def _check_no_update(target: PulumiStack) -> None:
+def _stack_lock(target: PulumiStack) -> AbstractContextManager[Callable[[], None]]:
+    return hold_stack_lock(target, _STOPPED) if can_read_locks(target.backend_url()) else nullcontext(lambda: None)
+
+
+@contextmanager
+def _as_cli_error() -> Iterator[None]:
     try:
-        require_unlocked(target)
+        yield
     except PulumiError as error:
-        raise CliError(str(error).replace("nothing was changed", "no further node is rebooted")) from None
+        raise CliError(str(error)) from None

@@ -22,6 +22,8 @@ from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.topology import Node, Topology
 
+Check = Callable[[], Awaitable[None]]
+
 
 class RollingReboot:
     """One rolling reboot. ``rebooted`` names the nodes that have passed all their gates so far."""
@@ -32,11 +34,9 @@ class RollingReboot:
         deployed: Collection[str],
         credentials: Credentials,
         wait_options: WaitOptions,
-        check_no_update: Callable[[], Awaitable[None]],
     ) -> None:
-        """``deployed`` names the nodes in the state. ``check_no_update`` raises if an update of the stack runs."""
+        """``deployed`` names the nodes in the state."""
         self._topology, self._credentials, self._wait_options = topology, credentials, wait_options
-        self._check_no_update = check_no_update
         retiring = (node for node in topology.retiring if node.is_controlplane and node.name in deployed)
         self._members = (*topology.members, *retiring)
         leaving = self._members[len(topology.controlplanes) :]
@@ -45,15 +45,16 @@ class RollingReboot:
         self._scheduler = RolloutScheduler(topology, probe, HealthSurvey(probe, topology.nodes), soak)
         self.rebooted: list[str] = []
 
-    async def run(self, names: Collection[str]) -> None:
+    async def run(self, names: Collection[str], check_no_update: Check) -> None:
         """Reboot the control planes among these nodes, then the workers. After a failure, no other node starts.
 
-        Raises OperationError, NotReady and TalosError.
+        ``check_no_update`` raises if an update of the stack runs. Raises OperationError, NotReady and TalosError.
         """
         nodes = [self._topology.node(name) for name in RolloutOrder.of(self._topology).positions if name in names]
         interrupted = await self._find_interrupted(nodes)
         for is_controlplane in (True, False):
-            reboots = (self._reboot(node, interrupted) for node in nodes if node.is_controlplane is is_controlplane)
+            group = (node for node in nodes if node.is_controlplane is is_controlplane)
+            reboots = (self._reboot(node, interrupted, check_no_update) for node in group)
             for result in await asyncio.gather(*reboots, return_exceptions=True):
                 if isinstance(result, BaseException) and not isinstance(result, RolloutStopped):
                     raise result
@@ -68,12 +69,12 @@ class RollingReboot:
             )
         return [name for name, (_, is_cordoned) in states.items() if is_cordoned]
 
-    async def _reboot(self, node: Node, interrupted: Collection[str]) -> None:
+    async def _reboot(self, node: Node, interrupted: Collection[str], check_no_update: Check) -> None:
         task, was_ready = Outage(**outage_fields(self._topology, node, self._members)), False
 
         async def reboot(_: Node) -> None:
             nonlocal was_ready
-            await self._check_no_update()
+            await check_no_update()
             await self._probe.wait_for_response(node)
             was_ready = await self._drain_and_reboot(task)
 
