@@ -20,6 +20,7 @@ _SWITCHES = {
     "LAB_KUBERNETES": ("real", "use the mini API server"),
     "LAB_IMPORT": ("yes", "generate machine secrets"),
     "LAB_RECOVER": ("yes", "start with an empty etcd"),
+    "LAB_HEALTH_CHECKS": ("all", "rehearse only the health checks that the lab simulates"),
 }
 """Each on/off variable, with the value that enables it and the behavior when it is unset."""
 
@@ -45,7 +46,11 @@ def speed() -> float:
 
 def storage_systems() -> frozenset[str] | None:
     """Return the systems that LAB_STORAGE names, or None if it is unset. Raises LabError for an unknown one."""
-    text = os.environ.get("LAB_STORAGE")
+    return parse_storage_systems(os.environ.get("LAB_STORAGE", ""))
+
+
+def parse_storage_systems(text: str) -> frozenset[str] | None:
+    """Parse a value of LAB_STORAGE. Raises LabError."""
     if not text:
         return None
     systems = frozenset(() if text == "none" else text.split(","))

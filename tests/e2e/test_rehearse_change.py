@@ -138,3 +138,16 @@ def test_added_and_retired_nodes_are_rehearsed_from_the_commit(rehearsal: Rehear
     joined = [name for name, machine in rehearsal.machines().items() if machine["joined"]]
     assert joined == [control_plane["name"], added["name"]]
     assert rehearsal.machines_with("reset") == [first["name"]]
+
+
+@pytest.mark.exhaustive
+def test_health_checks_without_objects_in_the_lab_are_named_and_left_out(rehearsal: Rehearsal) -> None:
+    own = {"apiVersion": "kafka.strimzi.io/v1", "kind": "Kafka", "expr": "status.ready"}
+    rehearsal.topology["rollout"] = {"healthChecks": [{"preset": "cloudnative-pg", "namespace": "shop"}, own]}
+    del rehearsal.topology["nodes"][1:3]
+    commit_project(rehearsal)
+    rehearsal.patch("worker/91-environment.yaml", "machine: {env: {ROUND: one}}")
+    output = rehearse(rehearsal)
+    assert "fewest replicas  1 of 2" in output
+    for text in (output, page(rehearsal)):
+        assert "healthChecks[0] is rehearsed without its selectors" in text and "your Kafka objects" in text

@@ -26,6 +26,7 @@ from talos_stacks.simulator import control
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab import plugins
+from talos_stacks.simulator.lab.health_checks import fit_checks
 from talos_stacks.simulator.lab.passphrase import Passphrase
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
@@ -80,6 +81,7 @@ def _copy(stack: StackFile, run: Run, root: Path) -> None:
     import_kubeadm(config, run, passphrase)
     redirect_proxmox(config, str(run.settings().get("proxmox") or ""))
     set_etcd_source(config, str(run.settings().get("snapshot") or ""))
+    fit_checks(config.get(f"{PROJECT}:cluster"), run.settings())
     for name, pattern in required.items():
         config.setdefault(f"{PROJECT}:{name}", lab.secret((f"{PROJECT}:{name}",), pattern))
     copy["encryptionsalt"] = passphrase.state

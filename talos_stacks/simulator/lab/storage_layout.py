@@ -3,11 +3,11 @@
 import contextlib
 from pathlib import Path
 
+from talos_stacks.simulator.lab.health_checks import available_presets, checks_in
 from talos_stacks.simulator.machine.storage import StorageLayout
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.settings import STORAGE_SYSTEMS, storage_systems
+from talos_stacks.simulator.settings import storage_systems
 from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, read
-from talos_stacks.topology.node_ranges import mapping
 
 
 class LayoutReader:
@@ -30,9 +30,10 @@ class LayoutReader:
         return self._layout
 
     def _layout_of(self, stack: StackFile) -> StorageLayout:
-        checks = mapping(stack.cluster.get("rollout")).get("healthChecks")
-        presets = [mapping(check).get("preset", check) for check in checks] if isinstance(checks, list) else []
-        systems = self._layout.systems.union(system for system in STORAGE_SYSTEMS if system in presets)
+        presets = [check.get("preset") for check in checks_in(stack.cluster)]
+        systems = self._layout.systems.union(
+            name for name in available_presets(self._run.settings()) if name in presets
+        )
         has_workers = len(stack.control_planes) < len(stack.nodes)
         return StorageLayout(
             systems if self._chosen is None else self._chosen,

@@ -19,6 +19,7 @@ from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.lab.exec import execute
+from talos_stacks.simulator.lab.health_checks import describe_unsimulated
 from talos_stacks.simulator.lab.history import Deployment, has_changes, is_deployed
 from talos_stacks.simulator.lab.lifecycle import Log
 from talos_stacks.simulator.rehearsal import html_summary, report
@@ -27,6 +28,7 @@ from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Sta
 from talos_stacks.simulator.rehearsal.starting_point import RunningLab, StartingPoint, choose
 from talos_stacks.simulator.rehearsal.update import deploy
 from talos_stacks.simulator.run import Run
+from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.simulator.stackfile import StackError, StackFile, read
 
 _SETTLE_TIMEOUT = 30.0  # seconds
@@ -75,7 +77,7 @@ class _Rehearsal:
         inputs = html_summary.RehearsalInputs.of(self.stack, point.outcome.revision)
         self._start_lab(point, committed)
         try:
-            code, outcome = 0, point.outcome
+            code, outcome = 0, self._with_unsimulated_checks(point.outcome)
             if point.base and committed:
                 code, outcome = self._deploy_base(point.base, committed, outcome)
                 outcome = replace(outcome, base_seconds=time.monotonic() - started)
@@ -120,12 +122,19 @@ class _Rehearsal:
         lifecycle.start(
             run, committed or self.stack, self.log, self.snapshot, upcoming=upcoming, replace=point.replaces_lab
         )
+        run.save(fits_checks=not is_enabled("LAB_HEALTH_CHECKS"))
         run.engine_log.unlink(missing_ok=True)
         for name in (layer.name for layer in (committed or self.stack).deploy_order):
             if was_killed(run, name):
                 self.log(f"==> recovering {name} from an interrupted update")
                 # No other machine uses a lab's state. If this fails, so does the update.
                 execute(run, [*PULUMI_WRAPPER, "recover", "--force", "--stack", name])
+
+    def _with_unsimulated_checks(self, outcome: Outcome) -> Outcome:
+        warnings = tuple(describe_unsimulated(self.stack.cluster, self.run.settings()))
+        for warning in warnings:
+            self.log(f"==> {warning}")
+        return replace(outcome, warnings=(*outcome.warnings, *warnings))
 
     def _deploy_base(self, base: Base, committed: StackFile, outcome: Outcome) -> tuple[int, Outcome]:
         """Deploy the base. Afterwards the lab uses the working tree, because the base's folder is temporary."""
