@@ -56,16 +56,15 @@ def check_unknown_versions(change: StackChange) -> Iterator[Finding]:
 
 def describe_upgrades(change: StackChange) -> Iterator[str]:
     """Describe each distinct upgrade, with the nodes that get it."""
-    affected: dict[str, list[Node]] = defaultdict(list)
+    affected: dict[tuple[str, str], list[Node]] = defaultdict(list)
     for node, old, new in _upgrades(change):
-        affected[_describe_difference(old, new)].append(node)
-    steps = (
-        "each node is drained, upgraded and rebooted; one control plane at a time, then"
-        f" {RolloutOrder.of(change.topology).describe_workers('worker')}"
-    )
-    for difference, nodes in affected.items():
+        running, desired = read_version(old.version), read_version(new.version)
+        verb = "downgraded" if running and desired and desired < running else "upgraded"
+        affected[_describe_difference(old, new), verb].append(node)
+    order = f"one control plane at a time, then {RolloutOrder.of(change.topology).describe_workers('worker')}"
+    for (difference, verb), nodes in affected.items():
         outage = api_outage_suffix(change.topology, [node.name for node in nodes])
-        yield f"Talos {difference} on {node_list(nodes)}: {steps}{outage}"
+        yield f"Talos {difference} on {node_list(nodes)}: each node is drained, {verb} and rebooted; {order}{outage}"
 
 
 def _managed_nodes(change: StackChange) -> Iterator[Node]:

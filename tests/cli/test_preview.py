@@ -11,7 +11,7 @@ import pytest
 from talos_stacks.cli.commands.preview import json_format, markdown
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange, build_preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step, run_preview
-from talos_stacks.cli.commands.preview.text import lines
+from talos_stacks.cli.commands.preview.text import lines, sections
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
@@ -204,3 +204,11 @@ def test_long_comment_is_truncated_below_githubs_limit(fields: dict[str, Any]) -
     assert limit * 0.9 < len(text) < limit
     assert text.endswith("\n\nThe rest does not fit in a comment; run `talos-stacks preview` to see it.")
     assert text.count("```") % 2 == 0
+
+
+@pytest.mark.parametrize(("registry", "is_shown"), [("ghcr.io", False), ("mirror.example.net", True)])
+def test_image_of_a_kubernetes_upgrade_is_repeated_only_if_more_than_its_tag_changes(registry, is_shown):
+    row = f"~ machine.kubelet.image: ghcr.io/siderolabs/kubelet:v1.36.2 -> {registry}/siderolabs/kubelet:v1.36.3"
+    change = ValueChange("machine.kubelet.image", row, Impact.SERVICE, "", ("w1",))
+    summary = Preview("lab", kubernetes=(VersionChange("v1.36.2", "v1.36.3"),), changed=(change,))
+    assert ("Machine configs" in "".join(title for title, _ in sections(summary))) is is_shown

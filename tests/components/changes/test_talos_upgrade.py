@@ -39,6 +39,11 @@ def test_upgrade_has_one_note_with_nodes_and_steps():
     ]
 
 
+def test_older_patch_release_is_called_a_downgrade():
+    (note,) = notes_for(versions(talos="v1.13.7"))
+    assert "each node is drained, downgraded and rebooted" in note
+
+
 def test_canary_image_upgrades_only_its_nodes():
     (note,) = notes_for(canary("v1.14.0"))
     assert note.startswith("Talos v1.13.9 to v1.14.0 on lab-worker-02: ")

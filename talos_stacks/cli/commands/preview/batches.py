@@ -9,11 +9,14 @@ from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.pulumi_state import tokens
 
 _MACHINES = frozenset((token.partition(":")[0], token.rpartition(":")[2]) for token in tokens.MACHINES)
+KUBERNETES_IMAGES = {
+    *(".".join((*component.path, "image")) for component in COMPONENTS),
+    *(format_config_path(component.document, ("image",)) for component in COMPONENTS),
+}
 _IMAGES = {
     "machine.install.image",
     format_config_path("UnattendedInstallConfig", ("installer", "image")),
-    *(".".join((*component.path, "image")) for component in COMPONENTS),
-    *(format_config_path(component.document, ("image",)) for component in COMPONENTS),
+    *KUBERNETES_IMAGES,
 }
 """The config paths that the upgrades roll out, so that applying them afterwards changes nothing."""
 

@@ -1,8 +1,9 @@
 """Format a preview for the terminal."""
 
+import re
 from collections.abc import Iterator, Sequence
 
-from talos_stacks.cli.commands.preview.batches import preview_batches
+from talos_stacks.cli.commands.preview.batches import KUBERNETES_IMAGES, preview_batches
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
 from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.terminal import colorize
@@ -33,6 +34,7 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
     """Yield the title and rows of each section: the changes in rollout order, then what `up` leaves alone."""
     order = f"control planes one at a time, then workers, {preview.order.describe_workers()}"
     batches = {change: format_batches(batches) for change, batches in preview_batches(preview).items()}
+    changed = [change for change in preview.changed if not _repeats_upgrade(change, preview.kubernetes)]
     manifests = [
         "objects that differ from Talos's or the stack's manifests are applied, right after the control planes"
     ]
@@ -49,7 +51,7 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
         ),
         ("Nodes that join", _node_rows(preview.joining)),
         ("Nodes that rejoin after being reset or recreated", _node_rows(preview.rejoining)),
-        (f"Machine configs: {order}", [*preview.changed, *batches["configurations"]]),
+        (f"Machine configs: {order}", [*changed, *batches["configurations"]]),
         ("Manifests", manifests if preview.manifests else ()),
         ("Talos API access", preview.talos_access),
         ("Nodes that leave", _node_rows(preview.leaving)),
@@ -62,6 +64,12 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
 def format_nodes(names: Sequence[str]) -> str:
     """Return the names of a few nodes, and the number of the others."""
     return join_names(names, limit=4, conjunction="")
+
+
+def _repeats_upgrade(change: ValueChange, upgrades: Sequence[VersionChange]) -> bool:
+    """Return whether a change only sets the image, or the tag of one, that the Kubernetes section already shows."""
+    patterns = (rf": (\S+:|){re.escape(upgrade.old)} -> \1{re.escape(upgrade.new)}$" for upgrade in upgrades)
+    return change.path in KUBERNETES_IMAGES and any(re.search(pattern, change.text) for pattern in patterns)
 
 
 def _node_rows(names: Sequence[str]) -> Sequence[str]:
