@@ -15,6 +15,8 @@ VARIABLES = ("apiVersion", "kind", "metadata", "spec", "status", "data", "object
 _LOOPS = frozenset({"all", "exists", "exists_one", "filter", "map"})
 _FUNCTIONS = frozenset({*base_functions, *_LOOPS, "has", "dyn"})
 _MAX_VALUE = 200  # characters
+_MAX_DEPTH = 250
+"""Levels of the syntax tree, about ten for each parenthesis. The library evaluates them recursively."""
 
 
 class ExpressionError(Exception):
@@ -36,9 +38,16 @@ class Expression:
         except CELParseError as error:
             line = f"line {error.line}, " if "\n" in text.strip() else ""
             raise ExpressionError(f"syntax error at {line}column {error.column}") from None
+        if _depth(self._tree) > _MAX_DEPTH:
+            raise ExpressionError("it is nested too deeply")
         if problem := next(_unknown_names(self._tree, frozenset(VARIABLES)), None):
             raise ExpressionError(problem)
         self._program = _environment().program(self._tree)
+
+    @property
+    def is_constant(self) -> bool:
+        """Whether the expression reads nothing from the object."""
+        return not any(node.children[0] in VARIABLES for node in self._tree.find_data("ident"))
 
     def evaluate(self, obj: Mapping[str, Any]) -> Any:
         """Return the result for an object. A CEL boolean is returned as a bool. Raises ExpressionError."""
@@ -47,6 +56,8 @@ class Expression:
         except (CELEvalError, CELSyntaxError, CELUnsupportedError) as error:
             # The library appends all variables to some messages.
             raise ExpressionError(str(error.args[0]).partition(" (in activation")[0][:_MAX_VALUE]) from None
+        except (TypeError, ValueError, RecursionError) as error:  # for example a loop over null
+            raise ExpressionError(str(error)[:_MAX_VALUE]) from None
         return bool(result) if isinstance(result, celpy.celtypes.BoolType) else result
 
     def describe_inputs(self, obj: Mapping[str, Any]) -> str:
@@ -62,6 +73,13 @@ def _subtrees(tree: Tree[Token]) -> list[Tree[Token]]:
     return [child for child in tree.children if isinstance(child, Tree)]
 
 
+def _depth(tree: Tree[Token]) -> int:
+    depth, level = 0, [tree]
+    while level:
+        depth, level = depth + 1, [child for node in level for child in _subtrees(node)]
+    return depth
+
+
 def _unknown_names(tree: Tree[Token], variables: frozenset[str]) -> Iterator[str]:
     name = next((str(child) for child in tree.children if isinstance(child, Token)), "")
     children = _subtrees(tree)
@@ -69,6 +87,8 @@ def _unknown_names(tree: Tree[Token], variables: frozenset[str]) -> Iterator[str
         yield f"unknown variable {name}"
     if tree.data in ("ident_arg", "member_dot_arg") and name not in _FUNCTIONS:
         yield f"unknown function {name}"
+    if tree.data == "ident_arg" and not children:
+        yield f"{name} needs an argument"
     if tree.data == "member_dot_arg" and name in _LOOPS:
         arguments = _subtrees(children[1]) if len(children) > 1 else []
         if len(arguments) != 2 or len(loop := _path(arguments[0])) != 1:

@@ -34,12 +34,19 @@ def test_expression_reads_the_object(text: str, result: bool) -> None:
         ("status.conditions.all(c, d.status == 'True')", "unknown variable d"),
         ("status.conditions.all(c, true) && c.type == 'Up'", "unknown variable c"),
         ("status.conditions.all(true)", "all takes a variable name and an expression"),
+        ("has()", "has needs an argument"),
+        pytest.param("(" * 300 + "true" + ")" * 300, "it is nested too deeply", id="nested"),
         ("kind.lowerAscii() == 'kafka'", "unknown function lowerAscii"),
     ],
 )
 def test_invalid_expression_is_rejected_without_an_object(text: str, error: str) -> None:
     with pytest.raises(ExpressionError, match=f"^{error}$"):
         Expression(text)
+
+
+def test_loop_over_null_is_an_expression_error() -> None:
+    with pytest.raises(ExpressionError, match="not iterable"):
+        Expression("status.conditions.all(c, c.status == 'True')").evaluate({"status": {"conditions": None}})
 
 
 def test_description_has_the_values_that_the_expression_reads() -> None:

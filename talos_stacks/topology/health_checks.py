@@ -1,5 +1,6 @@
 """The entries of ``rollout.healthChecks``."""
 
+from functools import partial
 from typing import Annotated, Any, Literal, get_args
 
 from pydantic import AfterValidator, Field, GetCoreSchemaHandler, GetJsonSchemaHandler, StrictStr
@@ -12,15 +13,20 @@ from talos_stacks.topology.types import Integer, Name, matching, typed
 Preset = Literal["rook-ceph", "longhorn", "cloudnative-pg"]
 
 
-def _expression(raw: object) -> str:
+def _expression(raw: object, *, is_heartbeat: bool = False) -> str:
     if not isinstance(raw, str) or not raw.strip():
         reject("is not a CEL expression", "use a string, such as \"status.phase == 'Ready'\"")
     from talos_stacks import cel
 
     try:
-        cel.Expression(raw)
+        expression = cel.Expression(raw)
+        constant = expression.evaluate({}) if expression.is_constant else None
     except cel.ExpressionError as error:
         reject(f"is not valid CEL: {error}", f"use standard CEL with the variables {', '.join(cel.VARIABLES)}")
+    if expression.is_constant and is_heartbeat:
+        reject("never changes", "name a field that the operator updates, such as status.lastProbeTime")
+    if expression.is_constant and constant is not True:
+        reject("is never true", "compare a field, as in \"status.phase == 'Ready'\"")
     return raw
 
 
@@ -35,6 +41,7 @@ def _pattern(pattern: str, what: str, example: str) -> Any:
 
 
 Cel = Annotated[StrictStr, *typed(_expression, minLength=1)]
+Heartbeat = Annotated[StrictStr, *typed(partial(_expression, is_heartbeat=True), minLength=1)]
 ApiVersion = Annotated[str, *_pattern(r"([a-z0-9][a-z0-9.-]*/)?v[a-z0-9]+", "an API version", "apps/v1")]
 Kind = Annotated[str, *_pattern(r"[A-Z][A-Za-z0-9]*", "a kind", "StatefulSet"), AfterValidator(_not_secret)]
 ObjectName = Annotated[str, *_pattern(r"[A-Za-z0-9][A-Za-z0-9._:-]*", "an object name", "kafka")]
@@ -58,7 +65,7 @@ class HealthCheck(Model):
     """Select only the objects with all of these labels."""
     expr: Cel | None = None
     """A CEL expression that is true for a healthy object. It can use `metadata`, `spec`, `status` and `object`."""
-    heartbeat: Cel | None = None
+    heartbeat: Heartbeat | None = None
     """A CEL expression for a value that changes with each status report, such as a timestamp. A status counts only if
     this value has changed since the check began."""
     hold_for: Annotated[Integer, Field(ge=0)] | None = None

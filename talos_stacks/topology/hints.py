@@ -41,6 +41,11 @@ _PROXMOX_KEYS = frozenset(("pci", "mapping", "pciMappings"))
 """Keys that show that a mapping belongs to a Proxmox VE stack."""
 _AMBIGUOUS_DISK_KEYS = ("name", "modalias")
 """Talos disk selector keys whose values many disks share."""
+_HEALTH_CHECK_HINTS = {
+    "timeout": "use rollout.healthCheckTimeout, which applies to all checks",
+    "current": "use expr",
+}
+"""Hints for the keys of a health check in tuppr and Flux."""
 _RENAMED = {"rule": "check", "id": "mapping"}
 """Keys that have another name in earlier releases or in other tools."""
 _VALUE_HINTS: dict[Path, str] = {
@@ -50,7 +55,7 @@ _VALUE_HINTS: dict[Path, str] = {
 _UNITS: dict[str, tuple[str, dict[str, int]]] = {
     "memory": ("MiB", {"m": 1, "g": 1024, "t": 1024**2}),
     "diskSize": ("GiB", {"g": 1, "t": 1024}),
-    "timeout": ("seconds", {"s": 1, "m": 60, "h": 3600}),
+    **dict.fromkeys(("timeout", "healthCheckTimeout", "holdFor", "soak"), ("seconds", {"s": 1, "m": 60, "h": 3600})),
 }
 """Integer keys that have a unit: the unit's name, and conversion factors by the first letter of a suffix."""
 
@@ -70,6 +75,8 @@ def key_hint(key: str, keys: Collection[str]) -> str | None:
     """Return the hint for a key from another tool. ``keys`` are the valid keys at that location."""
     if "wwid" in keys and key in _AMBIGUOUS_DISK_KEYS:
         return "remove it, because many disks can share it: select a disk by busPath, serial or wwid"
+    if "holdFor" in keys and key in _HEALTH_CHECK_HINTS:
+        return _HEALTH_CHECK_HINTS[key]
     hint = _KEY_HINTS.get(key.lower().replace("_", "").replace("-", ""))
     return None if hint in _PROXMOX_HINTS and not _PROXMOX_KEYS.intersection(keys) else hint
 
@@ -82,6 +89,8 @@ def current_name(key: str, keys: Collection[str]) -> str | None:
 
 def value_hint(loc: Path, hint: str) -> str:
     """Return the specific hint for the value at ``loc``, or the generic ``hint`` if there is none."""
+    if loc[-1:] == ("labelSelector",) or loc[-2:] == ("labelSelector", "matchLabels"):
+        return "list the labels directly, as in labelSelector: { app: broker }"
     return _VALUE_HINTS.get(loc, hint)
 
 

@@ -1125,7 +1125,8 @@ class TopologyArgs:
     zones: Mapping[str, ZoneArgs] | None = None
     """Failure zones by name. With two or more, etcd must keep quorum when any one zone is lost."""
     roles: Mapping[str, OwnRoleArgs] | None = None
-    """Custom roles by name, in addition to the built-in controlplane, system and worker."""
+    """Custom roles by name, in addition to the built-in controlplane, system and worker. An entry for system or
+    worker can set only `workersAtOnce`."""
     platform: BareMetalSettingsArgs | OpenStackSettingsArgs | ProxmoxSettingsArgs | ScalewaySettingsArgs
     """The platform that the machines run on."""
     nodes: Sequence[BareMetalNodeArgs | OpenStackNodeArgs | ProxmoxNodeArgs | ScalewayNodeArgs]

@@ -137,6 +137,8 @@ def _homes_of_unknown_key(levels: list[_Level], key: str, value: object) -> list
     here = levels[-1]
     if current_name(key, here.tree.keys) or here.tree.ignores_unknown_keys:
         return []
+    if "holdFor" in here.tree.keys and key_hint(key, here.tree.keys):  # rollout.timeout is not for health checks
+        return []
     if homes := [*_above(levels, key, value), *_below(here, key, value)]:
         return homes
     if key_hint(key, here.tree.keys) or nearest(key, here.tree.keys.keys() - here.value.keys(), cutoff=0.8):

@@ -58,16 +58,16 @@ ROLES: dict[str, Role] = {
 
 def parse_role(raw: object, info: ValidationInfo) -> str:
     """Parse the name of a built-in role, or of a custom role listed under ``roles`` in the validation context."""
-    known = [*ROLES, *(info.context or {}).get("roles", ())]
+    known = list(dict.fromkeys((*ROLES, *(info.context or {}).get("roles", ()))))
     if not isinstance(raw, str) or raw not in known:
         reject_unknown("role", known)
     return raw
 
 
 def parse_custom_role(raw: object) -> str:
-    """Parse the name of a custom role."""
-    if raw in ROLES:
-        reject("is a built-in role", "use another name")
+    """Parse the name of an entry under ``roles``."""
+    if raw == "controlplane":
+        reject("is a built-in role whose nodes always change one at a time", "remove it, or use another name")
     return _parse_role_name(raw)
 
 

@@ -103,7 +103,8 @@ class Topology(Model):
     zones: dict[Name, Zone] = Field(default_factory=dict)
     """Failure zones by name. With two or more, etcd must keep quorum when any one zone is lost."""
     roles: dict[CustomRoleName, OwnRole] = Field(default_factory=dict)
-    """Custom roles by name, in addition to the built-in controlplane, system and worker."""
+    """Custom roles by name, in addition to the built-in controlplane, system and worker. An entry for system or
+    worker can set only `workersAtOnce`."""
     platform: Platform
     """The infrastructure that the nodes run on. `kind` determines the other keys."""
     # ``load`` leaves out the nodes that are retiring or that join in a later update.
@@ -147,7 +148,7 @@ class Topology(Model):
     @property
     def known_roles(self) -> tuple[Role, ...]:
         """The built-in roles and the stack's custom roles."""
-        return (*ROLES.values(), *(custom.as_role(name) for name, custom in self.roles.items()))
+        return (*ROLES.values(), *(custom.as_role(name) for name, custom in self.roles.items() if name not in ROLES))
 
     def without_inactive_nodes(self) -> Topology:
         """Return a copy whose ``nodes`` excludes those that are retiring or that join in a later update."""

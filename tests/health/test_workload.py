@@ -9,7 +9,7 @@ import pytest
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.health.workload.presets import PRESETS, find_unchecked
-from talos_stacks.health.workload.probe import NO_MATCH_SECONDS, WorkloadProbe
+from talos_stacks.health.workload.probe import NO_MATCH_SECONDS, UNPROVEN_SECONDS, WorkloadProbe
 from talos_stacks.health.workload.spec import Check, HealthChecks
 from talos_stacks.simulator.machine.mini_apiserver.objects import merge_patch
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
@@ -127,6 +127,34 @@ async def test_postgres_needs_a_status_that_matches_its_pods(status: Json, pod: 
     api.put("/api/v1", "Pod", merge_patch(ready_pod("db-1"), pod))
     result = await api.waits_for(WorkloadProbe([Check("cloudnative-pg")]))
     assert problem in result and bool(result) == bool(problem)
+
+
+@pytest.mark.parametrize(("ready_since", "needs_hold"), [(LATER, False), ("2026-01-01T09:00:00Z", True)])
+async def test_postgres_without_addresses_needs_a_newer_ready_condition_or_a_hold(
+    ready_since: str, needs_hold: bool
+) -> None:
+    status = {"readyInstances": 1, "phase": "Cluster in healthy state", "instancesReportedState": {"db-1": {}}}
+    conditions = [{"type": "Ready", "status": "True", "lastTransitionTime": ready_since}]
+    api, now = Api(), [0.0]
+    api.put(POSTGRES, "Cluster", named("db", spec={"instances": 1}, status={**status, "conditions": conditions}))
+    api.put("/api/v1", "Pod", ready_pod("db-1"))
+    probe = WorkloadProbe([Check("cloudnative-pg")], clock=lambda: now[0])
+    assert ("to pass for 60 s" in await api.waits_for(probe)) is needs_hold
+    now[0] = UNPROVEN_SECONDS
+    assert not await api.waits_for(probe)
+
+
+@pytest.mark.parametrize(
+    ("nodes", "selector", "passes"), [(1, {}, True), (0, {}, False), (1, {"labels": {"app": "db"}}, False)]
+)
+async def test_longhorn_without_volumes_passes_only_if_installed_and_without_a_selector(
+    nodes: int, selector: Json, passes: bool
+) -> None:
+    api = Api()
+    api.put(LONGHORN, "Volume")
+    api.put(LONGHORN, "Replica")
+    api.put(LONGHORN, "Node", *[named("w1")] * nodes)
+    assert (not await api.waits_for(WorkloadProbe([Check("longhorn", **selector)]))) is passes
 
 
 @pytest.mark.parametrize("check", [*map(Check, PRESETS), CUSTOM], ids=[*PRESETS, "custom"])

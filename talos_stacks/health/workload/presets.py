@@ -6,7 +6,7 @@ The fields and the timing are from the source of Rook (d0c3b9ce6), longhorn-mana
 
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.kubernetes.objects import Object, Reference
@@ -15,6 +15,8 @@ from talos_stacks.health.workload.spec import Check
 
 Problems = dict[Reference, str]
 """What is wrong with each object. It is empty or missing for a healthy one."""
+UNPROVEN = "its status may be older than its pods"
+"""The problem of a healthy object without evidence. It passes once it has stayed healthy for a while."""
 _LONGHORN = "longhorn.io/v1beta2"
 
 
@@ -23,6 +25,7 @@ class Preset:
     """The kind that a preset selects, and the function that judges those objects.
 
     ``heartbeat`` is the path of a field that changes with each status report, if the operator has one.
+    ``installation_kind`` has objects wherever the system is installed, if it is normal for ``kind`` to have none.
     """
 
     product: str
@@ -30,6 +33,13 @@ class Preset:
     kind: str
     find_problems: Callable[[Client, Sequence[Object]], Awaitable[Problems]]
     heartbeat: str = ""
+    installation_kind: str = ""
+
+    async def is_idle(self, client: Client, check: Check) -> bool:
+        """Return whether a check that selects nothing has found the system without data, and not a wrong selector."""
+        if not self.installation_kind or check.name or check.labels:
+            return False
+        return bool(await select(client, replace(check, kind=self.installation_kind)))
 
 
 async def _check_ceph(_: Client, clusters: Sequence[Object]) -> Problems:
@@ -83,7 +93,8 @@ def _volume_problem(volume: Object, current_replicas: int) -> str:
 async def _check_postgres(client: Client, clusters: Sequence[Object]) -> Problems:
     """A Cluster has no heartbeat, but its status has the pod IP at which the operator last reached each instance.
 
-    A recreated pod has another one (updateClusterStatusThatRequiresInstancesState in cluster_status.go).
+    A recreated pod has another one (updateClusterStatusThatRequiresInstancesState in cluster_status.go). Older
+    operators report none, but the Ready condition follows the phase (SetClusterReadyCondition in transactions.go).
     """
     pods = await _ready_pods(client, {"cnpg.io/podRole": "instance"})
     return {reference(cluster): _postgres_problem(cluster, pods) for cluster in clusters}
@@ -91,7 +102,7 @@ async def _check_postgres(client: Client, clusters: Sequence[Object]) -> Problem
 
 def _postgres_problem(cluster: Object, pods: Mapping[tuple[str, str], Object]) -> str:
     status, wanted = cluster.get("status") or {}, field_of(cluster, "spec.instances")
-    if _has_condition(cluster, "cnpg.io/hibernation"):
+    if _condition(cluster, "cnpg.io/hibernation"):
         return ""
     if status.get("readyInstances", 0) != wanted:
         return f"status.readyInstances is {status.get('readyInstances', 0)}, not {wanted}"
@@ -102,13 +113,16 @@ def _postgres_problem(cluster: Object, pods: Mapping[tuple[str, str], Object]) -
     reported = status.get("instancesReportedState") or {}
     if len(reported) < wanted:
         return f"status.instancesReportedState has {len(reported)} of {wanted} instances"
+    is_proven = True
     for name, state in reported.items():
         pod = pods.get((reference(cluster).namespace, name))
         if pod is None:
             return f"its status is healthy, but pod {name} is not ready"
-        if state.get("ip") not in (None, field_of(pod, "status.podIP")):  # older operators report no IP
+        if not state.get("ip"):
+            is_proven &= _condition(cluster, "Ready").get("lastTransitionTime", "") >= _started_at(pod)
+        elif state["ip"] != field_of(pod, "status.podIP"):
             return f"its status is older than pod {name}"
-    return ""
+    return "" if is_proven else UNPROVEN  # an operator that was down with the pod has not seen it restart
 
 
 async def _ready_pods(client: Client, labels: Mapping[str, str]) -> dict[tuple[str, str], Object]:
@@ -117,24 +131,25 @@ async def _ready_pods(client: Client, labels: Mapping[str, str]) -> dict[tuple[s
     return {
         (pod["metadata"]["namespace"], pod["metadata"]["name"]): pod
         for pod in listed["items"]
-        if _has_condition(pod, "Ready") and not field_of(pod, "metadata.deletionTimestamp")
+        if _condition(pod, "Ready") and not field_of(pod, "metadata.deletionTimestamp")
     }
 
 
-def _has_condition(obj: Object, kind: str) -> bool:
+def _condition(obj: Object, kind: str) -> Mapping[str, str]:
+    """Return a condition if it is true, and otherwise nothing."""
     conditions = field_of(obj, "status.conditions") or ()
-    return any(condition.get("type") == kind and condition.get("status") == "True" for condition in conditions)
+    return next((item for item in conditions if item.get("type") == kind and item.get("status") == "True"), {})
 
 
 def _started_at(pod: Object) -> str:
-    """Return when the newest container started. Longhorn writes the same format, which sorts as text."""
+    """Return when the newest container started. The operators write the same format, which sorts as text."""
     containers = field_of(pod, "status.containerStatuses") or ()
     return max((field_of(container, "state.running.startedAt") or "" for container in containers), default="")
 
 
 PRESETS: Mapping[str, Preset] = {
     "rook-ceph": Preset("Rook-Ceph", "ceph.rook.io/v1", "CephCluster", _check_ceph, "status.ceph.lastChecked"),
-    "longhorn": Preset("Longhorn", _LONGHORN, "Volume", _check_longhorn),
+    "longhorn": Preset("Longhorn", _LONGHORN, "Volume", _check_longhorn, installation_kind="Node"),
     "cloudnative-pg": Preset("CloudNativePG", "postgresql.cnpg.io/v1", "Cluster", _check_postgres),
 }
 

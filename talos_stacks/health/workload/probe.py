@@ -12,12 +12,14 @@ from http import HTTPStatus
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.objects import Object, Reference
 from talos_stacks.health.unmet import Unmet
-from talos_stacks.health.workload.presets import PRESETS, Problems
+from talos_stacks.health.workload.presets import PRESETS, UNPROVEN, Problems
 from talos_stacks.health.workload.selection import CheckError, describe_selection, field_of, reference, select
 from talos_stacks.health.workload.spec import GUIDE, SKIP, Check
 
 NO_MATCH_SECONDS = 30.0
 """How long a check may select nothing before that is final. A controller may be recreating its pods."""
+UNPROVEN_SECONDS = 60.0
+"""How long an object must stay healthy if nothing shows the age of its status."""
 _SKIP_HINT = f"to skip the checks once, set {SKIP}=1 ({GUIDE})"
 _HINT = f"repair the workload or raise rollout.healthCheckTimeout, then run the command again; {_SKIP_HINT}"
 _CONFIG_HINT = f"install what is missing, or correct rollout.healthChecks; {_SKIP_HINT}"
@@ -47,6 +49,7 @@ class _CheckProbe:
         self._subject = f"the health check of {describe_selection(self._check)}"
         self._first_heartbeats: dict[Reference, object] = {}
         self._passes_since: float | None = None
+        self._is_unproven = False
         self._expressions = None
         if not preset:
             from talos_stacks.health.workload.expressions import Expressions  # loads the CEL library
@@ -64,18 +67,21 @@ class _CheckProbe:
         if unmet or not self._needs_proof:
             return unmet
         self._passes_since = self._clock() if since is None else since
-        held, wanted = self._clock() - self._passes_since, self._check.hold_for
+        held = self._clock() - self._passes_since
+        wanted = max(self._check.hold_for, UNPROVEN_SECONDS if self._is_unproven else 0)
         if held < wanted:
             return Unmet(f"it has passed for {held:.0f} s", _HINT, f"{self._subject} to pass for {wanted:.0f} s")
         return None
 
     async def _find_unmet(self, client: Client) -> Unmet | None:
         objects = await select(client, self._check)
-        if not objects:
+        if not objects and not (self._preset and await self._preset.is_idle(client, self._check)):
             seen = f"there is no {describe_selection(self._check)}"
             return Unmet(seen, _CONFIG_HINT, self._subject, final_after=NO_MATCH_SECONDS)
         stale = [reference(obj) for obj in objects if self._needs_proof and self._is_stale(obj)]
-        if problems := [(name, problem) for name, problem in (await self._judge(client, objects)).items() if problem]:
+        judged = await self._judge(client, objects)
+        self._is_unproven = UNPROVEN in judged.values()
+        if problems := [(name, problem) for name, problem in judged.items() if problem not in ("", UNPROVEN)]:
             (name, problem), others = problems[0], len(problems) - 1
             seen = f"{others + 1} of {len(objects)} objects are unhealthy"
             return Unmet(seen, _HINT, f"{name} to be healthy ({problem})")

@@ -19,6 +19,7 @@ from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.endpoint import Endpoint
+from talos_stacks.topology.role import ROLES
 from talos_stacks.topology.talos_access import NAMESPACE
 
 IMAGES = (
@@ -310,7 +311,7 @@ def _role(facts: NodeFacts) -> Iterator[Setting]:
     """Require the labels and taints of the node's role."""
     role = facts.node.known_role
     labels_key, taints_key = (
-        f"roles.{role.name}.{key}" if role.name in facts.topology.roles else "role" for key in ("labels", "taints")
+        "role" if role.name in ROLES else f"roles.{role.name}.{key}" for key in ("labels", "taints")
     )
     for name, value in role.labels.items():
         yield _setting(labels_key, "all/44-role", Form(MAIN, ("machine", "nodeLabels", name), value))

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, did_you_mean, plural
+from talos_stacks.topology.role import ROLES
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.tpm import tpm_error
 
@@ -44,6 +45,13 @@ def check_accept_quorum_loss(topology: Topology) -> Iterator[Finding]:
     if topology.rollout.accept_quorum_loss and count != 2:
         message = f"applies only to exactly 2 control plane nodes, but the cluster has {count}"
         yield Finding.at(("rollout", "acceptQuorumLoss"), True, message, "remove it")
+
+
+def check_built_in_roles(topology: Topology) -> Iterator[Finding]:
+    """Allow only ``workersAtOnce`` in the entry of a built-in role."""
+    for name, role in topology.roles.items():
+        if name in ROLES and role.model_fields_set - {"workers_at_once"}:
+            yield Finding.at(("roles", name), name, "is a built-in role", "set only workersAtOnce, or use another name")
 
 
 def check_unused_roles(topology: Topology) -> Iterator[Finding]:

@@ -6,10 +6,10 @@ import pytest
 
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.rollout import scheduler as scheduler_module
-from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.lifecycle.rollout.order import RolloutOrder, by_zone
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutScheduler, RolloutStopped
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
-from tests.components.rollout.support import FakeProbe, settle, zoned_topology
+from tests.components.rollout.support import FakeProbe, lab_topology, settle, zoned_topology
 
 WORKERS = ("b1", "a1", "b2", "db1", "a2", "b3", "db2")
 UPGRADE = NodeChange("upgrade")
@@ -40,6 +40,18 @@ def test_batches_have_only_the_nodes_that_change_and_start_with_control_planes()
     names = ("a2", "b3", "b1", "lab-controlplane-03", "lab-controlplane-02")
     expected = ["lab-controlplane-02", "lab-controlplane-03", "b1 b3", "a2"]
     assert batches(zoned_topology(WORKERS, workersAtOnce=2), names) == expected
+
+
+def test_built_in_role_overrides_the_limit():
+    topology = lab_topology(roles={"worker": {"workersAtOnce": "100%"}})
+    assert batches(topology, [node.name for node in topology.workers]) == ["lab-worker-01 lab-worker-02"]
+    assert [role.name for role in topology.known_roles] == ["controlplane", "system", "worker"]
+
+
+def test_retirements_and_rotations_go_zone_by_zone():
+    topology = zoned_topology(("b1", "a1", "b2", "a2"))
+    nodes = map(topology.node, ("a1", "b1", "lab-controlplane-03", "a2", "b2"))
+    assert by_zone(topology, nodes) == ["lab-controlplane-03", "b1", "b2", "a1", "a2"]
 
 
 class FakeSoak:
