@@ -5,16 +5,13 @@ import os
 import socket
 import uuid
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from datetime import UTC, datetime
 
-import obstore
-
-from talos_stacks.clients.object_store import upload_options
 from talos_stacks.pulumi_cli.lock_holders import holders_in_files, require_unlocked
 from talos_stacks.pulumi_cli.processes import current_user
 from talos_stacks.pulumi_cli.stack import PulumiStack, project_name
-from talos_stacks.pulumi_cli.state_store import open_store
+from talos_stacks.pulumi_cli.state_store import remove_lock, write_lock
 from talos_stacks.pulumi_cli.statefiles import lock_folder
 
 
@@ -32,10 +29,8 @@ def hold_stack_lock(stack: PulumiStack, consequence: str) -> Iterator[Callable[[
         require_unlocked(stack, consequence, ignoring=holders_in_files([content]))
 
     try:
-        with open_store(url, upload_options()) as store:
-            obstore.put(store, path, content)
+        write_lock(url, path, content)
         require_no_other()  # after the write, so that of two that start together at least one sees the other
         yield require_no_other
     finally:
-        with open_store(url, upload_options()) as store, suppress(FileNotFoundError):
-            obstore.delete(store, path)
+        remove_lock(url, path)

@@ -1,7 +1,7 @@
 """Access a stack's files in a directory or bucket backend, without Pulumi."""
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
@@ -46,6 +46,18 @@ def read_locks(url: str, project: str, stack: str) -> list[bytes]:
     """Return the content of a stack's lock files. Raises BackendUnreadableError."""
     with open_store(url, probe_options()) as store:
         return [read_file(store, entry["path"]) for entry in list_files(store, lock_folder(project, stack))]
+
+
+def write_lock(url: str, path: str, content: bytes) -> None:
+    """Create one lock file. Raises BackendUnreadableError."""
+    with open_store(url, upload_options()) as store:
+        obstore.put(store, path, content)
+
+
+def remove_lock(url: str, path: str) -> None:
+    """Delete one lock file, if it exists. Raises BackendUnreadableError."""
+    with open_store(url, upload_options()) as store, suppress(FileNotFoundError):
+        obstore.delete(store, path)
 
 
 def remove_locks(url: str, project: str, stack: str) -> None:

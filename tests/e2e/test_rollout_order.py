@@ -160,7 +160,8 @@ def test_no_update_starts_during_a_reboot(rehearsal: Rehearsal) -> None:
     rehearsal.save()
     rehearsal.start()
     rehearsal.up()
-    command = (sys.executable, "-m", "talos_stacks.cli", "reboot", "lab-worker-01", "--yes", "--stack", "lab")
+    command = (sys.executable, "-m", "talos_stacks.cli", "reboot", "lab-worker-01", "--yes")
+    command += ("--project", str(rehearsal.project))
     with rehearsal.spawn(*command, stderr=subprocess.PIPE, text=True, start_new_session=True) as reboot:
         assert any("waiting for the soak" in line for line in reboot.stderr)
         by_pulumi, by_recover = rehearsal.up(fails=True), rehearsal.cli("recover", "--force", fails=True)
