@@ -6,6 +6,16 @@ from talos_stacks.versions import Contract, Version, read_version
 
 
 @dataclass(frozen=True)
+class Defect:
+    """A published serious fault of one patch release."""
+
+    patch: int
+    problem: str
+    issue: int
+    """The source: the number of an issue in github.com/siderolabs/talos."""
+
+
+@dataclass(frozen=True)
 class Support:
     """The facts about one Talos minor version. Its behavior is in ``talos_features``."""
 
@@ -17,6 +27,7 @@ class Support:
     flannel: Contract
     library: Version | None = None
     """The release of Talos's Go library that ``machinery`` is compared with."""
+    defects: tuple[Defect, ...] = ()
 
     @property
     def kubernetes_range(self) -> str:
@@ -32,12 +43,18 @@ def _v1(minor: int) -> Contract:
     return Contract(1, minor)
 
 
+_DEFECTS_1_10 = (Defect(0, "has a containerd that crashes", 10855),)
+_DEFECTS_1_13 = (
+    Defect(1, "was withdrawn as broken", 13312),
+    Defect(2, "crashes kube-scheduler before Kubernetes v1.36 if the scheduler config has plugins", 13350),
+    Defect(3, "starts no control plane pod if the scheduler config has an integer", 13445),
+)
 # Source: Talos's pkg/machinery/compatibility, and pkg/machinery/constants for etcd and Flannel.
 SUPPORT: dict[Contract, Support] = {
-    _v1(10): Support(_v1(28), _v1(33), _v1(8), Contract(3, 5), Contract(0, 26)),
+    _v1(10): Support(_v1(28), _v1(33), _v1(8), Contract(3, 5), Contract(0, 26), defects=_DEFECTS_1_10),
     _v1(11): Support(_v1(29), _v1(34), _v1(9), Contract(3, 6), Contract(0, 27)),
     _v1(12): Support(_v1(30), _v1(35), _v1(10), Contract(3, 6), Contract(0, 27), Version(1, 12, 4)),
-    _v1(13): Support(_v1(31), _v1(36), _v1(11), Contract(3, 6), Contract(0, 28), Version(1, 13, 9)),
+    _v1(13): Support(_v1(31), _v1(36), _v1(11), Contract(3, 6), Contract(0, 28), Version(1, 13, 9), _DEFECTS_1_13),
     _v1(14): Support(_v1(32), _v1(37), _v1(12), Contract(3, 7), Contract(0, 28), Version(1, 14, 1)),
 }
 """One record for each supported Talos minor version, oldest first."""
@@ -62,6 +79,11 @@ KUBEADM_ETCD: dict[Contract, Contract] = {
     **dict.fromkeys(map(_v1, range(28, 34)), Contract(3, 5)),
     **dict.fromkeys(map(_v1, range(34, 37)), Contract(3, 6)),
 }
+
+
+def defects_of(talos: Version) -> list[Defect]:
+    """Return the published serious faults of a supported Talos release."""
+    return [defect for defect in SUPPORT[talos.contract].defects if defect.patch == talos.patch]
 
 
 def upgrade_path_error(running: str, target: str) -> str:

@@ -60,12 +60,16 @@ lacks_official_installer = Since(14)
 manages_etcd_feature_gates = Since(14)
 """Talos sets feature gates instead of etcd's experimental flags, and manages further flags such as the TLS version."""
 never_reboots_to_apply = Since(14)
+reads_newer_toml = Since(14)
+"""The TOML parser for containerd's config may accept TOML 1.1."""
 registers_worker_taints = Since(14)
 """A worker registers with the taints in its config."""
 restarts_containerd_for_credentials = Since(14)
 """Source: controllers/cri/service.go."""
 restarts_scheduler_alone = Since(14)
 """A new scheduler image does not restart the API server."""
+sets_node_cidr_masks = Since(14)
+"""kube-controller-manager gets the node CIDR mask size of each IP family, whatever the contract."""
 
 # How a release decodes and merges YAML.
 accepts_bare_zero_duration = Since(13)

@@ -88,7 +88,7 @@ def _interface_settings(device: Mapping[str, Any]) -> Iterator[LinkSettings]:
             _parse_addresses(*(part.get("addresses") or ()), part.get("cidr")),
             _gateways(part, "network"),
             (part.get("vip") or {}).get("ip", ""),
-            bool(part.get("dhcp")),
+            bool(part.get("dhcp")) and (part.get("dhcpOptions") or {}).get("ipv4") is not False,
             is_port=part is device and not is_logical,
             selector=selector,
             created_name=vlan_name(name, vlan) if vlan else name if is_logical else "",

@@ -5,15 +5,33 @@ from typing import Any
 
 from ruamel.yaml import YAML
 
+from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.topology import Topology
 from tests.machineconfig.stacks import (
     errors_and_warnings,
+    raw,
     rendered,
+    write,
 )
 
 
 def plan_errors(folder: Path, files: dict[str, str], **changes: Any) -> tuple[str, ...]:
     return errors_and_warnings(folder, files, **changes)[0]
+
+
+def document(kind: str, body: str = "") -> str:
+    """Return a typed document as the next document of a patch."""
+    return f"---\napiVersion: v1alpha1\nkind: {kind}\n{body}\n"
+
+
+def findings_of(folder: Path, patch: str, **changes: Any) -> list[str]:
+    """Return the findings for one control plane node with one patch. Talos's deprecation warnings are left out."""
+    changes = {"nodes": raw()["nodes"][:1], "allowSchedulingOnControlPlanes": True, **changes}
+    try:
+        plan = make_plan(raw(**changes), patches=write(folder, {"controlplane/70-x.yaml.j2": patch} if patch else {}))
+    except PlanError as error:
+        return [f"error: {line}" for line in error.lines]
+    return [f"warning: {line}" for line in plan.warnings if not line.endswith("[talos-warns]")]
 
 
 def values_at(topology: Topology, name: str, *path: str) -> list[Any]:

@@ -35,6 +35,8 @@ TESTED_ELSEWHERE = {
     *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses", "kms-only", "bus-path", "node-fault"),
     *("unknown-argument", "unverified-argument", "etcd-image", "runtime-value", "resource-quantity"),
     *(f"talos-access-{name}" for name in ("admin", "audit", "disabled", "identity", "namespaces", "secret")),
+    *("no-address", "no-address-guess", "release-defect", "argument-conflict", "overridden-argument"),
+    *("file-syntax", "file-syntax-guess", "audit-policy", "first-match"),
     *UNAPPLIED_CHECKS,
     *CHANGE_CHECKS,
 }

@@ -129,7 +129,7 @@ def _default_minor(final: FinalConfig, component: str) -> Contract:
 
 def _component_uses(final: FinalConfig) -> Iterator[_Use]:
     for component, section in _SECTIONS.items():
-        if not _runs(final, component):
+        if not is_enabled(final, component):
             continue
         image = final.find(*section, "image")
         version = image_version(image) if image else _default_minor(final, component)
@@ -141,7 +141,8 @@ def _component_uses(final: FinalConfig) -> Iterator[_Use]:
                 yield _Use(setting, title, (*config_path, "featureGates", setting.name), version)
 
 
-def _runs(final: FinalConfig, component: str) -> bool:
+def is_enabled(final: FinalConfig, component: str) -> bool:
+    """Return whether a node's config runs etcd or a Kubernetes component."""
     if component == "kubelet":
         return True
     section = _SECTIONS[component]

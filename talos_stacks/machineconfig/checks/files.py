@@ -118,6 +118,13 @@ def check_authentication_config(final: FinalConfig) -> Iterator[Finding]:
                 yield final.finding(message, hint, path=(*path, "content"))
 
 
+def component_files(final: FinalConfig) -> Iterator[tuple[str, tuple[str, str]]]:
+    """Yield the host path of each file that a control plane component reads, with the component and the argument."""
+    node_files = _NodeFiles(final)
+    for reference in _file_references(final):
+        yield node_files.host_path(reference), (COMPONENTS[reference.component], str(reference.path[-1]))
+
+
 def _mount_hint(final: FinalConfig, reference: _FileReference) -> str:
     if uses_documents(final.topology.versions.contract):
         return "remove it: contract v1.14 and later do not support extra volumes"

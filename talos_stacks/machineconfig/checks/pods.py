@@ -7,7 +7,9 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.final_config import FinalConfig
 
 _ARGUMENTS = ("cluster", "controllerManager", "extraArgs")
-_ALLOCATE, _FALSE_WORDS = "allocate-node-cidrs", ("false", "f", "0")
+FALSE_WORDS = ("false", "f", "0")
+"""The spellings of false in a flag, in lowercase."""
+_ALLOCATE = "allocate-node-cidrs"
 """The argument that enables per-node CIDRs. Some CNIs turn it off and allocate pod addresses themselves."""
 _MASK_FLAG = "node-cidr-mask-size"
 _FAMILY_FLAGS = {4: "node-cidr-mask-size-ipv4", 6: "node-cidr-mask-size-ipv6"}
@@ -23,7 +25,7 @@ _PODS = ("cluster", "network", "podSubnets")
 def check_node_cidr_mask(final: FinalConfig) -> Iterator[Finding]:
     """Reject a pod subnet or node CIDR mask size that cannot give every node its own pod CIDR."""
     arguments, networks = _arguments(final), _networks(final)
-    if not final.node.is_controlplane or arguments.get(_ALLOCATE, "").lower() in _FALSE_WORDS:
+    if not final.node.is_controlplane or arguments.get(_ALLOCATE, "").lower() in FALSE_WORDS:
         return
     nodes = len(final.topology.nodes)
     for flag in (_MASK_FLAG, *_FAMILY_FLAGS.values()):
@@ -35,7 +37,7 @@ def check_node_cidr_mask(final: FinalConfig) -> Iterator[Finding]:
         return
     for index, network in enumerate(final.topology.network.pod_subnets):
         if _FAMILY_FLAGS[network.version] not in arguments:
-            for message, hint in _default_mask_problems(network, nodes):
+            for message, hint in _default_mask_problems(network, _default_mask(final, network.version), nodes):
                 yield Finding.at(("network", "podSubnets", index), str(network), message, hint)
 
 
@@ -43,12 +45,12 @@ def check_max_pods(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a control plane node's IPv4 pod CIDR has fewer addresses than the kubelet's maxPods."""
     arguments, max_pods = _arguments(final), final.find(*_MAX_PODS) or 110
     mask = next(
-        (arguments[flag] for flag in (_FAMILY_FLAGS[4], _MASK_FLAG) if flag in arguments), str(_DEFAULT_MASKS[4])
+        (arguments[flag] for flag in (_FAMILY_FLAGS[4], _MASK_FLAG) if flag in arguments), str(_default_mask(final, 4))
     )
     has_ipv4 = any(subnet.version == 4 for subnet in final.topology.network.pod_subnets)
     if not (has_ipv4 and final.node.is_controlplane and isinstance(max_pods, int) and mask in _LENGTHS):
         return
-    if arguments.get(_ALLOCATE, "").lower() in _FALSE_WORDS:
+    if arguments.get(_ALLOCATE, "").lower() in FALSE_WORDS:
         return
     free = max(2 ** (32 - int(mask)) - 3, 0)  # minus the network, bridge and broadcast addresses
     if max_pods > free:
@@ -68,9 +70,14 @@ def _arguments(final: FinalConfig) -> dict[str, str]:
     return {flag: str(value[-1] if isinstance(value, list) and value else value) for flag, value in arguments.items()}
 
 
-def _default_mask_problems(network: IPv4Network | IPv6Network, nodes: int) -> Iterator[tuple[str, str]]:
+def _default_mask(final: FinalConfig, version: int) -> int:
+    """Return the prefix length of a node CIDR if no argument sets it."""
+    masks = final.all_at(f"nodeCIDRMaskSizeIPv{version}", kinds=("KubeNetworkConfig",))
+    return next((int(mask) for _, _, mask in masks if mask), _DEFAULT_MASKS[version])
+
+
+def _default_mask_problems(network: IPv4Network | IPv6Network, mask: int, nodes: int) -> Iterator[tuple[str, str]]:
     """Yield a message and a hint if a pod subnet does not work with the default node CIDR mask."""
-    mask = _DEFAULT_MASKS[network.version]
     bits = mask - network.prefixlen
     alternative = f", or set {_FAMILY_FLAGS[network.version]} in cluster.controllerManager.extraArgs"
     if bits > _MAX_MASK_GAP:

@@ -1,35 +1,31 @@
-"""Check the API server's audit rules, encryption providers and anonymous access."""
+"""Check the API server's audit policy and anonymous access."""
 
 from collections.abc import Iterator
 
-from talos_stacks.findings import Finding
+from talos_stacks.findings import Finding, did_you_mean
+from talos_stacks.machineconfig.checks.audit_rules import SELECTORS
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.paths import Path, all_at
-from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 
-_RULES = ("cluster", "apiServer", "auditPolicy", "rules")
-_NON_SELECTING_KEYS = frozenset(("level", "omitStages", "omitManagedFields"))
-"""Audit rule keys that do not narrow which requests the rule matches."""
 _AUTHENTICATION = "KubeAuthenticationConfig"
-_RESOURCES = ("config", "resources", "*", "resources", "*")
+_POLICY = ("cluster", "apiServer", "auditPolicy")
+_OMISSIONS = ("omitStages", "omitManagedFields")
+_POLICY_KEYS = (
+    ((), ("apiVersion", "kind", "metadata", "rules", *_OMISSIONS)),
+    (("rules", "*"), ("level", *SELECTORS, *_OMISSIONS)),
+    (("rules", "*", "resources", "*"), ("group", "resources", "resourceNames")),
+)
+"""The keys of each map in an audit policy, which Talos decodes strictly."""
 
 
-def check_unreachable_rules(final: FinalConfig) -> Iterator[Finding]:
-    """Warn about audit rules after a catch-all rule, and a second key list for a resource, as the first match wins."""
-    rules = [rule for _, rule in all_at(final.configuration.fields, *_RULES, "*")]
-    catch_all = next(
-        (index for index, rule in enumerate(rules) if isinstance(rule, dict) and rule.keys() <= _NON_SELECTING_KEYS),
-        len(rules),
-    )
-    if catch_all + 1 < len(rules):
-        message = f"this audit rule never matches, because rule {catch_all + 1} before it matches everything"
-        yield final.finding(message, "move it before that rule", path=(*_RULES, catch_all + 1))
-    first: dict[str, Path] = {}
-    for title, path, resource in final.all_at(*_RESOURCES, kinds=(ENCRYPTION_KIND,)):
-        if first.setdefault(str(resource), path) != path:
-            source = final.source_of(first[str(resource)], title)
-            message = f"these keys for {resource} are never used, because the keys in {source} come first"
-            yield final.finding(message, "remove them", title=title, path=path, value=str(resource))
+def check_audit_policy(final: FinalConfig) -> Iterator[Finding]:
+    """Reject an unknown key in the audit policy, because Talos then starts no control plane pod."""
+    for steps, keys in _POLICY_KEYS if final.node.is_controlplane else ():
+        for title, path, values in final.all_at(*_POLICY, *steps):
+            for key in (key for key in values if key not in keys) if isinstance(values, dict) else ():
+                message = f"Talos cannot read the audit policy, so no control plane pod starts: unknown key {key}"
+                yield final.finding(
+                    message, f"fix the name{did_you_mean(str(key), keys)}", title=title, path=(*path, key)
+                )
 
 
 def check_anonymous_access(final: FinalConfig) -> Iterator[Finding]:

@@ -1,0 +1,219 @@
+"""Check settings that are valid alone, against the arguments and defaults that the node's Talos version adds.
+
+Sources: controllers/k8s and system/services/etcd.go of Talos 1.10 to 1.14, and each component's own validation.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from itertools import takewhile
+
+from talos_stacks.compatibility import ETCD
+from talos_stacks.component_arguments import Setting, settings_of
+from talos_stacks.findings import Finding, Path
+from talos_stacks.machineconfig.checks.arguments import is_enabled
+from talos_stacks.machineconfig.checks.file_syntax import containerd_settings
+from talos_stacks.machineconfig.checks.interfaces import parse_address
+from talos_stacks.machineconfig.checks.pods import FALSE_WORDS
+from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.machinery.go_formats import parse_go_duration
+from talos_stacks.machinery.values import get
+from talos_stacks.talos_features import manages_etcd_feature_gates, sets_node_cidr_masks
+from talos_stacks.versions import Contract, image_version
+
+_ETCD, _API_SERVER, _CONTROLLER_MANAGER, _SCHEDULER, _PROXY = (
+    ("cluster", name, "extraArgs") for name in ("etcd", "apiServer", "controllerManager", "scheduler", "proxy")
+)
+_KUBELET, _KUBELET_CONFIG = (("machine", "kubelet", key) for key in ("extraArgs", "extraConfig"))
+_ETCD_WITH_GATES = Contract(3, 6)
+_EXPERIMENTAL_FLAGS = {
+    "InitialCorruptCheck": "experimental-initial-corrupt-check",
+    "CompactHashCheck": "experimental-compact-hash-check-enabled",
+}
+"""The etcd feature gates that Talos enables with their older flags up to 1.13."""
+_SIGNERS = ("kubelet-serving", "kubelet-client", "kube-apiserver-client", "legacy-unknown")
+_SHUTDOWN_DEFAULTS = {"shutdownGracePeriod": "30s", "shutdownGracePeriodCriticalPods": "10s"}
+_KERNEL_DEFAULTS = {
+    "kernel.keys.root_maxbytes": "25000000",
+    "kernel.keys.root_maxkeys": "1000000",
+    "kernel.panic": "10",
+    "kernel.panic_on_oops": "1",
+    "vm.overcommit_memory": "1",
+    "vm.panic_on_oom": "0",
+}
+"""The sysctls that the kubelet requires with protectKernelDefaults."""
+_CLIENT_SETTINGS = {"kube-api-qps": "qps", "kube-api-burst": "burst", "kube-api-content-type": "contentType"}
+
+
+@dataclass(frozen=True)
+class _Conflict:
+    """A setting of the user, and the one of Talos that it conflicts with."""
+
+    path: Path
+    other: str
+    hint: str = "remove it"
+    setting: str = ""
+    """The part of the value that conflicts, if not the whole key."""
+    title: str = MAIN
+
+
+def check_conflicting_arguments(final: FinalConfig) -> Iterator[Finding]:
+    """Reject an argument or setting that conflicts with one that the node's Talos version sets."""
+    for component, conflicts in (
+        ("etcd", _etcd),
+        ("kube-apiserver", _api_server),
+        ("kube-controller-manager", _controller_manager),
+        ("kube-proxy", _proxy),
+        ("kubelet", _kubelet),
+        ("containerd", _containerd),
+    ):
+        for conflict in conflicts(final) if component == "containerd" or is_enabled(final, component) else ():
+            setting, talos = conflict.setting or str(conflict.path[-1]), final.topology.talos_of(final.node)
+            message = f"{component} will not start: {setting} conflicts with {conflict.other}, which Talos {talos} sets"
+            yield final.finding(message, conflict.hint, title=conflict.title, path=conflict.path)
+
+
+def check_overridden_arguments(final: FinalConfig) -> Iterator[Finding]:
+    """Warn about an argument that does not have its effect, because one that Talos sets takes precedence."""
+    if not final.node.is_controlplane:
+        return
+    modes = _arguments(final, _API_SERVER).get("authorization-mode", "").split(",")
+    if "RBAC" in modes and {*takewhile(lambda mode: mode != "RBAC", modes)} - {"Node"}:
+        message = "Talos puts Node and RBAC first in authorization-mode, and the first authorizer that decides wins"
+        hint = "list the authorizers in cluster.apiServer.authorizationConfig instead"
+        yield final.finding(message, hint, path=(*_API_SERVER, "authorization-mode"))
+    for name in sorted(_arguments(final, _SCHEDULER).keys() & _CLIENT_SETTINGS.keys()):
+        message = f"kube-scheduler ignores {name}, because Talos gives it a config file"
+        hint = f"set clientConnection.{_CLIENT_SETTINGS[name]} in the scheduler's config instead"
+        yield final.finding(message, hint, path=(*_SCHEDULER, name))
+
+
+def _arguments(final: FinalConfig, path: tuple[str, ...]) -> dict[str, str]:
+    """Return a component's extraArgs. The values of a repeated argument are joined with commas."""
+    return {
+        name: (",".join(map(str, value)) if isinstance(value, list) else str(value)).replace(" ", "")
+        for name, value in (final.find(*path) or {}).items()
+    }
+
+
+def _disabled_gates(final: FinalConfig, component: str, arguments: Mapping[str, str]) -> dict[str, Setting]:
+    """Return the feature gates that are turned off, except the locked ones, which unknown-argument reports."""
+    minor = final.topology.versions.kubernetes.contract
+    settings = settings_of(component, arguments, final.find(*_KUBELET_CONFIG) if component == "kubelet" else None)
+    return {gate.name: gate for gate in settings if gate.value == "false" and not gate.conflicting_lock(minor)}
+
+
+def _etcd(final: FinalConfig) -> Iterator[_Conflict]:
+    arguments, talos = _arguments(final, _ETCD), final.topology.talos_of(final.node)
+    if not arguments:
+        return
+    if arguments.get("config-file"):
+        yield _Conflict((*_ETCD, "config-file"), "all of its arguments")
+    yield from _etcd_listeners(final, arguments)
+    image = image_version(final.find("cluster", "etcd", "image") or "")
+    if manages_etcd_feature_gates(talos):
+        if arguments.get("cipher-suites"):
+            hint = "remove it: the cipher suites of TLS 1.3 cannot be chosen"
+            yield _Conflict((*_ETCD, "cipher-suites"), "tls-min-version=TLS1.3", hint)
+        if arguments.get("tls-max-version") == "TLS1.2":
+            yield _Conflict((*_ETCD, "tls-max-version"), "tls-min-version=TLS1.3")
+    elif (image.contract if image else ETCD[talos.contract]) >= _ETCD_WITH_GATES:
+        if (name := "watch-progress-notify-interval") in arguments:
+            yield _Conflict((*_ETCD, name), f"experimental-{name}")
+        for gate in settings_of("etcd", arguments):
+            if gate.name in _EXPERIMENTAL_FLAGS:
+                yield _Conflict((*_ETCD, gate.flag), _EXPERIMENTAL_FLAGS[gate.name], setting=gate.name)
+
+
+def _etcd_listeners(final: FinalConfig, arguments: Mapping[str, str]) -> Iterator[_Conflict]:
+    has_http_port = manages_etcd_feature_gates(final.configuration.release)
+    for url in arguments.get(name := "listen-metrics-urls", "").split(","):
+        host, _, port = url.partition("://")[2].rpartition(":")
+        is_taken = port in ("2379", "2380") or (port == "2383" and has_http_port)
+        address = parse_address(host.strip("[]"))
+        if is_taken and address and (address.is_unspecified or address == final.node.address):
+            yield _Conflict((*_ETCD, name), f"a listener on port {port}", "use another port, such as 2381")
+
+
+def _api_server(final: FinalConfig) -> Iterator[_Conflict]:
+    arguments = _arguments(final, _API_SERVER)
+    if "NodeRestriction" in arguments.get(name := "disable-admission-plugins", "").split(","):
+        yield _Conflict((*_API_SERVER, name), "enable-admission-plugins=NodeRestriction", "keep that plugin enabled")
+    if arguments.get(name := "admission-control"):
+        yield _Conflict((*_API_SERVER, name), "enable-admission-plugins", "use enable-admission-plugins instead")
+    if arguments.get(name := "service-account-signing-endpoint"):
+        yield _Conflict((*_API_SERVER, name), "service-account-signing-key-file")
+    uses_documents = any(final.configuration.of_kind("KubeAPIServerConfig"))
+    uses_modes = any(name.startswith(("authorization-mode", "authorization-webhook-")) for name in arguments)
+    for name, mode in (("authorization-webhook-config-file", "Webhook"), ("authorization-policy-file", "ABAC")):
+        is_missing = arguments.get(name) and mode not in arguments.get("authorization-mode", "").split(",")
+        if is_missing and uses_modes and not uses_documents:  # Talos rejects these arguments in the document
+            yield _Conflict((*_API_SERVER, name), "authorization-mode=Node,RBAC", f"add authorization-mode: {mode}")
+    authentication = next(final.all_at("configuration", kinds=("KubeAuthenticationConfig",)), ("", (), {}))[2]
+    needed = {
+        "StructuredAuthorizationConfiguration": not uses_modes and "authorization-config",
+        "StructuredAuthenticationConfiguration": uses_documents and "authentication-config",
+        "AnonymousAuthConfigurableEndpoints": "anonymous" in authentication and "authentication-config",
+    }
+    for name, gate in _disabled_gates(final, "kube-apiserver", arguments).items():
+        if argument := needed.get(name):
+            yield _Conflict((*_API_SERVER, gate.flag), argument, setting=f"{name}=false")
+    if uses_documents and not any(final.configuration.of_kind("KubeAuthenticationConfig")):
+        setting = "the deletion of KubeAuthenticationConfig"
+        yield _Conflict((), "authentication-config", "keep that document", setting, "KubeAPIServerConfig")
+
+
+def _controller_manager(final: FinalConfig) -> Iterator[_Conflict]:
+    arguments, subnets = _arguments(final, _CONTROLLER_MANAGER), final.topology.network.pod_subnets
+    for name in (f"cluster-signing-{signer}-{part}-file" for signer in _SIGNERS for part in ("cert", "key")):
+        if arguments.get(name):
+            yield _Conflict((*_CONTROLLER_MANAGER, name), "cluster-signing-cert-file")
+    allocates = arguments.get("allocate-node-cidrs", "").lower() not in FALSE_WORDS and not (
+        {"-nodeipam", "-node-ipam-controller"} & {*arguments.get("controllers", "").split(",")}
+    )
+    is_set = sets_node_cidr_masks(final.topology.talos_of(final.node)) and len(subnets) == 1  # else see node-mask
+    if (name := "node-cidr-mask-size") in arguments and allocates and is_set:
+        other = f"{name}-ipv{subnets[0].version}"
+        yield _Conflict((*_CONTROLLER_MANAGER, name), other, f"rename it to {other}")
+
+
+def _proxy(final: FinalConfig) -> Iterator[_Conflict]:
+    if "config" in _arguments(final, _PROXY) and any(final.configuration.of_kind("KubeProxyConfig")):
+        yield _Conflict((*_PROXY, "config"), "its own config file", "put the settings under config in the document")
+
+
+def _kubelet(final: FinalConfig) -> Iterator[_Conflict]:
+    arguments = _arguments(final, _KUBELET)
+    yield from _shutdown_periods(final, arguments)
+    if arguments.get("protect-kernel-defaults", "").lower() in FALSE_WORDS:
+        return
+    for name, value in (final.find("machine", "sysctls") or {}).items():
+        required = _KERNEL_DEFAULTS.get(name.replace("/", "."))
+        if required and str(value).strip() != required:
+            hint = f'use "{required}", or add protect-kernel-defaults: "false" to the extraArgs of the kubelet'
+            yield _Conflict(("machine", "sysctls", name), "protectKernelDefaults", hint)
+
+
+def _shutdown_periods(final: FinalConfig, arguments: Mapping[str, str]) -> Iterator[_Conflict]:
+    config = final.find(*_KUBELET_CONFIG) or {}
+    defaults = [f"{name}: {value}" for name, value in _SHUTDOWN_DEFAULTS.items() if name not in config]
+    if not defaults:
+        return
+    total, critical = (parse_go_duration(str(config.get(*default))) for default in _SHUTDOWN_DEFAULTS.items())
+    both = " and ".join(_SHUTDOWN_DEFAULTS)
+    if total is not None and critical is not None and critical > total:
+        name = next(name for name in _SHUTDOWN_DEFAULTS if name in config)
+        yield _Conflict((*_KUBELET_CONFIG, name), defaults[0], f"set both {both}, the first at least as long")
+    elif config.get(name := "shutdownGracePeriodByPodPriority"):
+        yield _Conflict((*_KUBELET_CONFIG, name), defaults[0], f"set {both} to 0s")
+    elif gate := _disabled_gates(final, "kubelet", arguments).get("GracefulNodeShutdown"):
+        path = (*_KUBELET, gate.flag) if gate.flag else (*_KUBELET_CONFIG, "featureGates", gate.name)
+        yield _Conflict(path, defaults[0], f"set {both} to 0s", f"{gate.name}=false")
+
+
+def _containerd(final: FinalConfig) -> Iterator[_Conflict]:
+    for title, path, settings in containerd_settings(final):
+        registry = get(settings, "plugins", "io.containerd.cri.v1.images", "registry")
+        if get(registry, "mirrors") and get(registry, "config_path") != "":
+            hint = "use network.registryMirrors in the stack file instead"
+            yield _Conflict(path, "registry.config_path", hint, "registry.mirrors", title)

@@ -1,0 +1,213 @@
+"""Parse the files that a machine config carries as text. Talos's validation does not look inside them.
+
+A message never quotes a file, which may hold a secret.
+"""
+
+import base64
+import json
+import posixpath
+import re
+import tomllib
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import Any
+
+from talos_stacks.findings import Finding, Path
+from talos_stacks.machineconfig.checks.files import component_files
+from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.machineconfig.placeholder import has_encoded_placeholder, has_placeholder
+from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.pem import blocks_problem
+from talos_stacks.machinery.yaml.entries import parse_entries
+from talos_stacks.talos_features import reads_newer_toml
+
+_CRI_PART = "/etc/cri/conf.d/20-customization.part"
+_NO_CRI = "containerd and the kubelet will not start"
+_MANIFESTS = "/etc/kubernetes/manifests"
+_FORMATS = {
+    **dict.fromkeys((".toml", ".part"), "TOML"),
+    **dict.fromkeys((".yaml", ".yml", ".kubeconfig"), "YAML"),
+    **dict.fromkeys((".json", ".conflist"), "JSON"),
+    **dict.fromkeys((".pem", ".crt", "/ca-certificates"), "PEM"),
+    **dict.fromkeys((".ini", "/nfsmount.conf", "/nfs.conf"), "INI"),
+}
+"""The format of a file, by the end of its path."""
+_YAML_ARGUMENT = re.compile(r"(config|configuration|config-file|audit-policy-file|kubeConfigFile)$")
+_PEM_ARGUMENT = re.compile(r"(ca|cert|key)-?file$")
+_NEWER_TOML = re.compile(r"=\s*\{[^}]*\n|,\s*\}|\\[ex]")
+"""What only TOML 1.1 allows: line breaks and a last comma in an inline table, and two more escapes."""
+_INI_LINE = re.compile(r"\[[^\]]+\]\s*([#;].*)?|[^\[=][^=]*=.*|[\w.-]+")
+_UDEV_LINE = re.compile(r'(?:[A-Z_]+(?:\{[^}]*\})?\s*[=!+:-]?=\s*[ei]?"(?:\\.|[^"\\])*"[\s,]*)+')
+
+
+@dataclass(frozen=True)
+class _File:
+    """Text in a known format, and its location in the config."""
+
+    name: str
+    format: str
+    text: str
+    title: str
+    path: Path
+    consequence: str = ""
+    """What certainly happens if the text does not parse. Empty if its reader is unknown or tolerant."""
+
+
+def check_file_syntax(final: FinalConfig) -> Iterator[Finding]:
+    """Reject a containerd config, a static pod file or a control plane component's file that does not parse."""
+    for file in _files(final):
+        if file.consequence and (problem := _problem(file.format, file.text)):
+            yield _finding(final, file, f"{problem}, so {file.consequence}")
+
+
+def check_other_file_syntax(final: FinalConfig) -> Iterator[Finding]:
+    """Warn about a certificate, a udev rule or a file with a known extension that does not parse."""
+    for file in _files(final):
+        if not file.consequence and (problem := _problem(file.format, file.text)):
+            yield _finding(final, file, problem)
+
+
+def containerd_settings(final: FinalConfig) -> Iterator[tuple[str, Path, dict[str, Any]]]:
+    """Yield the location and the values of each part of containerd's config that parses."""
+    for file in _containerd_parts(final):
+        try:
+            yield file.title, file.path, tomllib.loads(file.text)
+        except tomllib.TOMLDecodeError:
+            continue
+
+
+def _finding(final: FinalConfig, file: _File, problem: str) -> Finding:
+    message = f"{file.name} is not valid {file.format}: {problem}"
+    return final.finding(message, "fix the syntax", title=file.title, path=file.path)
+
+
+def _files(final: FinalConfig) -> Iterator[_File]:
+    yield from _containerd_parts(final)
+    yield from _machine_files(final)
+    for document in final.configuration.of_kind("EtcFileConfig"):
+        yield from _by_name(f"/etc/{document.name}", document.values.get("contents"), document.title, ("contents",))
+    for title, path, file in final.all_at("configFiles", "*", kinds=("ExtensionServiceConfig",)):
+        yield from _by_name(file.get("mountPath", ""), file.get("content"), title, (*path, "content"))
+    for kind, steps, name, format_name in (
+        (MAIN, "machine.udev.rules.*", "this rule", "udev syntax"),
+        ("UdevRulesConfig", "rules.*", "this rule", "udev syntax"),
+        ("TrustedRootsConfig", "certificates", "this certificate", "PEM"),
+        ("RegistryTLSConfig", "ca", "this CA", "PEM"),
+        ("ImageVerificationConfig", "rules.*.publicKey.certificate", "this key", "PEM"),
+    ):
+        for title, path, text in final.all_at(*steps.split("."), kinds=(kind,)):
+            # Talos joins the lines of a udev rule.
+            yield _File(name, format_name, text if format_name == "PEM" else text.replace("\n", "\\\n"), title, path)
+    for title, path, text in final.all_at("machine", "registries", "config", "*", "tls", "ca"):
+        if isinstance(text, str) and not has_encoded_placeholder(text):
+            yield _File("this CA", "PEM", _decoded(text), title, path)
+
+
+def _decoded(text: str) -> str:
+    try:
+        return base64.b64decode(text).decode(errors="replace")
+    except ValueError:  # a secret, or an error that Talos's decoder reports
+        return ""
+
+
+def _containerd_parts(final: FinalConfig) -> Iterator[_File]:
+    parts = [
+        (_CRI_PART, title, (*path, "content"), file.get("content", ""))
+        for title, path, file in final.all_at("machine", "files", "*")
+        if file.get("path") == _CRI_PART
+    ]
+    parts += (("this content", *match) for match in final.all_at("content", kinds=("CRICustomizationConfig",)))
+    for name, title, path, text in parts:
+        may_parse = reads_newer_toml(final.configuration.release) and _NEWER_TOML.search(text)
+        yield _File(name, "TOML", text, title, path, "" if may_parse else _NO_CRI)
+
+
+def _machine_files(final: FinalConfig) -> Iterator[_File]:
+    files = list(final.all_at("machine", "files", "*"))
+    readers = dict(component_files(final)) if files and final.node.is_controlplane else {}
+    for title, path, file in files:
+        name, text, path = posixpath.normpath(file.get("path", "")), file.get("content", ""), (*path, "content")
+        component, argument = readers.get(name, ("", ""))
+        if name == _CRI_PART or (file.get("op") == "append" and name.endswith((".json", ".conflist", ".yaml", ".yml"))):
+            continue
+        if posixpath.dirname(name) == _MANIFESTS and not posixpath.basename(name).startswith("."):
+            yield _File(name, "YAML", text, title, path, "the kubelet will not run this pod")
+        elif _YAML_ARGUMENT.search(argument):
+            yield _File(name, "YAML", text, title, path, f"{component} will not start")
+        elif _PEM_ARGUMENT.search(argument):
+            yield _File(name, "PEM", text, title, path)
+        else:
+            yield from _by_name(name, text, title, path)
+
+
+def _by_name(name: str, text: str | None, title: str, path: Path) -> Iterator[_File]:
+    formats = (format_name for ending, format_name in _FORMATS.items() if name.endswith(ending))
+    format_name = "udev syntax" if "/udev/" in name and name.endswith(".rules") else next(formats, "")
+    if format_name and text:
+        yield _File(name, format_name, text, title, path)
+
+
+@lru_cache(maxsize=256)
+def _problem(format_name: str, text: str) -> str:
+    """Return where a text fails to parse, or "" if it parses or a secret in it may be what is missing."""
+    if not text.strip() or (has_placeholder(text) and format_name != "TOML"):
+        return ""
+    return _PARSERS[format_name](text)
+
+
+def _toml_problem(text: str) -> str:
+    try:
+        tomllib.loads(text)
+    except tomllib.TOMLDecodeError as error:
+        match = re.search(r"\(at line (\d+)", str(error))
+        lines = text.rstrip().split("\n")
+        line = min(int(match[1]), len(lines)) if match else len(lines)
+        is_repeated = str(error).startswith(("Cannot declare", "Cannot overwrite"))
+        problem = "repeats a table or key" if is_repeated else "cannot be parsed"
+        return "" if has_placeholder(lines[line - 1]) else f"its line {line} {problem}"
+    return ""
+
+
+def _yaml_problem(text: str) -> str:
+    if not _json_problem(text):  # JSON may be indented with tabs
+        return ""
+    try:
+        parse_entries(text)
+    except ConfigError as error:
+        return f"its line {error.problems[0].line or 1} cannot be parsed"
+    return ""
+
+
+def _json_problem(text: str) -> str:
+    try:
+        json.loads(text)
+    except json.JSONDecodeError as error:
+        return f"its line {error.lineno} cannot be parsed"
+    return ""
+
+
+def _pem_problem(text: str) -> str:
+    return f"it {problem}" if (problem := blocks_problem(text)) else ""
+
+
+def _line_parser(pattern: re.Pattern[str]) -> Callable[[str], str]:
+    """Return a parser for a format in which each line is a comment or matches ``pattern``."""
+
+    def parse(text: str) -> str:
+        lines = enumerate(map(str.strip, text.replace("\\\n", " ").split("\n")), 1)
+        wrong = (number for number, line in lines if line[:1] not in ("", "#", ";") and not pattern.fullmatch(line))
+        return next((f"its line {number} cannot be parsed" for number in wrong), "")
+
+    return parse
+
+
+_PARSERS: dict[str, Callable[[str], str]] = {
+    "INI": _line_parser(_INI_LINE),
+    "JSON": _json_problem,
+    "PEM": _pem_problem,
+    "TOML": _toml_problem,
+    "udev syntax": _line_parser(_UDEV_LINE),
+    "YAML": _yaml_problem,
+}

@@ -1,0 +1,37 @@
+"""A Talos release with a published serious fault gets a warning with its source."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.compatibility import DEFAULT_TALOS, LIBRARIES, SUPPORT, defects_of
+from tests.machineconfig.queries import findings_of
+
+
+@pytest.mark.parametrize(
+    ("changes", "start", "issue"),
+    [
+        ({"versions__talos": "v1.13.1"}, "versions.talos: v1.13.1 was withdrawn", 13312),
+        (
+            {"versions__talos": "v1.13.0", "images__default__talos": "v1.13.3"},
+            "images.default.talos: v1.13.3 starts no control plane pod if",
+            13445,
+        ),
+    ],
+)
+def test_faulty_release_is_reported_where_it_is_set(tmp_path, changes, start, issue):
+    (warning,) = findings_of(tmp_path, "", **changes)
+    assert warning.startswith(f"warning: {start}")
+    assert warning.endswith(f"/issues/{issue}); use the latest v1.13 release [release-defect]")
+
+
+def test_manual_lists_every_defect():
+    page = (Path(__file__).parents[2] / "docs/reference/versions.md").read_text()
+    rows = re.findall(r"^\| (v[\d.]+) \|.*/issues/(\d+)", page, re.MULTILINE)
+    table = [(f"{minor}.{bug.patch}", str(bug.issue)) for minor, record in SUPPORT.items() for bug in record.defects]
+    assert rows == table
+
+
+def test_recommended_releases_have_no_defect():
+    assert not any(map(defects_of, (DEFAULT_TALOS, *LIBRARIES.values())))
