@@ -149,11 +149,11 @@ def _api_server(final: FinalConfig) -> Iterator[_Conflict]:
         is_missing = arguments.get(name) and mode not in arguments.get("authorization-mode", "").split(",")
         if is_missing and uses_modes and not uses_documents:  # Talos rejects these arguments in the document
             yield _Conflict((*_API_SERVER, name), "authorization-mode=Node,RBAC", f"add authorization-mode: {mode}")
-    authentication = next(final.all_at("configuration", kinds=("KubeAuthenticationConfig",)), ("", (), {}))[2]
+    has_anonymous = any(final.all_at("configuration", "anonymous", kinds=("KubeAuthenticationConfig",)))
     needed = {
         "StructuredAuthorizationConfiguration": not uses_modes and "authorization-config",
         "StructuredAuthenticationConfiguration": uses_documents and "authentication-config",
-        "AnonymousAuthConfigurableEndpoints": "anonymous" in authentication and "authentication-config",
+        "AnonymousAuthConfigurableEndpoints": has_anonymous and "authentication-config",
     }
     for name, gate in _disabled_gates(final, "kube-apiserver", arguments).items():
         if argument := needed.get(name):
