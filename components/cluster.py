@@ -425,7 +425,8 @@ def _create_rollout(change: CheckedChange, shared: SharedResources) -> Rollout:
         shared.obstacles.is_running,
         shared.obstacles.check_update,
     )
-    return Rollout(change.plan.topology, change.schematic_ids, credentials, change.leaving, deployed, power=power)
+    topology, causes = change.plan.topology, SourceLookup(change.plan, pulumi.get_stack())
+    return Rollout(topology, change.schematic_ids, credentials, change.leaving, deployed, power=power, causes=causes)
 
 
 def _node_args(node: Node, topology: Topology, shared: SharedResources, hooks: pulumi.ResourceHookBinding) -> NodeArgs:

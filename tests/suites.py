@@ -50,6 +50,7 @@ INTEGRATION = (
     "tests/components/platforms/test_successors.py",
     "tests/components/rollout/test_firewall_access.py",
     "tests/components/rollout/test_migration_order.py",
+    "tests/components/rollout/test_network_gate.py",
     "tests/components/test_library.py",
     "tests/components/test_reboots.py",
     "tests/components/test_scaleway_changes.py",

@@ -1,6 +1,7 @@
 """Send a machine config to a node, over a verified connection unless its machine is expected to be new."""
 
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
+from talos_stacks.clients.talos.errors import NEEDS_REBOOT
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import in_maintenance
 from talos_stacks.health.polling import WaitOptions, label
@@ -9,7 +10,6 @@ from talos_stacks.topology import Node
 
 from .trust import NodeTrust
 
-_NEEDS_REBOOT = "can't be applied in immediate mode"
 _UNPARSABLE = "failed to parse config"
 """Before Talos 1.13, maintenance mode sends this rejection with the code UNKNOWN."""
 
@@ -24,9 +24,9 @@ async def apply_config(node: Node, config: str, mode: ApplyMode, credentials: Cr
             await (await client_pool.client(node)).apply(config, mode=mode)
             return
         except TalosError as error:
-            if _NEEDS_REBOOT in error.message:
+            if NEEDS_REBOOT in error.message:
                 hint = "set rollout.applyMode to auto or staged, or revert the change that needs a reboot"
-                raise TalosError(node.name, Code.INVALID_ARGUMENT, f"this change {_NEEDS_REBOOT}", hint=hint) from None
+                raise TalosError(node.name, Code.INVALID_ARGUMENT, f"this change {NEEDS_REBOOT}", hint=hint) from None
             if error.code is not Code.UNAUTHENTICATED or not await in_maintenance(client_pool, node):
                 raise
         if not (is_allowed := await trust.allows_unverified(node, credentials)):

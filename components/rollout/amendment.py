@@ -1,13 +1,14 @@
 """Apply a part of a node's next config early, because a step before its ConfigurationApply needs that part."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from talos_stacks.clients.talos import ApplyMode, Client, Credentials, TalosError
+from talos_stacks.clients.talos import ApplyMode, Credentials, TalosError
 from talos_stacks.clients.talos.errors import NO_RESPONSE
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.try_mode import settled_configs
 from talos_stacks.machinery import Configuration, parse_configuration
 
 
@@ -30,7 +31,11 @@ class Amendment:
             nonlocal steps
             try:
                 client = await client_pool.client(machine)
-                if steps := steps or await self._plan(client):
+                if not steps:
+                    if isinstance(configs := await settled_configs(client), Unmet):
+                        return configs
+                    steps = self._plan((await client.version()).tag, configs)
+                if steps:
                     wait_options.report(f"{label(machine)}: applying {self.description}")
                 for mode, text in steps.items():
                     await client.apply(text, mode=mode)
@@ -43,8 +48,7 @@ class Amendment:
         async with wait_options.client_pool(credentials) as client_pool:
             await poll_until(machine, attempt, wait_options)
 
-    async def _plan(self, client: Client) -> dict[ApplyMode, str]:
-        version, configs = (await client.version()).tag, await client.machine_configurations()
+    def _plan(self, version: str, configs: Mapping[str, str]) -> dict[ApplyMode, str]:
         active = parse_configuration(configs["v1alpha1"], version)
         stored = parse_configuration(configs.get("persistent", configs["v1alpha1"]), version)
         for_boot = self.extend(stored)

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.rollout.health import GetCredentials
+from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..state.deployed import DeployedState
@@ -22,6 +23,8 @@ class RolloutContext:
     state: DeployedState = field(default_factory=DeployedState)
     registry: NodeRegistry = field(default_factory=NodeRegistry)
     schematics: Mapping[str, str] = field(default_factory=dict)
+    causes: SourceLookup | None = None
+    """Finds the patch or stack file key that sets a config field."""
 
 
 class RolloutPart:

@@ -3,6 +3,7 @@
 import asyncio
 import math
 from collections.abc import Iterable
+from dataclasses import replace
 
 import pulumi
 
@@ -58,11 +59,12 @@ class EffectGate(RolloutPart):
                 if fault.blocks and any(map(fault.is_like, pending)):
                     raise pulumi.RunError(f"{node.name} was not changed, because the change fails on {name}: {fault}")
 
-    async def wait(self, *nodes: Node) -> None:
+    async def wait(self, *nodes: Node, timeout: float | None = None) -> None:
         """Wait until the nodes have no new fault. Raises NotReady, early if Talos has given up."""
+        wait_options = replace(self._wait_options, timeout=timeout or self._wait_options.timeout)
 
         async def wait_for(node: Node) -> None:
-            self._after[node.name] = await poll_until(node, lambda: self._probe(client_pool, node), self._wait_options)
+            self._after[node.name] = await poll_until(node, lambda: self._probe(client_pool, node), wait_options)
 
         async with self._wait_options.client_pool(await self._credentials()) as client_pool:
             await all_of(map(wait_for, nodes))

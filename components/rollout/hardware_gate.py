@@ -10,6 +10,7 @@ from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS, Unmet, in_maintenance
 from talos_stacks.health.polling import label, poll_until
+from talos_stacks.health.try_mode import settled_configs
 from talos_stacks.once import Once
 from talos_stacks.topology import Node
 
@@ -127,6 +128,8 @@ class HardwareGate(RolloutPart):
         # Maintenance mode cannot be verified, so a dry run needs the same trust as an apply.
         dry_run = bool(applied) or await self._trust.allows_unverified(node, await self._credentials())
         try:
+            if applied and isinstance(configs := await settled_configs(client), Unmet):
+                return configs  # A dry run would stop the timer of a trial.
             return await check_fit(client, self._topology, node, config, applied=applied, dry_run=bool(dry_run))
         except TalosError as error:
             if error.code in (Code.UNIMPLEMENTED, Code.UNKNOWN) and not dry_run:

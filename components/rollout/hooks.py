@@ -24,6 +24,7 @@ from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutSchedule
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.kernel_arguments import grub_arguments
+from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.once import Once
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -43,6 +44,7 @@ from .workload_gate import WorkloadGate
 
 if TYPE_CHECKING:
     from .effect_gate import EffectGate
+    from .network_gate import NetworkGate
 
 
 class Rollout:
@@ -63,6 +65,7 @@ class Rollout:
         *,
         probe: HealthProbe | None = None,
         power: PowerBehavior | None = None,
+        causes: SourceLookup | None = None,
     ) -> None:
         """Set up the rollout of one update.
 
@@ -74,6 +77,7 @@ class Rollout:
             state: The deployed state, which is empty for a new cluster.
             probe: The source of node health. By default, the nodes are queried.
             power: When the platform powers a machine off. By default, it never does.
+            causes: Finds the patch or stack file key to name when a change is reverted.
         """
         self._topology, self._state, self._credentials_output = topology, state or DeployedState(), credentials
         self._wait_options = wait_options = WaitOptions(timeout=topology.rollout.timeout, report=pulumi.log.info)
@@ -99,7 +103,7 @@ class Rollout:
             soak = Soak.of(topology, members, self._credentials, wait_options)
         self._scheduler = RolloutScheduler(topology, self.probe, self._survey, soak)
         self._context = context = RolloutContext(
-            topology, members, self._credentials, wait_options, self._state, self.registry, schematics
+            topology, members, self._credentials, wait_options, self._state, self.registry, schematics, causes
         )
         self._apply = ConfigApplySteps(context, self.probe)
         self._machine = MachineChangeSteps(context, power or PowerBehavior())
@@ -121,6 +125,12 @@ class Rollout:
         from .effect_gate import EffectGate  # not needed in a preview
 
         return EffectGate(self._context)
+
+    @cached_property
+    def _network(self) -> "NetworkGate":
+        from .network_gate import NetworkGate  # not needed in a preview
+
+        return NetworkGate(self._context, self.probe, self._effects)
 
     @cached_property
     def machine_gates(self) -> pulumi.ResourceHookBinding:
@@ -272,7 +282,11 @@ class Rollout:
     async def _before_config_change(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
         await self._hardware.check_all(node, is_new=False)
-        if await self.etcd_exists() is not False and not await self._apply.is_installer_only(node, args.new_inputs):
+        if await self.etcd_exists() is False:
+            if await self.probe.is_configured(node):
+                await self._network.record(node)
+                await self._network.try_change(node, await config_in(args.new_inputs), has_cluster=False)
+        elif not await self._apply.is_installer_only(node, args.new_inputs):
             await self._wait_for_removals()
             applied = self._state.nodes.get(node.name)
             is_done = applied and applied.differs_by_images_only(await config_in(args.new_inputs))
@@ -364,10 +378,13 @@ class Rollout:
         if not await self._inspect(node):
             await self._effects.reject_known_failure(node, await config_in(args.new_inputs))
         await self._apply.prepare(node, args.new_inputs)
+        await self._network.try_change(node, await config_in(args.new_inputs))
 
     async def _inspect(self, node: Node) -> bool:
         """Check a node's hardware and note its faults, before its config is applied. Return whether it is new."""
         is_new = await self.probe.wait_for_response(node)
+        if not is_new:
+            await self._network.record(node)
         await self._hardware.check(node, is_new=is_new)
         await self._effects.record(node, is_new=is_new)
         return is_new

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 
 from talos_stacks.machineconfig.contracts.meaning import in_same_format
@@ -88,6 +89,7 @@ def changed_bootstrap_fields(old_text: str, new_text: str) -> tuple[ImmutableCha
     return immutable_changes(*sides) if sides else ()
 
 
+@lru_cache(maxsize=8)  # the steps before a node's apply compare the same two configs
 def parse_pair(old_text: str, new_text: str) -> tuple[Documents, Documents] | None:
     """Parse two configs. Return None if either is invalid, which other code reports in more detail."""
     try:

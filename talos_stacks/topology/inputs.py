@@ -896,6 +896,9 @@ class RolloutArgs:
     health check turns unhealthy in this time, the rollout stops."""
     timeout: int | None = None
     """How long to wait for one node to come back and be healthy, in seconds."""
+    try_timeout: int | None = field(default=None, metadata={"key": "tryTimeout"})
+    """How long a node has to prove a change of its links, addresses, routes or firewall before Talos reverts it, in
+    seconds, at least 10. With 0, such changes are applied permanently at once."""
     health_checks: Sequence[Literal["rook-ceph", "longhorn", "cloudnative-pg"] | HealthCheckArgs] | None = field(
         default=None, metadata={"key": "healthChecks"}
     )

@@ -29,6 +29,8 @@ from talos_stacks.topology.types import (
     sorted_tuple,
 )
 
+_SHORTEST_TRIAL = 10  # seconds
+
 Architecture = Literal["amd64", "arm64"]
 
 
@@ -234,6 +236,12 @@ class Reset(Model):
     """Reboot the node after the reset. If false, the node is powered off."""
 
 
+def _check_try_timeout(seconds: int) -> int:
+    if 0 < seconds < _SHORTEST_TRIAL:
+        reject("is too short for a node to pass its health gate", f"use at least {_SHORTEST_TRIAL}, or 0 for no trial")
+    return seconds
+
+
 class Rollout(Model):
     """How changes are rolled out to running nodes."""
 
@@ -251,6 +259,9 @@ class Rollout(Model):
     health check turns unhealthy in this time, the rollout stops."""
     timeout: Annotated[Integer, Field(ge=1)] = 600
     """How long to wait for one node to come back and be healthy, in seconds."""
+    try_timeout: Annotated[Integer, Field(ge=0), AfterValidator(_check_try_timeout)] = 120
+    """How long a node has to prove a change of its links, addresses, routes or firewall before Talos reverts it, in
+    seconds, at least 10. With 0, such changes are applied permanently at once."""
     health_checks: tuple[Annotated[HealthCheck, OrPresetName()], ...] = ()
     """What must be healthy before a node is drained and after it is back: rook-ceph, longhorn, cloudnative-pg, or
     your own conditions on Kubernetes objects."""

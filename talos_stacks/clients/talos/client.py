@@ -207,10 +207,21 @@ class Client:
         return (await self.read("/proc/sys/kernel/random/boot_id")).decode("ascii", "replace").strip()
 
     async def apply(
-        self, configuration: str, *, mode: ApplyMode = ApplyMode.AUTO, dry_run: bool = False, timeout: float = 60.0
+        self,
+        configuration: str,
+        *,
+        mode: ApplyMode = ApplyMode.AUTO,
+        dry_run: bool = False,
+        timeout: float = 60.0,
+        try_for: int = 0,
     ) -> ApplyResult:
-        """Apply a machine config. Fails with INVALID_ARGUMENT if Talos rejects it."""
+        """Apply a machine config. Fails with INVALID_ARGUMENT if Talos rejects it.
+
+        In try mode, Talos reverts the config after ``try_for`` seconds, or by default after a minute.
+        """
         request = machine_pb2.ApplyConfigurationRequest(data=configuration.encode(), mode=mode.value, dry_run=dry_run)
+        if try_for:
+            request.try_mode_timeout.FromSeconds(try_for)
         response = await self._connection.call(self._machine.ApplyConfiguration, [request], timeout)
         return decode.applied(self._connection.single(response.messages))
 

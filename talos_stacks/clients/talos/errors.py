@@ -14,6 +14,8 @@ NO_RESPONSE = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
 """Codes that mean that the node did not respond."""
 INTERRUPTED = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED, Code.CANCELLED})
 """Codes of an interrupted call. The node may or may not have acted on it."""
+NEEDS_REBOOT = "can't be applied in immediate mode"
+"""The message with which Talos before 1.14 rejects a live apply of a config that needs a reboot."""
 
 _PEM = re.compile(r"-----BEGIN [^-]*-----.*?(?:-----END [^-]*-----|\Z)", re.DOTALL)
 _BOOTSTRAP_TOKEN = re.compile(r"\b[a-z0-9]{6}\.[a-z0-9]{16}\b")

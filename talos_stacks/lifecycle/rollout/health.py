@@ -3,8 +3,10 @@
 import contextlib
 import math
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from dataclasses import replace
+from functools import partial
 
-from talos_stacks.clients.talos import Credentials
+from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health import etcd
 from talos_stacks.health.cluster import wait_for_healthy_cluster, wait_for_member, wait_for_other_control_planes
@@ -16,8 +18,9 @@ from talos_stacks.health.conditions import (
     control_plane,
     unless_in_maintenance,
 )
-from talos_stacks.health.polling import Backoff, Report, WaitOptions, not_ready, wait, wait_for_api
+from talos_stacks.health.polling import Backoff, Report, WaitOptions, not_ready, poll_until, wait, wait_for_api
 from talos_stacks.health.quorum import Decision, MemberOperation
+from talos_stacks.health.try_mode import settled_configs
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 GetCredentials = Callable[[], Awaitable[Credentials]]
@@ -89,6 +92,17 @@ class HealthProbe:
         """
         return await wait_for_api(node, await self._credentials(), wait_options=self._wait_options)
 
+    async def wait_for_config(self, node: Node) -> str:
+        """Return the node's active config once Talos has no revert ahead, or "" if the node has none."""
+        async with self._wait_options.client_pool(await self._credentials()) as client_pool:
+            client = await client_pool.client(node)
+            try:
+                return (await poll_until(node, partial(settled_configs, client), self._wait_options)).get(
+                    "v1alpha1", ""
+                )
+            except TalosError:
+                return ""  # The node was reset, or its current config is what needs fixing.
+
     async def wait_for_quorum(self, node: Node) -> Decision:
         """Wait until etcd would keep quorum without this control plane."""
         return await etcd.wait_for_quorum_check(
@@ -130,9 +144,10 @@ class HealthProbe:
         """Wait until configured nodes run from their disks. A failed installation ends the wait for its node."""
         await wait([(node, [INSTALLED]) for node in nodes], await self._credentials(), wait_options=self._wait_options)
 
-    async def wait_until_healthy(self, node: Node) -> None:
+    async def wait_until_healthy(self, node: Node, *, timeout: float | None = None) -> None:
         """Wait until the node is healthy. A control plane must also be a voting etcd member."""
-        credentials, wait_options = await self._credentials(), self._wait_options
+        credentials = await self._credentials()
+        wait_options = replace(self._wait_options, timeout=timeout or self._wait_options.timeout)
         if node.is_controlplane:
             await wait_for_member(
                 node, self._topology.controlplanes, credentials, wait_options=wait_options, leaving=self._leaving

@@ -12,6 +12,7 @@ from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet, in_maintenance
 from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.try_mode import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.generate import Pairs
@@ -103,6 +104,8 @@ class ConfigUpdater:
         changed = change(text)
         if changed == text:
             return False
+        if is_on_trial(configs):
+            raise OperationError(ON_TRIAL)
         if configs.get("persistent", text) != text:
             raise OperationError("a machine config is staged for the next reboot; reboot the node, then run `up` again")
         await client.apply(changed, mode=ApplyMode.NO_REBOOT)

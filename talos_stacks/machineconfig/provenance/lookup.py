@@ -1,6 +1,7 @@
 """Look up the file and line that set a config field of a node in a plan."""
 
 from talos_stacks.findings import format_path
+from talos_stacks.machineconfig.diff import Change
 from talos_stacks.machineconfig.generation import argument_sources, generate_args
 from talos_stacks.machineconfig.paths import MAIN, find_path
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
@@ -14,23 +15,35 @@ class SourceLookup:
     """Finds the source of config fields. A node's origins are computed on its first lookup."""
 
     def __init__(self, plan: Plan, stack: str) -> None:
-        self._plan, self._file = plan, f"Pulumi.{stack}.yaml"
+        self._plan, self.stack_file = plan, f"Pulumi.{stack}.yaml"
         self._origins: dict[str, Origins | None] = {}
 
     def source_of(self, name: str, display_path: str) -> str:
         """Return the file and line that last set or deleted a node's field, or a note that no file does."""
-        if name not in self._origins:
-            self._origins[name] = self._compute(name)
-        node_origins = self._origins[name]
+        node_origins = self._origins_of(name)
         if node_origins is None:
             return "machine configuration"
         title, path = find_path(node_origins.documents, display_path) or (MAIN, tuple(display_path.split(".")))
         return str(node_origins.origin(title, path) or "no file sets it")
 
+    def origin_of(self, name: str, change: Change) -> Origin | None:
+        """Return what set the new value of a change, or what deleted the old one. None if no file does."""
+        if (origins := self._origins_of(name)) is None:
+            return None
+        if change.kind != "removed":
+            return origins.origin(change.document, change.path)
+        deletions = (entry for entry in origins.removed if entry[0] == change.document)
+        return next((steps[-1].origin for _, path, steps in deletions if change.path[: len(path)] == path), None)
+
+    def _origins_of(self, name: str) -> Origins | None:
+        if name not in self._origins:
+            self._origins[name] = self._compute(name)
+        return self._origins[name]
+
     def _compute(self, name: str) -> Origins | None:
         plan, node = self._plan, self._plan.topology.node(name)
         files = {
-            path: Origin("", title=f"{self._file}, {format_path(keys[0])}")
+            path: Origin("", title=f"{self.stack_file}, {format_path(keys[0])}")
             for path, keys in argument_sources(plan.topology, node).items()
         }
         try:

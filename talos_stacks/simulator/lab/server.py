@@ -24,6 +24,7 @@ from talos_stacks.simulator.machine.hardware import read_disk
 from talos_stacks.simulator.machine.machine import Machine
 from talos_stacks.simulator.machine.views import MachineView
 from talos_stacks.simulator.run import Run
+from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.simulator.stackfile import read
 
 _MAX_REQUEST_SIZE = 1 << 20
@@ -48,6 +49,7 @@ class Simulator:
         self._simulation = Simulation(
             clock, self.journal, self.faults, etcd, run.folder / "machines", self.registry, etcdutl, kubernetes
         )
+        self._simulation.has_fixed_wiring = not is_enabled("LAB_WIRING")
         self._simulation.is_cni_installed = partial(is_deployed, run)
         if kubernetes is None:  # only the mini API server has the operators' objects
             self._simulation.storage.layout = LayoutReader(run)

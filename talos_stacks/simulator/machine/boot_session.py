@@ -44,6 +44,7 @@ from talos_stacks.simulator.machine.session_ends import POWER_CYCLE, SHUTDOWN
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.try_mode import TryMode
 from talos_stacks.simulator.machine.views import NodeView
+from talos_stacks.simulator.machine.wiring import primary_address
 
 MachineStage = MachineStatusEvent.MachineStage
 
@@ -84,7 +85,7 @@ class BootSession:
         self.install_status = UnattendedInstallStatusSpec()
         if machine.disk.installed:
             self.install_status.phase = UnattendedInstallStatusSpec.INSTALLED
-        self.try_mode = TryMode(self, self.configure)
+        self.try_mode = TryMode(self, self.configure, lambda: bool(self.api_port.lockout))
         self.static_pods = StaticPods(self)
         self.user_pods = UserPods(self)
         self.controller_log = ControllerLog()
@@ -110,10 +111,8 @@ class BootSession:
 
     @property
     def address(self) -> str:
-        """The primary address: that of the hardware, unless the configuration has only other static addresses."""
-        own = self.hardware.address
-        static = self.settings.addresses
-        return own if not static or own in static else static[0]
+        """The primary address: that of the hardware, unless the configuration moves it."""
+        return primary_address(self.hardware, self.settings)
 
     @property
     def addresses(self) -> tuple[str, ...]:
@@ -173,6 +172,7 @@ class BootSession:
                 self._configured.set()
         else:
             self._reconcile()
+            self.spawn(self.api_port.follow_network())
             if self.running:
                 self.spawn(self._reconfigure(before))
 

@@ -14,6 +14,7 @@ from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.powered import PoweredMachine
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.system_disk import BootEntry, SystemDisk, image_schematic, image_version
+from talos_stacks.simulator.machine.wiring import Wiring
 
 
 class MachineState(PoweredMachine):
@@ -31,6 +32,7 @@ class MachineState(PoweredMachine):
         self.member = 0  # the etcd member ID, which belongs to the etcd data
         self.restored = False  # etcd has just been restored from a snapshot
         self.images: set[tuple[int, str]] = set()  # pulled images, as containerd namespace and name
+        self.wiring: Wiring | None = None  # of the last permanent configuration with which the machine was reachable
 
     @property
     def directory(self) -> Path:
@@ -89,6 +91,7 @@ class MachineState(PoweredMachine):
         )
         self.disk = SystemDisk()
         self.cluster = self.role = ""
+        self.wiring = None
         self.wipe_ephemeral()
         self.wipe_etcd()
         self.record(JournalEvent.WIPED)

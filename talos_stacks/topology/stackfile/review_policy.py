@@ -108,6 +108,7 @@ _CLUSTER = _keys(
         "applyMode rebootMode workersAtOnce soak timeout staged acceptQuorumLoss acceptUnreadableSecrets",
         drain=_keys("timeout onTimeout"),
         healthCheckTimeout=Permission.ALLOWED,
+        tryTimeout=Permission.ALLOWED,
         healthChecks=_keys("preset apiVersion kind namespace name labelSelector expr heartbeat holdFor"),
         reset=_keys("systemLabelsToWipe reboot"),
     ),

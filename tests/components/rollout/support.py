@@ -70,6 +70,9 @@ class FakeProbe(HealthProbe):
     async def wait_for_response(self, node):
         return False
 
+    async def wait_for_config(self, node):
+        return ""
+
     async def wait_for_quorum(self, node):
         self.quorum_checks.append(node.name)
         if node.name in self.needed_for_quorum:

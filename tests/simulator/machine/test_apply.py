@@ -3,6 +3,7 @@
 import asyncio
 import json
 import ssl
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -108,7 +109,7 @@ async def test_staged_config_applies_after_power_loss(lab: Lab) -> None:
 async def test_try_mode_config_is_reverted_and_never_persisted(lab: Lab) -> None:
     machine = await start_machine(lab, "a", 11)
     request = ApplyConfigurationRequest(data=lab.configuration("a", "controlplane", SYSCTL).encode(), mode=Mode.TRY)
-    request.try_mode_timeout.FromSeconds(100)
+    request.try_mode_timeout.FromMilliseconds(100)
     with lab.clock.paused():
         await lab.call(machine, "ApplyConfiguration", request)
         assert machine.session and "somaxconn" in str(machine.session.text)
@@ -180,11 +181,28 @@ async def test_apply_never_reboots_since_1_14(lab: Lab) -> None:
     assert machine.session is session and session and "/var/lib/x" in str(session.text)
 
 
-async def test_dry_run_cancels_try_mode_revert(lab: Lab) -> None:
+async def try_sysctl(lab: Lab, machine) -> None:
+    request = ApplyConfigurationRequest(data=lab.configuration("a", "controlplane", SYSCTL).encode(), mode=Mode.TRY)
+    request.try_mode_timeout.FromMilliseconds(100)
+    await lab.call(machine, "ApplyConfiguration", request)
+
+
+async def test_second_trial_reverts_to_the_first_trials_config(lab: Lab) -> None:
     machine = await start_machine(lab, "a", 11)
     with lab.clock.paused():
-        await lab.apply(machine, lab.configuration("a", "controlplane", SYSCTL), Mode.TRY)
-        await lab.apply(machine, lab.configuration("a"), dry_run=True)
+        await try_sysctl(lab, machine)
+        await try_sysctl(lab, machine)
+    await until(lambda: lab.events("configuration-taken-back"), "the revert")
+    assert machine.session and "somaxconn" in str(machine.session.text)
+
+
+@pytest.mark.parametrize("is_rejected", [False, True])
+async def test_dry_run_cancels_try_mode_revert(lab: Lab, is_rejected: bool) -> None:
+    machine = await start_machine(lab, "a", 11)
+    with lab.clock.paused():
+        await try_sysctl(lab, machine)
+        with pytest.raises(GRPCError) if is_rejected else nullcontext():
+            await lab.apply(machine, "machine: 1" if is_rejected else lab.configuration("a"), dry_run=True)
     await lab.clock.sleep(90)
     assert lab.events("configuration-taken-back") == []
     assert machine.session and "somaxconn" in str(machine.session.text)

@@ -26,7 +26,8 @@ columns:
   TIME                whether the clock is synchronized
   KUBELET, CORDONED   from the node's Kubernetes Node
   CONFIGURATION       "applied" if the node runs the last applied config, "staged" until the next
-                      reboot, or "differs" after a change outside Pulumi; `configState` in JSON
+                      reboot, "tried" in try mode, or "differs" after a change outside Pulumi;
+                      `configState` in JSON
   CERTIFICATE UNTIL   expiry of the Talos API certificate, which the node renews itself
 
 Below the table are the expiry dates of the CAs and stored credentials, any findings, and the changes

@@ -15,6 +15,7 @@ from talos_stacks.clients.talos.kubernetes_images import images
 from talos_stacks.findings import Finding
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.health.reconfigure import RECONFIGURE
+from talos_stacks.health.try_mode import trial_end
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.diff import normalize_configs
@@ -24,7 +25,7 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.topology import Node, Topology
 
-APPLIED, STAGED, DIFFERS = "applied", "staged", "differs"
+APPLIED, STAGED, TRIED, DIFFERS = "applied", "staged", "tried", "differs"
 
 
 @dataclass(frozen=True)
@@ -55,6 +56,8 @@ class DesiredState:
             return None
         if self.state and self.state.rotating:  # the applied configs are only updated at the end of a rotation
             return None
+        if trial_end(report.active):
+            return TRIED
         if not self._is_same(node, report.persistent, applied):
             return DIFFERS
         return APPLIED if self._is_same(node, report.active, applied) else STAGED

@@ -7,7 +7,7 @@ from typing import Any
 
 from talos_stacks.cli.commands.status import gateway
 from talos_stacks.cli.commands.status.collect import ClusterObservation
-from talos_stacks.cli.commands.status.desired import APPLIED, DIFFERS, STAGED, DesiredState
+from talos_stacks.cli.commands.status.desired import APPLIED, DIFFERS, STAGED, TRIED, DesiredState
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.health.members import describe_unknown_member
 from talos_stacks.health.node_status import NodeReport
@@ -176,6 +176,7 @@ def _row_findings(nodes: tuple[Mapping[str, Any], ...]) -> Iterator[str]:
 
 _CONFIG_PROBLEMS = {
     STAGED: "is staged, and takes effect at the next reboot",
+    TRIED: "is in try mode; unless a running update keeps it, Talos reverts it after rollout.tryTimeout or at a reboot",
     DIFFERS: "was changed outside Pulumi; see `talos-stacks diff`",
 }
 

@@ -26,7 +26,7 @@ from talos_stacks.simulator.machine.settings import Settings
 
 Request = ApplyConfigurationRequest
 Mode = ApplyConfigurationRequest.Mode
-_TRY_TIMEOUT = 60.0  # simulated seconds until try mode reverts a configuration
+_TRY_TIMEOUT = 60.0  # seconds until try mode reverts a configuration
 
 
 async def apply_configuration(call: Call) -> ApplyConfigurationResponse:
@@ -69,10 +69,10 @@ def _apply(session: BootSession, call: Call) -> ApplyConfigurationResponse:
         )
     if session.configured and ADMIN not in call.roles:
         raise GRPCError(Status.PERMISSION_DENIED, "not authorized")
+    if request.mode != Request.TRY:
+        session.try_mode.cancel()  # even for a dry run, and for a configuration that is rejected
     text, settings, warnings = _validate(session, request)
     mode, details = _resolve_mode(session, request.mode, text, settings)
-    if request.mode != Request.TRY:
-        session.try_mode.cancel()  # even for a dry run
     _record(session, settings, mode, request.dry_run)
     if request.dry_run:
         changes = diff(session.text, text) or "No changes."
@@ -160,8 +160,8 @@ def _commit(
             raise GRPCError(Status.UNKNOWN, "error writing the configuration: no space left on device")
         session.persist_config(text)
     if mode == Request.TRY:
-        seconds = request.try_mode_timeout.ToTimedelta().total_seconds() if request.HasField("try_mode_timeout") else 0
-        session.try_mode.start(seconds or _TRY_TIMEOUT)
+        seconds = request.try_mode_timeout.ToTimedelta().total_seconds()
+        session.try_mode.start(seconds if request.HasField("try_mode_timeout") else _TRY_TIMEOUT)
     if mode in (Request.TRY, Request.NO_REBOOT):
         session.configure(text, settings)
     if mode == Request.REBOOT:

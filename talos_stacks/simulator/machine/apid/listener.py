@@ -77,6 +77,11 @@ class Listener:
             raise
         self._server = server
 
+    def stop_accepting(self) -> None:
+        """Accept no new connections, and keep serving the open ones."""
+        if self._server and self._server._server:
+            self._server._server.close()
+
     def close(self) -> None:
         """Stop listening and abort every connection."""
         server, self._server = self._server, None

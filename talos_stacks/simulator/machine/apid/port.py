@@ -12,11 +12,12 @@ from talos_stacks.simulator.machine.apid.identity import Identity, configured_id
 from talos_stacks.simulator.machine.apid.listener import Listener
 from talos_stacks.simulator.machine.apid.relay import Proxy
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.kernel_network import KernelNetwork
+from talos_stacks.simulator.machine.wiring import Wiring
 from talos_stacks.simulator.networking.loopback import can_listen
 
 _LINGER = 0.05  # real seconds for flushing responses that were already written
 _RESPONSE_TIMEOUT = 5.0  # real seconds
+_FIREWALL = "its firewall blocks the operator"
 
 
 class ApiPort:
@@ -32,6 +33,8 @@ class ApiPort:
         self._calls = 0
         self._idle = asyncio.Event()
         self._idle.set()
+        self.lockout = ""  # why the operator cannot connect
+        self._opened_on: tuple[str, ...] = ()  # the addresses; empty until the port of the configured machine is opened
 
     @contextlib.contextmanager
     def track_call(self) -> Iterator[None]:
@@ -60,12 +63,35 @@ class ApiPort:
             await self.close_gracefully()
             await self._open()
 
+    async def follow_network(self) -> None:
+        """Lose, regain or move the port after a live change. A firewall leaves established connections alone."""
+        async with self._lock:
+            before, addresses = self.lockout, self._session.addresses
+            if not self._opened_on or (self._check_wiring() == before and addresses == self._opened_on):
+                return
+            if self.lockout == _FIREWALL and not before and self._listener:
+                self._listener.stop_accepting()
+            else:
+                await self.close_gracefully()
+                await self._open()
+
+    def _check_wiring(self) -> str:
+        """Update and return `lockout`."""
+        session, machine = self._session, self._session.machine
+        wiring = Wiring(session.hardware, session.settings)
+        working = machine.wiring if session.simulation.has_fixed_wiring else None
+        reason = wiring.outage(working) or (_FIREWALL if wiring.blocks_operator(working) else "")
+        if reason and reason != self.lockout:
+            session.record(JournalEvent.ADDRESS_LOST, why=reason)
+        if not reason and machine.disk.configuration in (None, session.text):
+            machine.wiring = wiring
+        self.lockout = reason
+        return reason
+
     async def _open(self) -> None:
         session = self._session
-        if reason := KernelNetwork(session.settings.documents, session.hardware.ports).unreachable_reason(
-            session.address
-        ):
-            session.record(JournalEvent.ADDRESS_LOST, why=reason)
+        self._opened_on = session.addresses
+        if self._check_wiring():
             return
         identity = await configured_identity(session)
         self.relay = Proxy(identity.client, session.address) if identity.client else None
@@ -98,7 +124,7 @@ class ApiPort:
 
     async def _listen(self, listener: Listener) -> None:
         session = self._session
-        while not session.fault("refuse"):
+        while not (session.fault("refuse") or self.lockout):
             try:
                 return await listener.open()
             except OSError as error:

@@ -21,6 +21,8 @@ _STEPS: dict[str, str] = {
 }
 PROBLEMS: dict[str, str] = {
     JournalEvent.CONFIGURATION_REFUSED: "config rejected",
+    JournalEvent.ADDRESS_LOST: "unreachable ({why})",
+    JournalEvent.CONFIGURATION_TAKEN_BACK: "config reverted",
     JournalEvent.PULL_FAILED: "image pull failed",
     JournalEvent.INSTALL_FAILED: "installation failed",
     JournalEvent.INSTALLER_FAILED: "installer failed",

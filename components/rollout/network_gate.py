@@ -1,0 +1,90 @@
+"""The gate that applies a node's network change in try mode, before the Talos provider applies the config."""
+
+from functools import partial
+
+import pulumi
+
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.findings import join_names
+from talos_stacks.health.polling import label
+from talos_stacks.health.try_mode import trial_end
+from talos_stacks.lifecycle.node.config_trial import ConfigTrial, Gate, TrialError
+from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.machineconfig import NodeFacts
+from talos_stacks.machineconfig.diff import Change, parse_documents
+from talos_stacks.machineconfig.immutable_fields import parse_pair
+from talos_stacks.machineconfig.impact import effects_of_texts
+from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try, subject_of
+from talos_stacks.machinery import parse_configuration
+from talos_stacks.topology import Node
+
+from ..changes.network_causes import describe_causes
+from .context import RolloutContext, RolloutPart
+from .effect_gate import EffectGate
+
+_RECOVERY_SECONDS = 60.0
+"""How long a node may take to become healthy before a trial, such as after the revert of an earlier one."""
+_MAX_CAUSES = 5
+_MANUAL = "docs/how-to/network-changes.md"
+
+
+class NetworkGate(RolloutPart):
+    """A failed trial fails the hook before the apply, so the state keeps the config that the node reverts to."""
+
+    def __init__(self, context: RolloutContext, probe: HealthProbe, effects: EffectGate) -> None:
+        super().__init__(context)
+        self._probe, self._effects, self._causes = probe, effects, context.causes
+        self._running: dict[str, str] = {}
+
+    async def record(self, node: Node) -> None:
+        """Note a running node's config, once the trial of an interrupted update is over. Call this before any apply."""
+        self._running[node.name] = await self._probe.wait_for_config(node)
+
+    async def try_change(self, node: Node, config: str, *, has_cluster: bool = True) -> None:
+        """Try a config that changes the network of a recorded node, and keep it if it works. Raises RunError."""
+        if not self._needs_trial(node, self._running.pop(node.name, ""), config):
+            return
+        running = await self._probe.wait_for_config(node)  # The node may have rebooted into the config meanwhile.
+        if not self._needs_trial(node, running, config):
+            return
+        gate = await self._choose_gate(node) if has_cluster else None
+        seconds = self._topology.rollout.try_timeout
+        try:
+            await ConfigTrial(node, config, seconds, await self._credentials(), self._wait_options).run(gate)
+        except TrialError as error:
+            causes = join_names(self._describe_causes(node, running, config), limit=_MAX_CAUSES)
+            raise pulumi.RunError(
+                f"{label(node)}: the network change from {causes} was not kept: {error}. Correct the change and run"
+                f" `up` again, or see {_MANUAL}#if-a-correct-change-is-reverted"
+            ) from None
+
+    def _needs_trial(self, node: Node, running: str, config: str) -> bool:
+        """A tried config whose timer was stopped is still unproven, even if it equals the new one."""
+        if not running or not (_changes(running, config) or trial_end(running)):
+            return False
+        effects = effects_of_texts(running, config, self._topology.talos_of(node).minor)
+        return not reason_not_to_try(self._topology.rollout, effects)
+
+    async def _choose_gate(self, node: Node) -> Gate:
+        """A node that is unhealthy already need not recover, because that may take this change on other nodes too."""
+        try:
+            await self._probe.wait_until_healthy(node, timeout=min(_RECOVERY_SECONDS, self._wait_options.timeout))
+        except NotReady:
+            pulumi.log.warn(f"{node.name}: is unhealthy already, so its network change is kept even if it stays so")
+            return lambda seconds: self._effects.wait(node, timeout=seconds)
+        return partial(self._wait_for_health, node)
+
+    async def _wait_for_health(self, node: Node, seconds: float) -> None:
+        await self._probe.wait_until_healthy(node, timeout=seconds)
+        await self._effects.wait(node, timeout=seconds)
+
+    def _describe_causes(self, node: Node, running: str, config: str) -> list[str]:
+        changes = _changes(running, config)
+        if not (changes and self._causes):
+            return [*dict.fromkeys(map(subject_of, changes))] or ["an interrupted update"]
+        facts = NodeFacts(self._topology, node)
+        return describe_causes(changes, facts, parse_configuration(running, lenient=True), self._causes)
+
+
+def _changes(running: str, config: str) -> tuple[Change, ...]:
+    return network_changes(*(parse_pair(running, config) or (parse_documents(running), parse_documents(config))))

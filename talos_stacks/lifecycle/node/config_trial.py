@@ -1,0 +1,157 @@
+"""Apply a config in try mode, and keep it only if new connections reach the node and its health gate passes.
+
+Nothing here undoes a change. Talos's timer does, so the node also comes back if this process dies.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+
+from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, NotReady, TalosError
+from talos_stacks.clients.talos.errors import INTERRUPTED, NEEDS_REBOOT
+from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.try_mode import GRACE, mark_as_tried
+
+Gate = Callable[[float], Awaitable[None]]
+"""Waits for the node's health for at most so many seconds. Raises NotReady."""
+
+SETTLE = 3.0
+"""Seconds for Talos's network controllers to act. A connection before that would only prove the old network."""
+_APPLY_TIMEOUT = 10.0
+_ENDED_EARLY = "the trial ended before the node had passed it: the time was too short, or the node rebooted"
+
+
+class TrialError(Exception):
+    """A config that was not kept. The message says why, and what the node runs now."""
+
+
+class ConfigTrial:
+    """One trial of a config on one node. Every query opens its own connection, straight to the node.
+
+    An open connection would survive a new firewall rule, and so would the one that a proxying control plane keeps.
+    """
+
+    def __init__(
+        self, machine: Addressable, config: str, seconds: int, credentials: Credentials, wait_options: WaitOptions
+    ) -> None:
+        """Talos reverts the config ``seconds`` after `run` has started."""
+        self._machine = machine
+        self._config = config
+        self._seconds = seconds
+        self._credentials = credentials
+        self._wait_options = replace(wait_options, shared_pool=None)
+        self._tried = ""
+        self._deadline = 0.0
+        self._lost = ""  # the error of the last connection that failed
+
+    async def run(self, gate: Gate | None) -> None:
+        """Try the config and keep it, unless Talos only accepts it with a reboot. Raises TrialError and TalosError."""
+        if not await self._start():
+            return
+        await asyncio.sleep(SETTLE)
+        try:
+            failure = await self._prove(gate)
+        except NotReady as error:
+            raise TrialError(
+                f"the node has not come back: {error.seen}. The change is not on its disk, so a power cycle removes it"
+            ) from None
+        if failure:
+            raise TrialError(failure)
+        self._wait_options.report(f"{label(self._machine)}: the network change works, and is kept")
+
+    async def _start(self) -> bool:
+        """Return whether the trial has started. A request is repeated only if it is known not to have arrived."""
+        self._wait_options.report(
+            f"{label(self._machine)}: trying its network change; Talos reverts it after {self._seconds} s"
+            " unless it works"
+        )
+        attempts = self._wait_options.attempts
+        while True:
+            attempts -= 1
+            self._tried = mark_as_tried(self._config, self._seconds)
+            self._deadline = asyncio.get_running_loop().time() + self._seconds
+            try:
+                async with self._wait_options.client_pool(self._credentials) as client_pool:
+                    client = await client_pool.client(self._machine)
+                    await client.apply(self._tried, mode=ApplyMode.TRY, timeout=_APPLY_TIMEOUT, try_for=self._seconds)
+            except TalosError as error:
+                if NEEDS_REBOOT in error.message:
+                    return False
+                if error.code not in INTERRUPTED:
+                    raise
+                if await self._connect(self._is_tried) is False:  # otherwise the change has cut off the response
+                    if attempts:
+                        continue
+                    raise
+            return True
+
+    async def _prove(self, gate: Gate | None) -> str:
+        """Keep the config, or wait for its revert and return what failed. Raises NotReady if the node stays away."""
+        if not await self._poll(self._is_tried, "a new connection with its network change"):
+            return _reverted(f"no new connection reached the node: {self._lost}" if self._lost else _ENDED_EARLY)
+        try:
+            if gate:
+                await gate(max(self._remaining, 1))
+        except NotReady as error:
+            return await self._wait_for_revert(f"the node failed its health gate: {error.seen}")
+        self._lost = ""
+        if await self._poll(self._keep, "a new connection to keep its network change"):
+            return ""
+        return _reverted(f"no new connection reached the node: {self._lost}" if self._lost else _ENDED_EARLY)
+
+    async def _is_tried(self, client: Client) -> bool:
+        return await client.machine_configuration() == self._tried
+
+    async def _keep(self, client: Client) -> bool:
+        """Persist the config if it is still active. If it is not, the gate may have seen the old one."""
+        active = await client.machine_configuration()
+        if active == self._tried:
+            await client.apply(self._config, mode=ApplyMode.NO_REBOOT, timeout=_APPLY_TIMEOUT)
+        return active in (self._tried, self._config)
+
+    async def _wait_for_revert(self, failure: str) -> str:
+        waiting_for = "Talos to revert its network change"
+
+        async def is_reverted(client: Client) -> bool | Unmet:
+            if not await self._is_tried(client):
+                return True
+            return self._remaining > -GRACE and Unmet(failure, "", waiting_for)
+
+        if await self._poll(is_reverted, waiting_for):
+            return _reverted(failure)
+        return (
+            f"{failure}. Talos has not reverted the change, because another apply or a dry run has stopped its timer."
+            " The change is not on the node's disk, so a reboot removes it"
+        )
+
+    async def _poll(self, query: Callable[[Client], Awaitable[bool | Unmet]], waiting_for: str) -> bool:
+        """Repeat a query until it has a result. The node gets the usual timeout to come back after the revert."""
+
+        async def probe() -> bool | Unmet:
+            result = await self._connect(query)
+            return Unmet(self._lost, "", waiting_for) if result is None else result
+
+        timeout = max(self._remaining, 0) + GRACE + self._wait_options.timeout
+        return await poll_until(self._machine, probe, replace(self._wait_options, timeout=timeout))
+
+    async def _connect(self, query: Callable[[Client], Awaitable[bool | Unmet]]) -> bool | Unmet | None:
+        """Run a query on a new connection. Return None if the node is not reached."""
+        try:
+            async with self._wait_options.client_pool(self._credentials) as client_pool:
+                return await query(await client_pool.client(self._machine))
+        except TalosError as error:
+            # With a wrong VLAN or address, another machine may answer, and the node's certificate may lag.
+            if error.code not in {*INTERRUPTED, Code.UNAUTHENTICATED}:
+                raise
+            self._lost = error.message
+            return None
+
+    @property
+    def _remaining(self) -> float:
+        return self._deadline - asyncio.get_running_loop().time()
+
+
+def _reverted(failure: str) -> str:
+    return f"{failure}. Talos has reverted the change, and the node runs its previous config"

@@ -1,0 +1,50 @@
+"""Find the config changes that can cut a node off, and whether try mode can protect them. Covers Talos 1.10 to 1.14."""
+
+from collections.abc import Iterable
+
+from talos_stacks.findings import join_names
+from talos_stacks.machineconfig.diff import Change, compare
+from talos_stacks.machineconfig.impact import Effect, Impact
+from talos_stacks.machineconfig.paths import MAIN, Documents, format_config_path
+from talos_stacks.machinery.values import get
+from talos_stacks.topology.settings import Rollout
+
+NETWORK_KINDS = frozenset(
+    (
+        *("BGPInstanceConfig", "BlackholeRouteConfig", "BondConfig", "BridgeConfig", "DHCPv4Config", "DHCPv6Config"),
+        *("DummyLinkConfig", "EthernetConfig", "HCloudVIPConfig", "KubeSpanConfig", "KubeSpanEndpointsConfig"),
+        *("Layer2VIPConfig", "LinkAliasConfig", "LinkConfig", "NetworkDefaultActionConfig", "NetworkRuleConfig"),
+        *("RoutingRuleConfig", "SideroLinkConfig", "VethConfig", "VLANConfig", "VRFConfig", "WireguardConfig"),
+    )
+)
+"""The documents for links, addresses, routes and the firewall. Host names, DNS and time do not affect the Talos API."""
+_PATH_DEPTH = 3
+
+
+def network_changes(old: Documents, new: Documents) -> tuple[Change, ...]:
+    """Return the changes to links, addresses, routes and the firewall."""
+    return compare(_network_of(old), _network_of(new))
+
+
+def subject_of(change: Change) -> str:
+    """Return the document or the v1alpha1 field that a network change belongs to."""
+    return format_config_path(MAIN, change.path[:_PATH_DEPTH]) if change.document == MAIN else change.document
+
+
+def reason_not_to_try(rollout: Rollout, effects: Iterable[Effect]) -> str:
+    """Return why a config with these effects cannot be applied in try mode, with the fix. Empty if it can."""
+    if not rollout.try_timeout:
+        return "rollout.tryTimeout is 0"
+    if rollout.apply_mode in ("reboot", "staged"):
+        return f"with rollout.applyMode {rollout.apply_mode}, it needs a reboot; use auto for this update"
+    paths = [effect.path for effect in effects if effect.impact is Impact.REBOOT]
+    if paths and rollout.apply_mode == "auto":
+        return f"the same config needs a reboot ({join_names(paths, limit=3)}); make that change in a separate update"
+    return ""
+
+
+def _network_of(side: Documents) -> Documents:
+    network = get(side.get(MAIN), "machine", "network")
+    fields = {"interfaces": get(network, "interfaces") or [], "kubespan": get(network, "kubespan") or {}}
+    documents = {title: values for title, values in side.items() if title.partition("/")[0] in NETWORK_KINDS}
+    return {MAIN: {"machine": {"network": fields}}, **documents}

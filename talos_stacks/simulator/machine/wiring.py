@@ -1,0 +1,136 @@
+"""Decide whether the operator still reaches a machine after its network configuration has changed.
+
+Nothing describes a site's switches and routers, or where its operator is. The lab therefore learns them from the last
+configuration that worked: its VLAN carries the machine's subnet, its gateways route, and its firewall admits the
+operator. Source for leases: operator_config.go and RunDefaultDHCPOperators in Talos v1.12.11 and v1.14.0-rc.1.
+"""
+
+from collections.abc import Iterator
+from functools import cached_property
+from ipaddress import ip_address, ip_interface, ip_network
+
+from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.simulator.machine import firewall, links
+from talos_stacks.simulator.machine.documents import bare_address
+from talos_stacks.simulator.machine.hardware import Hardware
+from talos_stacks.simulator.machine.kernel_network import KernelNetwork
+from talos_stacks.simulator.machine.settings import Settings
+
+_REMOTE = {4: "198.51.100.200", 6: "2001:db8:ffff::200"}
+"""The address of an operator whom no firewall rule locates."""
+_ON_LINK, _LEASED, _BLACKHOLE = "on-link", "leased", "blackhole"
+"""The next hops that are not an address."""
+
+
+def primary_address(hardware: Hardware, settings: Settings) -> str:
+    """Return the hardware's address, unless the configuration has only other static addresses in its subnet."""
+    own = hardware.address
+    if own in settings.addresses:
+        return own
+    static = (address for link in links.declared(settings.documents) for address in link.addresses)
+    near = (bare_address(address) for address in static if ip_address(own) in ip_interface(address).network)
+    return next((address for address in near if address in settings.addresses), own)
+
+
+class Wiring:
+    """How a configuration attaches a machine to its network."""
+
+    def __init__(self, hardware: Hardware, settings: Settings) -> None:
+        self._hardware, self._settings = hardware, settings
+        self._address = ip_address(primary_address(hardware, settings))
+        self._kernel = KernelNetwork(settings.documents, hardware.ports)
+        self._declared = [*links.declared(settings.documents)]
+
+    def outage(self, working: "Wiring | None") -> str:
+        """Return why no packet gets from the operator to the machine and back, or an empty string."""
+        if reason := self._kernel.unreachable_reason(str(self._address)):
+            return reason
+        if not self._vlans:
+            return f"no link that is up has {self._address} or a DHCP client"
+        if working is None or not working._vlans:
+            return ""
+        if self._vlans.isdisjoint(working._vlans):
+            return f"its address is {_describe(self._vlans)}, but its network is {_describe(working._vlans)}"
+        problems = [self._route_problem(operator, working) for operator in working._remote_operators]
+        return problems[0] if all(problems) else ""
+
+    def blocks_operator(self, working: "Wiring | None") -> bool:
+        """Return whether the firewall drops new connections to the Talos API from wherever the operator may be."""
+        if working is None:
+            return False
+        remote = working._admitted([*working._sources, *self._sources]) if working._sources else []
+        operators = remote or [str(self._address)]
+        return bool(working._admitted(operators)) and not self._admitted(operators)
+
+    @cached_property
+    def _vlans(self) -> set[int]:
+        """The VLANs in which the machine has its address or asks for it. 0 is the untagged network."""
+        own = str(self._address)
+        carriers = [link for link in self._declared if own in map(bare_address, link.addresses)]
+        carriers = carriers or [link for link in self._declared if link.dhcp]
+        down = {doc["name"] for doc in self._settings.documents if doc.get("up") is False}
+        vlans = {vlan for link in carriers if link.name not in down for vlan in self._vlans_of(link)}
+        return vlans | ({0} if self._has_default_lease and own not in self._settings.addresses else set())
+
+    def _vlans_of(self, link: links.Link) -> Iterator[int]:
+        if link.vlan:
+            yield link.vlan
+            return
+        statuses = self._kernel.links
+        for status in (statuses[name] for name in self._kernel.resolve(link.name)):
+            members = [member for member in statuses.values() if member.master_index == status.index]
+            yield from (member.vlan.vid for member in members or [status])
+
+    @cached_property
+    def _has_default_lease(self) -> bool:
+        """Whether the platform, or the DHCP client of a port that nothing configures, provides the address."""
+        if self._hardware.preinstalled:
+            return True
+        if any(links.declared([document for document in self._settings.documents if "kind" in document])):
+            return False
+        used = (reference for link in self._declared for reference in (link.name, *link.members) if reference)
+        return all(self._hardware.ports[0].name not in self._kernel.resolve(reference) for reference in used)
+
+    def _route_problem(self, operator: str, working: "Wiring") -> str:
+        before, now = working._next_hop(operator), self._next_hop(operator)
+        if now == _BLACKHOLE:
+            return "a blackhole route drops its replies"
+        if not now:
+            return "it has no route to the operator" if before else ""
+        is_router = now in (before, _LEASED) or now in (gateway for _, gateway in working._kernel.routes())
+        return "" if is_router or before in ("", _LEASED) else f"no router answers for its route via {now}"
+
+    def _next_hop(self, operator: str) -> str:
+        """Return the next hop of the most specific route to an address. Empty if there is none."""
+        target = ip_address(operator)
+        everything = "0.0.0.0/0" if target.version == 4 else "::/0"
+        routes = [
+            *((doc["name"], _BLACKHOLE) for doc in self._settings.kind("BlackholeRouteConfig")),
+            *(
+                (destination or everything, gateway or _ON_LINK)
+                for destination, gateway in self._kernel.routes()
+                if destination or (":" in gateway) == (target.version == 6)
+            ),
+            *([(everything, _LEASED)] if str(self._address) not in self._settings.addresses else []),
+        ]
+        networks = ((ip_network(destination, strict=False), hop) for destination, hop in routes)
+        matches = [(network.prefixlen, hop) for network, hop in networks if target in network]
+        return max(matches, key=lambda match: match[0], default=(0, ""))[1]
+
+    @cached_property
+    def _remote_operators(self) -> list[str]:
+        return self._admitted(self._sources) or [_REMOTE[self._address.version]]
+
+    @cached_property
+    def _sources(self) -> list[str]:
+        """An address of each network outside the machine's subnet that a rule for the Talos API names."""
+        subnet = next(a for _, a in self._kernel.addresses(str(self._address)) if a.ip == self._address).network
+        named = firewall.subnets(self._settings, TALOS_API_PORT)
+        return [str(net[-1]) for net in named if net.version == subnet.version and net[-1] not in subnet]
+
+    def _admitted(self, addresses: list[str]) -> list[str]:
+        return [address for address in addresses if firewall.accepts(self._settings, address, TALOS_API_PORT)]
+
+
+def _describe(vlans: set[int]) -> str:
+    return " or ".join(f"in VLAN {vlan}" if vlan else "untagged" for vlan in sorted(vlans))
