@@ -41,6 +41,7 @@ nav:
       - how-to/scaleway.md
       - how-to/deploy.md
       - how-to/networking.md
+      - how-to/network-changes.md
       - how-to/patches.md
       - how-to/patch-recipes.md
       - how-to/manifests.md
