@@ -85,7 +85,8 @@ def check_patch_release(change: StackChange) -> Iterator[Finding]:
         is_too_old = pinned < etcd if pinned else member.old_talos is not None and member.old_talos < talos
         if is_too_old and member.desired and member.desired > member.running:
             message = f"upgrades etcd to {member.desired} from a release before {etcd}, which etcd advises against"
-            hint = f"set the etcd image to {etcd} or later first" if pinned else f"upgrade to Talos {talos} first"
+            latest = f"upgrade to the latest Talos {talos.contract} first"
+            hint = f"set the etcd image to {etcd} or later first" if pinned else latest
             findings.append(_talos_finding(member.final, message, hint))
     yield from merge_by_node(findings)
 

@@ -12,6 +12,7 @@ DOCUMENTS = V1_14 | {"contract": "v1.14"}
 MASK = "node-cidr-mask-size: '23'"
 CIPHERS = "cipher-suites: TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"
 BY_PRIORITY = "shutdownGracePeriodByPodPriority: [{priority: 0, shutdownGracePeriodSeconds: 5}]"
+NOT_ANONYMOUS = document("KubeAuthenticationConfig", "configuration: {anonymous: {enabled: false}}")
 MIRRORS = """content: '[plugins."io.containerd.cri.v1.images".registry.mirrors."a.example"]'"""
 
 
@@ -79,6 +80,7 @@ def test_conflict_is_rejected(tmp_path, versions, patch, expected):
         (V1_13, arguments("apiServer", "authorization-webhook-config-file: /usr/a, authorization-mode: Webhook")),
         (V1_13, kubelet(f"{BY_PRIORITY}, shutdownGracePeriod: 0s, shutdownGracePeriodCriticalPods: 0s")),
         (V1_13, kubelet("shutdownGracePeriod: 2m")),
+        (DOCUMENTS, NOT_ANONYMOUS + document("KubeAPIServerConfig", "startupProbes: false")),
         (V1_13, "machine: {sysctls: {kernel.panic: '5'}, kubelet: {extraArgs: {protect-kernel-defaults: 'false'}}}"),
     ],
 )
@@ -93,6 +95,21 @@ def test_setting_without_a_conflict_has_no_finding(tmp_path, versions, patch):
 def test_overridden_argument_is_a_warning(tmp_path, patch):
     (warning,) = findings_of(tmp_path, patch)
     assert warning.startswith("warning: ") and warning.endswith("[overridden-argument]")
+
+
+@pytest.mark.parametrize(
+    ("versions", "patch"),
+    [
+        (V1_13, arguments("controllerManager", "bind-address: 192.168.1.121")),
+        (V1_13, arguments("scheduler", "bind-address: 0.0.0.0, secure-port: '10260'")),
+        (V1_13, kubelet("healthzPort: 0")),
+        (DOCUMENTS, NOT_ANONYMOUS),
+        (DOCUMENTS, NOT_ANONYMOUS.replace("false", "true, conditions: [{path: /healthz}]")),
+    ],
+)
+def test_setting_that_defeats_a_health_probe_is_rejected(tmp_path, versions, patch):
+    (error,) = findings_of(tmp_path, patch, versions=versions)
+    assert error.startswith("error: ") and error.endswith("[health-probe]")
 
 
 def test_node_mask_of_the_network_document_counts(tmp_path):

@@ -8,6 +8,7 @@ from tests.machineconfig.stacks import IN_DOCUMENTS
 
 SIGNED = "keyless: {issuer: 'https://example.net', subject: a}"
 IDENTITY, KEY = "{identity: {}}", "{aescbc: {keys: [{name: a, secret: \"{{ secret('a') }}\"}]}}"
+ROUTE = "{destination: 10.8.0.0/16, gateway: 10.7.0."
 SECOND_LINK = document("LinkConfig", "name: eth1\naddresses: [{address: 10.7.0.1/24}]")
 
 
@@ -74,6 +75,7 @@ def test_first_match_that_stops_a_component_is_rejected(tmp_path, patch, expecte
         (routing("dst: 10.0.0.0/8\naction: blackhole", "dst: 10.1.0.0/16\ntable: '7'"), "RoutingRuleConfig/1000 never"),
         (firewall(("9100", "10.1.0.0/16"), ("9000-9200", "10.2.0.0/16")), "drops clients that"),
         (SECOND_LINK + document("KubeNodeConfig", "nodeIP: {validSubnets: [10.7.0.0/24]}"), "never uses 10.7.0.0/24"),
+        (SECOND_LINK + f"routes: [{ROUTE}2}}, {ROUTE}3}}]", "only one route to 10.8.0.0/16 is used"),
         (kubespan("'!10.0.0.0/8', 0.0.0.0/0"), "!10.0.0.0/8 excludes nothing"),
     ],
 )

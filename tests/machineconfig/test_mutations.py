@@ -36,7 +36,7 @@ TESTED_ELSEWHERE = {
     *("unknown-argument", "unverified-argument", "etcd-image", "runtime-value", "resource-quantity"),
     *(f"talos-access-{name}" for name in ("admin", "audit", "disabled", "identity", "namespaces", "secret")),
     *("no-address", "no-address-guess", "release-defect", "argument-conflict", "overridden-argument"),
-    *("file-syntax", "file-syntax-guess", "audit-policy", "first-match"),
+    *("file-syntax", "file-syntax-guess", "audit-policy", "first-match", "health-probe"),
     *UNAPPLIED_CHECKS,
     *CHANGE_CHECKS,
 }

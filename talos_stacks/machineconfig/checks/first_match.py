@@ -7,6 +7,7 @@ from typing import Any
 
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.checks.audit_rules import covers, is_catch_all
+from talos_stacks.machineconfig.checks.links import DEFAULT_METRIC, routes_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import NetworkRule, RuleSet, Span
 from talos_stacks.machineconfig.link_settings import link_settings
@@ -29,11 +30,20 @@ def check_unreachable_rules(final: FinalConfig) -> Iterator[Finding]:
     """Warn about an entry that an earlier one hides, in a list where the first match wins.
 
     The lists are audit rules, encryption resources and providers, image verification rules, link aliases, routing
-    rules, firewall rules, the kubelet's subnets and KubeSpan's endpoint filters.
+    rules, routes, firewall rules, the kubelet's subnets and KubeSpan's endpoint filters.
     """
-    for check in (_audit_rules, _encryption, _image_rules, _aliases, _routing_rules, _firewall, _kubelet_subnets):
+    for check in (
+        _audit_rules,
+        _encryption,
+        _image_rules,
+        _aliases,
+        _routing_rules,
+        _routes,
+        _firewall,
+        _kubelet_subnets,
+        _endpoint_filters,
+    ):
         yield from check(final)
-    yield from _endpoint_filters(final)
 
 
 def check_fatal_first_matches(final: FinalConfig) -> Iterator[Finding]:
@@ -112,6 +122,8 @@ def _system_images(final: FinalConfig) -> Iterator[str]:
     sections = ("apiServer", "controllerManager", "scheduler", "etcd") if final.node.is_controlplane else ()
     images = [final.find("machine", "kubelet", "image"), *(final.find("cluster", name, "image") for name in sections)]
     yield from (ImageRef.parse(image).repository for image in images if image)
+    if final.node.is_controlplane and not final.find("cluster", "etcd", "image"):
+        yield "registry.k8s.io/etcd"
 
 
 def _aliases(final: FinalConfig) -> Iterator[Finding]:
@@ -167,6 +179,20 @@ def _contains(outer: str | None, inner: str | IPv4Address | IPv6Address | None) 
     except ValueError:  # an exclusion, or an error that Talos's validation reports
         return False
     return second.network_address in first and second.prefixlen >= first.prefixlen
+
+
+def _routes(final: FinalConfig) -> Iterator[Finding]:
+    """Report a second IPv4 route with the same destination, table and metric. Other checks cover default routes."""
+    first: dict[tuple[object, ...], tuple[str, Path, str]] = {}
+    for title, path, route in routes_of(final):
+        destination, gateway = route.get("network") or route.get("destination") or "", route.get("gateway")
+        if gateway and "." in destination and not destination.endswith("/0"):
+            key = destination, route.get("table") or "main", route.get("metric") or DEFAULT_METRIC
+            other_title, other_path, other = first.setdefault(key, (title, path, gateway))
+            if other != gateway:
+                source = f"{other} ({final.source_of(other_path, other_title)})"
+                message = f"only one route to {destination} is used, as the one via {source} has the same metric"
+                yield final.finding(message, "remove one, or give them different metrics", title=title, path=path)
 
 
 def _firewall(final: FinalConfig) -> Iterator[Finding]:

@@ -11,7 +11,7 @@ from talos_stacks.topology.link import DEFAULT_MTU, MAX_LINK_NAME_LENGTH
 _LOGICAL_LINK_KINDS = ("VLANConfig", "BondConfig", "BridgeConfig", "DummyLinkConfig", "WireguardConfig", "VRFConfig")
 """Documents that create a link with the document's name."""
 _DEVICES = ("machine", "network", "interfaces", "*")
-_DEFAULT_METRIC = 1024
+DEFAULT_METRIC = 1024
 """The metric of a route that sets none."""
 _Mtu = tuple[int, str, Path]
 """An MTU in bytes, with the document title and path that set it."""
@@ -32,14 +32,14 @@ def check_vlan_mtu(final: FinalConfig) -> Iterator[Finding]:
 def check_default_routes(final: FinalConfig) -> Iterator[Finding]:
     """Reject two default routes with the same IP family and metric, because the kernel installs only the first."""
     defaults: dict[tuple[bool, int], tuple[str, str, Path]] = {}
-    for title, path, route in _routes(final):
+    for title, path, route in routes_of(final):
         gateway, destination = (
             str(route.get("gateway") or ""),
             str(route.get("network") or route.get("destination") or ""),
         )
         if not gateway or destination not in ("", "0.0.0.0/0", "::/0") or route.get("table") not in (None, "", "main"):
             continue
-        metric = route.get("metric") or _DEFAULT_METRIC
+        metric = route.get("metric") or DEFAULT_METRIC
         first = defaults.setdefault((":" in gateway, metric), (gateway, title, path))
         if first[0] != gateway and (first[1], first[2][:-1]) != (title, path[:-1]):  # own-link covers a single link
             source = final.source_of(first[2], first[1])
@@ -55,7 +55,7 @@ def check_link_names(final: FinalConfig) -> Iterator[Finding]:
             yield final.finding(message, "use a shorter name", title=document.title, path=("name",))
 
 
-def _routes(final: FinalConfig) -> Iterator[tuple[str, Path, dict[str, Any]]]:
+def routes_of(final: FinalConfig) -> Iterator[tuple[str, Path, dict[str, Any]]]:
     """Yield every route with its document title and path."""
     yield from final.all_at(*_DEVICES, "routes", "*")
     yield from final.all_at(*_DEVICES, "vlans", "*", "routes", "*")

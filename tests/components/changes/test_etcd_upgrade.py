@@ -88,4 +88,4 @@ def test_new_control_plane_with_an_older_etcd_is_rejected():
 def test_upgrade_from_an_early_patch_release_warns():
     assert warnings_for(TALOS_1_14) == []
     (warning,) = warnings_for(TALOS_1_14, talos="v1.13.0")
-    assert warning.endswith("from a release before v3.6.11, which etcd advises against; upgrade to Talos v1.13.1 first")
+    assert warning.endswith("before v3.6.11, which etcd advises against; upgrade to the latest Talos v1.13 first")
