@@ -18,7 +18,7 @@ from talos_stacks.pulumi_cli.entrypoint import describe_internal_error
 
 COMMAND_GROUPS = {
     "Deploy": ("new", "check", "rehearse", "preview", "up", "status", "recover", "lab"),
-    "Inspect": ("doctor", "render", "explain", "diff", "draw", "cost"),
+    "Inspect": ("doctor", "discover", "render", "explain", "diff", "draw", "cost"),
     "Operate": (
         "access",
         "login",
@@ -49,6 +49,7 @@ _SYNONYMS = {
     **{name: f"pulumi stack output {name} --show-secrets" for name in ("kubeconfig", "talosconfig")},
     "version": "--version",
     "plan": "preview",
+    "scan": "discover",
     "snapshot": "etcd snapshot",
     "restore": "etcd restore",
 }

@@ -1,14 +1,25 @@
-"""Derive simulated bare-metal hardware from the stack file.
+"""Derive simulated bare-metal hardware from the inventory, or else from the stack file.
 
-A machine has the disks that its node lists, and the members of its bond. The lab assumes any other data disk or port
-that a configuration needs, but never another install disk.
+A machine that `discover` has read has exactly those disks and ports. Any other has the disks that its node lists, and
+the members of its bond. For it, the lab assumes any other data disk or port that a configuration needs, but never
+another install disk.
 """
 
 import uuid
 from collections.abc import Mapping
 from typing import Any
 
+from talos_stacks.cli.project.inventory import DISK_FIELDS, Record
 from talos_stacks.topology.node_ranges import mapping
+
+_PORT_FIELDS = {
+    "name": "name",
+    "mac": "mac",
+    "driver": "driver",
+    "bus_path": "busPath",
+    "pciid": "pciId",
+    "alt_names": "altNames",
+}
 
 
 def hardware_for_node(
@@ -31,6 +42,34 @@ def hardware_for_node(
         **({"talos_version": talos} if talos else {}),
         **({"architecture": architecture} if architecture else {}),
     }
+
+
+def with_discovered(description: Mapping[str, Any], record: Record) -> dict[str, Any]:
+    """Return a hardware description with the devices of a discovered machine. Its disks start empty.
+
+    A container reports no devices, so its description stays.
+    """
+    same = [key for key in DISK_FIELDS if key not in ("device", "busPath")]
+    disks = [
+        {"name": disk["device"], "bus_path": disk["busPath"], **{key: disk[key] for key in same}}
+        for disk in record["disks"]
+    ]
+    ports = [
+        {key: link[field] for key, field in _PORT_FIELDS.items()}
+        for link in sorted(record["links"], key=lambda link: link["name"] != record.get("interface"))
+        if not link["kind"]
+    ]
+    known = {
+        "disks": disks,
+        "ports": ports,  # the first one gets the address
+        "architecture": record.get("architecture"),
+        "memory": (record.get("memory") or 0) >> 20,
+        "model": record.get("model"),
+        "tpm": record.get("tpm"),
+        "uefi": record.get("firmware") == "uefi",
+    }
+    values = {key: value for key, value in known.items() if value}
+    return {**description, **values, "listed_disks": None, "assumes": []} if disks and ports else dict(description)
 
 
 def with_disks_of(node: Mapping[str, Any], other: Mapping[str, Any]) -> Mapping[str, Any]:

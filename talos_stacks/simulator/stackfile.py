@@ -11,6 +11,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.inventory import Record, read_inventory
+from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.simulator import bare_metal
 from talos_stacks.topology import stackfile
@@ -212,7 +215,8 @@ class StackFile:
     def hardware(self, upcoming: "StackFile | None" = None) -> list[dict[str, Any]]:
         """Return the bare-metal machines, which exist before any update. Other platforms create their own.
 
-        The machines also have the data disks that ``upcoming``, a later version of the stack, adds to them.
+        The machines also have the data disks that ``upcoming``, a later version of the stack, adds to them. Its
+        inventory is the newer one. Raises StackError if an inventory is invalid.
         """
         if self.platform != "bare-metal":
             return []
@@ -220,7 +224,19 @@ class StackFile:
         platform = mapping(self.cluster.get("platform"))
         later = {node["address"]: node for node in (upcoming.nodes if upcoming else ())}
         nodes = (bare_metal.with_disks_of(node, later.get(node["address"], {})) for node in self.nodes)
-        return [bare_metal.hardware_for_node(node, platform, talos, self._architecture(node)) for node in nodes]
+        described = (bare_metal.hardware_for_node(node, platform, talos, self._architecture(node)) for node in nodes)
+        known = {**self._inventory(), **(upcoming._inventory() if upcoming else {})}
+        return [
+            bare_metal.with_discovered(machine, known[address]) if address in known else machine
+            for machine in described
+            for address in [str(parse_address(machine["address"]))]
+        ]
+
+    def _inventory(self) -> dict[str, Record]:
+        try:
+            return read_inventory(StackRef(self.name, self.path))
+        except CliError as error:
+            raise StackError(str(error)) from None
 
     def _architecture(self, node: Mapping[str, Any]) -> str:
         """Return the architecture of a node's image, or else the stack's, or else ""."""

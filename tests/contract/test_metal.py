@@ -3,9 +3,9 @@
 import re
 
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
-from talos_stacks.simulator.image_factory.registry import Registry
 from tests.contract.calls import ADMIN, Inputs
 from tests.contract.differences import METAL_DIFFERENCES, SHARED_DIFFERENCES
+from tests.contract.metal_machine import SCHEMATIC, answers, recorded_machine
 from tests.contract.mismatches import mismatches
 from tests.contract.recorder import record
 from tests.contract.recordings import METAL, METAL_STATES, load
@@ -22,29 +22,8 @@ from tests.simulator.machine.devices import (
 from tests.simulator.machine.support import labels
 
 MAINTENANCE, INSTALLED, INSTALLER_FAILS = METAL_STATES
-(SCHEMATIC,) = Registry().schematics
 REPOSITORY = f"factory.talos.dev/metal-installer/{SCHEMATIC}"
 INSTALL = install(disk="/dev/vda", image=f"{REPOSITORY}:v1.13.9")
-
-
-def answers(recording, name):
-    return next(call for call in recording["calls"] if call["call"] == name)["wire"][0]["answers"]
-
-
-async def recorded_machine(lab):
-    disks = [
-        {
-            "name": disk["device_name"],
-            "size": int(disk.get("size", 0)),
-            "transport": {None: "", "NVME": "nvme"}.get(disk.get("type"), "virtio"),
-            "rotational": disk.get("type") == "HDD",
-            "cdrom": disk.get("type") == "CD",
-            "readonly": "readonly" in disk,
-            **{key: disk.get(key, "") for key in ("model", "serial", "wwid", "modalias", "bus_path")},
-        }
-        for disk in answers(load(MAINTENANCE), "disks")[0]["messages"][0]["disks"]
-    ]
-    return await lab.in_maintenance("a", 11, disks=disks, schematic=SCHEMATIC, talos_version="v1.13.9")
 
 
 def installer_output(recording):

@@ -86,6 +86,11 @@ def is_physical(link: Link) -> bool:
     return link.type == _ETHERNET and not link.kind
 
 
+def is_drive(disk: Disk) -> bool:
+    """Return whether a block device is more than one of the read-only images that Talos runs from."""
+    return not disk.readonly or bool(disk.transport)
+
+
 def selector_fields(spec: Disk | Link) -> dict[str, Any]:
     """Return the fields of a disk or link as a selector sees them."""
     values = {field.name: getattr(spec, field.name) for field in spec.DESCRIPTOR.fields if not field.message_type}

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from talos_stacks.clients.talos import Client, Code, TalosError
-from talos_stacks.clients.talos.hardware import Hardware, is_physical, read_hardware
+from talos_stacks.clients.talos.hardware import Hardware, is_drive, is_physical, read_hardware
 from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, disk_faults, format_size
 from talos_stacks.lifecycle.inspection.fault import Fault, without_waived
 from talos_stacks.lifecycle.inspection.links import port_faults
@@ -34,7 +34,7 @@ class Fit:
     def describe_hardware(self) -> Iterator[str]:
         """Yield a line for each disk and port, with the values that the stack file can select it by."""
         for disk in self.hardware.disks:
-            if not disk.readonly or disk.transport:
+            if is_drive(disk):
                 note = "CD-ROM" if disk.cdrom else "read-only" if disk.readonly else format_size(disk.size)
                 note += ", system disk" if disk.dev_path == self.hardware.system_disk else ""
                 path = next((link for link in disk.symlinks if link.startswith("/dev/disk/by-path/")), "")

@@ -275,7 +275,7 @@ class NodeFacts:
     def install_expression(self) -> str:
         """The CEL selector for the install disk. On a cloud, Talos is already on that disk."""
         disk = self.node.selected_disk
-        return " && ".join(_cel_terms(disk)) if disk else f'disk.dev_path == "{self.topology.platform.system_disk}"'
+        return " && ".join(cel_terms(disk)) if disk else f'disk.dev_path == "{self.topology.platform.system_disk}"'
 
     def disk_selector(self, disk: Disk) -> dict[str, str]:
         """Return a disk as a machine.install.diskSelector. Its path is omitted, since that is machine.install.disk."""
@@ -286,7 +286,7 @@ class NodeFacts:
         if isinstance(disk, SizedDisk):  # a cloud may reserve a small part of an encrypted volume
             size, unit = disk.size, disk.unit
             return f"disk.size > {size - 1}u * {unit} && disk.size <= {size}u * {unit} && !system_disk"
-        return " && ".join([*_cel_terms(disk), "!system_disk"])
+        return " && ".join([*cel_terms(disk), "!system_disk"])
 
 
 def context(topology: Topology, node: Node) -> dict[str, object]:
@@ -294,7 +294,8 @@ def context(topology: Topology, node: Node) -> dict[str, object]:
     return {"node": node, "cluster": topology, "facts": NodeFacts(topology, node)}
 
 
-def _cel_terms(disk: Disk) -> list[str]:
+def cel_terms(disk: Disk) -> list[str]:
+    """Return the CEL conditions of a disk selector."""
     if disk.match:
         return [disk.match]
     if disk.ambiguous and disk.path:

@@ -98,6 +98,7 @@ def _create(run: Run, stack: StackFile, log: Log, snapshot: str, upcoming: Stack
     _stop(run)  # a crashed lab, or one that is replaced
     if not isolated:
         network.check_ports_free(stack)
+    machines = len(stack.hardware(upcoming))  # an invalid inventory stops the start here
     run.create()
     run.save(
         format=FORMAT,
@@ -125,7 +126,6 @@ def _create(run: Run, stack: StackFile, log: Log, snapshot: str, upcoming: Stack
     if run.settings().get("proxmox"):
         project.write(stack, run, stack.path.parent)  # with the port that the simulator has chosen
     where = "in an isolated network namespace" if isolated else "on loopback addresses"
-    machines = len(stack.hardware())
     log(f"==> {run} is running {where}" + (f", with {plural(machines, 'machine')}" if machines else ""))
 
 

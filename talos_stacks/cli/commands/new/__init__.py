@@ -5,13 +5,25 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+from talos_stacks.cli.commands.discover.nodes import Completion, nodes_by_address
+from talos_stacks.cli.commands.discover.write import without_blanks
 from talos_stacks.cli.commands.new.corrections import error_lines, unaffected_keys
+from talos_stacks.cli.commands.new.discovery import Discovery
 from talos_stacks.cli.commands.new.files import stack_file, write_project
-from talos_stacks.cli.commands.new.questions import Answers, answer_errors, build_cluster, prompt, questions
+from talos_stacks.cli.commands.new.questions import (
+    DISCOVERED_KEYS,
+    Answers,
+    answer_errors,
+    build_cluster,
+    prompt,
+    questions,
+)
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.output.terminal import print_progress, print_result, warn
 from talos_stacks.cli.project.environment import link_environment
+from talos_stacks.cli.project.inventory import write_inventory
+from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.write_files import write_stack_files
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.project import is_project
@@ -20,13 +32,19 @@ from talos_stacks.topology.platforms import PLATFORMS
 _SUMMARY = "create a project or add a stack"
 _ABOUT = """Create a project folder with everything that Pulumi needs to run a cluster, and its first stack file. In an
 existing project, add another stack file. Prompts for the values that --set does not give, and validates the stack
-before writing anything.
+before writing anything. On bare metal, it offers to read the disks and interfaces from the booted machines.
 """
 _EPILOG = """examples:
   talos-stacks new homelab
   talos-stacks new homelab --platform proxmox
   talos-stacks new . --platform bare-metal --set name=prod --set controlplanes=10.0.0.11,10.0.0.12,10.0.0.13
-  talos-stacks new template --empty"""
+  talos-stacks new office --discover 192.168.1.0/24
+  talos-stacks new template --empty
+
+exit codes:
+  0  success
+  1  error; see stderr
+  2  the stack file was written, but discovery left a disk for you to choose"""
 
 
 def add(parsers: Parsers) -> None:
@@ -42,6 +60,11 @@ def add(parsers: Parsers) -> None:
         help="set a value by its stack file key instead of being prompted for it; repeatable",
     )
     parser.add_argument("--platform", choices=tuple(PLATFORMS), help="the platform that the nodes run on")
+    parser.add_argument(
+        "--discover",
+        metavar="ADDRESSES",
+        help="take the nodes from the bare-metal machines at these addresses or subnets, separated by commas",
+    )
     parser.add_argument("--empty", action="store_true", help="create a project without a stack, to use as a template")
     parser.add_argument("--force", action="store_true", help="overwrite an existing stack file that differs")
 
@@ -53,6 +76,8 @@ def run(options: argparse.Namespace) -> int:
     if not exists and (folder.exists() or folder.is_symlink()) and (not folder.is_dir() or any(folder.iterdir())):
         raise CliError(f"{folder} is neither empty nor a project; choose a new folder")
     if options.empty:
+        if options.discover:
+            raise CliError("--empty creates no stack for the machines of --discover; remove one of them")
         if exists:
             raise CliError(f"{folder} is already a project; nothing was written. To update it, run talos-stacks update")
         write_project(folder)
@@ -61,33 +86,44 @@ def run(options: argparse.Namespace) -> int:
             f" to copy it: talos-stacks pulumi new {folder.resolve()} --generate-only"
         )
         return 0
-    answers, plan = _collect_answers(options, folder / "patches")
+    discovery = Discovery(folder / "patches")
+    answers, result, plan = _collect_answers(options, folder / "patches", discovery)
     name = answers["name"]
     if not exists:
         write_project(folder)
-    write_stack_files(name, {f"Pulumi.{name}.yaml": stack_file(build_cluster(answers))}, folder, force=options.force)
+    write_stack_files(name, {f"Pulumi.{name}.yaml": stack_file(result.cluster)}, folder, force=options.force)
+    if machines := [discovery.machines[it] for it in nodes_by_address(result.cluster) if it in discovery.machines]:
+        write_inventory(StackRef(name, folder / f"Pulumi.{name}.yaml"), (machine.record() for machine in machines))
     link_environment(folder)
-    for warning in plan.warnings:
+    for warning in (*plan.warnings, *result.warnings, *result.problems):
         warn(warning)
     print_result("\n".join(_next_steps(folder, name, PLATFORMS[answers["platform.kind"]].secrets)))
-    return 0
+    return 2 if result.problems else 0
 
 
-def _collect_answers(options: argparse.Namespace, patches: Path) -> tuple[Answers, Plan]:
+def _collect_answers(
+    options: argparse.Namespace, patches: Path, discovery: Discovery
+) -> tuple[Answers, Completion, Plan]:
     """Prompt until the stack is valid. Without a terminal, raise CliError instead."""
     answers = {"name": options.folder.resolve().name, **_command_line_answers(options)}
+    by_hand = [key for key in DISCOVERED_KEYS if key in answers]
+    if options.discover:
+        if by_hand:
+            raise CliError(f"--discover reads {by_hand[0]} from the machines; remove --set {by_hand[0]}")
+        answers |= discovery.read(options.discover)
     is_interactive = sys.stdin.isatty()
     skipped = frozenset(answers) - {"name"}
     previous_lines: list[str] = []
     while True:
         if is_interactive:
-            answers = prompt(answers, skipped)
+            answers = prompt(answers, skipped, None if by_hand else discovery.read)
         elif errors := list(answer_errors(answers)):
             raise CliError("\n".join(["these values are missing or invalid:", *errors]))
+        result = discovery.complete(build_cluster(answers))
         try:
-            return answers, make_plan(build_cluster(answers), patches=patches)
+            return answers, result, make_plan(without_blanks(result.cluster, placeholders=True), patches=patches)
         except PlanError as error:
-            lines = error_lines(error.findings)
+            lines = [*result.problems, *error_lines(error.findings)]
             if not is_interactive:
                 raise CliError("\n".join(["the stack is invalid; nothing was written:", *lines])) from None
             print_progress("\n".join(["", "The stack is invalid:", *(f"  {line}" for line in lines), ""]))
@@ -99,7 +135,8 @@ def _collect_answers(options: argparse.Namespace, patches: Path) -> tuple[Answer
 def _command_line_answers(options: argparse.Namespace) -> dict[str, str]:
     """Return the values of --set and --platform. Raises CliError for an unknown key or conflicting values."""
     keys = {question.key for kind in PLATFORMS for question in questions({"platform.kind": kind})}
-    assignments = [*options.answers, *([f"platform.kind={options.platform}"] if options.platform else [])]
+    kinds = filter(None, (options.platform, options.discover and "bare-metal"))
+    assignments = [*options.answers, *(f"platform.kind={kind}" for kind in kinds)]
     answers: dict[str, str] = {}
     for assignment in assignments:
         key, separator, value = assignment.partition("=")

@@ -1,17 +1,23 @@
 """The prompts of `talos-stacks new`, and the cluster that the answers describe."""
 
 import sys
-from collections.abc import Callable, Collection, Iterator, Mapping
-from dataclasses import dataclass
-from ipaddress import IPv4Address, IPv4Network
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from ipaddress import IPv4Address, IPv4Network, ip_network
 from typing import Any, TypeAlias
 
+from talos_stacks.cli.errors import CliError
 from talos_stacks.compatibility import DEFAULT_TALOS
 from talos_stacks.topology.platforms import PLATFORMS
 
 Answers: TypeAlias = Mapping[str, str]
 VERSIONS = {"talos": str(DEFAULT_TALOS), "kubernetes": "v1.36.2", "contract": str(DEFAULT_TALOS.contract)}
 """The versions of a new cluster."""
+FOUND, FOUND_SUBNETS, FOUND_GATEWAYS = "discovered", "discovered subnets", "discovered gateways"
+"""The answers that discovery gives, each with values that spaces separate."""
+DISCOVERED_KEYS = ("network.interface", "nodes.installDisk")
+"""The questions that discovery makes unnecessary."""
 
 
 @dataclass(frozen=True)
@@ -48,10 +54,20 @@ def _validate_number(text: str) -> str:
     return "" if text.isdecimal() else f"{text} is not a whole number"
 
 
+def _validate_discovered(found: Sequence[str], text: str) -> str:
+    unknown = [word for word in _split(text) if word not in (*found, "none")]
+    return f"{unknown[0]} is not one of the discovered machines" if unknown else ""
+
+
+def _other_machines(answers: Answers) -> str:
+    return " ".join(it for it in _split(answers[FOUND]) if it not in _split(answers["controlplanes"])) or "none"
+
+
 def _default_network(answers: Answers) -> str:
     first = next(iter(_split(answers["controlplanes"])), "")
     try:
-        return str(IPv4Network((IPv4Address(first), 24), strict=False))
+        found = (text for text in _split(answers.get(FOUND_SUBNETS, "")) if IPv4Address(first) in ip_network(text))
+        return next(found, str(IPv4Network((IPv4Address(first), 24), strict=False)))
     except ValueError:
         return ""
 
@@ -64,6 +80,11 @@ def _nth_address(number: int) -> Callable[[Answers], str]:
             return ""
 
     return default
+
+
+def _default_gateway(answers: Answers) -> str:
+    found = _split(answers.get(FOUND_GATEWAYS, ""))
+    return found[0] if len(found) == 1 else _nth_address(1)(answers)
 
 
 def _constant(value: str) -> Callable[[Answers], str]:
@@ -85,7 +106,7 @@ _COMMON = (
     ),
     Question("network.nodes", "the subnet of these addresses", _default_network),
 )
-_GATEWAY = Question("network.gateway", "the subnet's gateway", _nth_address(1))
+_GATEWAY = Question("network.gateway", "the subnet's gateway", _default_gateway)
 _VIP = Question("network.vip", "a free address in the subnet for the Kubernetes API VIP")
 _BY_PLATFORM = {
     "bare-metal": (
@@ -132,7 +153,15 @@ _PLATFORM = Question("platform.kind", f"the platform ({', '.join(PLATFORMS)})", 
 
 def questions(answers: Answers) -> tuple[Question, ...]:
     """Return the questions. Most of them depend on the platform."""
-    return (_PLATFORM, *_COMMON, *_BY_PLATFORM.get(answers.get("platform.kind", ""), ()))
+    usual = (_PLATFORM, *_COMMON, *_BY_PLATFORM.get(answers.get("platform.kind", ""), ()))
+    if FOUND not in answers:
+        return usual
+    is_found = partial(_validate_discovered, _split(answers[FOUND]))
+    changes: dict[str, dict[str, Any]] = {
+        "controlplanes": {"validate": lambda text: _validate_addresses(text) or is_found(text)},
+        "workers": {"validate": is_found, "default": _other_machines},
+    }
+    return tuple(replace(it, **changes.get(it.key, {})) for it in usual if it.key not in DISCOVERED_KEYS)
 
 
 def answer_errors(answers: Answers) -> Iterator[str]:
@@ -145,15 +174,41 @@ def answer_errors(answers: Answers) -> Iterator[str]:
             yield f"--set {question.key}=…: {question.text}"
 
 
-def prompt(answers: Answers, skipped: Collection[str]) -> dict[str, str]:
-    """Prompt for every key that is not ``skipped``. An empty line keeps the previous answer or the default."""
+def prompt(
+    answers: Answers, skipped: Collection[str], discover: Callable[[str], Answers] | None = None
+) -> dict[str, str]:
+    """Prompt for every key that is not ``skipped``. An empty line keeps the previous answer or the default.
+
+    On bare metal, a subnet in place of the control plane addresses is passed to ``discover``, which gives answers.
+    """
     result = dict(answers)
     done: set[str] = set()
     while question := next((question for question in questions(result) if question.key not in done), None):
         done.add(question.key)
-        if question.key not in skipped:
-            result[question.key] = _read_answer(question, result.get(question.key) or _default(question, result))
+        if question.key in skipped:
+            continue
+        default = result.get(question.key) or _default(question, result)
+        can_discover = question.key == "controlplanes" and result.get("platform.kind") == "bare-metal"
+        if not (discover and can_discover and FOUND not in result):
+            result[question.key] = _read_answer(question, default)
+        elif "/" not in (answer := _read_answer(_offer_discovery(question), default)):
+            result[question.key] = answer
+        else:
+            done.remove(question.key)
+            try:
+                result |= discover(answer)
+            except CliError as error:
+                sys.stderr.write(f"  {error}\n")
     return result
+
+
+def _offer_discovery(question: Question) -> Question:
+    sys.stderr.write("If the machines have booted Talos, enter their subnet to discover their disks and interfaces.\n")
+    return replace(
+        question,
+        text=f"{question.text}, or a subnet such as 192.168.1.0/24",
+        validate=lambda text: "" if "/" in text else question.validate(text),
+    )
 
 
 def _read_answer(question: Question, default: str) -> str:

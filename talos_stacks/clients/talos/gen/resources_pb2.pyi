@@ -784,11 +784,13 @@ class DiscoveredVolumeSpec(_message.Message):
 
     SIZE_FIELD_NUMBER: _builtins.int
     NAME_FIELD_NUMBER: _builtins.int
+    LABEL_FIELD_NUMBER: _builtins.int
     PARTITION_LABEL_FIELD_NUMBER: _builtins.int
     DEV_PATH_FIELD_NUMBER: _builtins.int
     PARENT_DEV_PATH_FIELD_NUMBER: _builtins.int
     size: _builtins.int
     name: _builtins.str
+    label: _builtins.str
     partition_label: _builtins.str
     dev_path: _builtins.str
     parent_dev_path: _builtins.str
@@ -797,13 +799,14 @@ class DiscoveredVolumeSpec(_message.Message):
         *,
         size: _builtins.int = ...,
         name: _builtins.str = ...,
+        label: _builtins.str = ...,
         partition_label: _builtins.str = ...,
         dev_path: _builtins.str = ...,
         parent_dev_path: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["dev_path", b"dev_path", "name", b"name", "parent_dev_path", b"parent_dev_path", "partition_label", b"partition_label", "size", b"size"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["dev_path", b"dev_path", "label", b"label", "name", b"name", "parent_dev_path", b"parent_dev_path", "partition_label", b"partition_label", "size", b"size"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -875,6 +878,24 @@ class LinkStatusSpec(_message.Message):
         def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
         def WhichOneof(self, oneof_group: _Never) -> None: ...
 
+    @_typing.final
+    class Bond(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        MODE_FIELD_NUMBER: _builtins.int
+        mode: _builtins.int
+        """as the kernel numbers them"""
+        def __init__(
+            self,
+            *,
+            mode: _builtins.int = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["mode", b"mode"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     INDEX_FIELD_NUMBER: _builtins.int
     TYPE_FIELD_NUMBER: _builtins.int
     LINK_INDEX_FIELD_NUMBER: _builtins.int
@@ -892,6 +913,7 @@ class LinkStatusSpec(_message.Message):
     LINK_STATE_FIELD_NUMBER: _builtins.int
     SPEED_MEGABITS_FIELD_NUMBER: _builtins.int
     VLAN_FIELD_NUMBER: _builtins.int
+    BOND_MASTER_FIELD_NUMBER: _builtins.int
     PERMANENT_ADDR_FIELD_NUMBER: _builtins.int
     ALIAS_FIELD_NUMBER: _builtins.int
     ALT_NAMES_FIELD_NUMBER: _builtins.int
@@ -917,6 +939,8 @@ class LinkStatusSpec(_message.Message):
     @_builtins.property
     def vlan(self) -> Global___LinkStatusSpec.Vlan: ...
     @_builtins.property
+    def bond_master(self) -> Global___LinkStatusSpec.Bond: ...
+    @_builtins.property
     def alt_names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
         self,
@@ -938,13 +962,14 @@ class LinkStatusSpec(_message.Message):
         link_state: _builtins.bool = ...,
         speed_megabits: _builtins.int = ...,
         vlan: Global___LinkStatusSpec.Vlan | None = ...,
+        bond_master: Global___LinkStatusSpec.Bond | None = ...,
         permanent_addr: _builtins.bytes = ...,
         alias: _builtins.str = ...,
         alt_names: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["vlan", b"vlan"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["bond_master", b"bond_master", "vlan", b"vlan"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["alias", b"alias", "alt_names", b"alt_names", "bus_path", b"bus_path", "driver", b"driver", "hardware_addr", b"hardware_addr", "index", b"index", "kind", b"kind", "link_index", b"link_index", "link_state", b"link_state", "master_index", b"master_index", "mtu", b"mtu", "pciid", b"pciid", "permanent_addr", b"permanent_addr", "product", b"product", "product_id", b"product_id", "speed_megabits", b"speed_megabits", "type", b"type", "vendor", b"vendor", "vendor_id", b"vendor_id", "vlan", b"vlan"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["alias", b"alias", "alt_names", b"alt_names", "bond_master", b"bond_master", "bus_path", b"bus_path", "driver", b"driver", "hardware_addr", b"hardware_addr", "index", b"index", "kind", b"kind", "link_index", b"link_index", "link_state", b"link_state", "master_index", b"master_index", "mtu", b"mtu", "pciid", b"pciid", "permanent_addr", b"permanent_addr", "product", b"product", "product_id", b"product_id", "speed_megabits", b"speed_megabits", "type", b"type", "vendor", b"vendor", "vendor_id", b"vendor_id", "vlan", b"vlan"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1022,3 +1047,137 @@ class RouteStatusSpec(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___RouteStatusSpec: _TypeAlias = RouteStatusSpec  # noqa: Y015
+
+@_typing.final
+class SystemInformationSpec(_message.Message):
+    """hardware: SystemInformations.hardware.talos.dev, id "systeminformation", from SMBIOS. A container has none."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    MANUFACTURER_FIELD_NUMBER: _builtins.int
+    PRODUCT_NAME_FIELD_NUMBER: _builtins.int
+    SERIAL_NUMBER_FIELD_NUMBER: _builtins.int
+    UUID_FIELD_NUMBER: _builtins.int
+    manufacturer: _builtins.str
+    product_name: _builtins.str
+    serial_number: _builtins.str
+    uuid: _builtins.str
+    def __init__(
+        self,
+        *,
+        manufacturer: _builtins.str = ...,
+        product_name: _builtins.str = ...,
+        serial_number: _builtins.str = ...,
+        uuid: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["manufacturer", b"manufacturer", "product_name", b"product_name", "serial_number", b"serial_number", "uuid", b"uuid"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SystemInformationSpec: _TypeAlias = SystemInformationSpec  # noqa: Y015
+
+@_typing.final
+class ProcessorSpec(_message.Message):
+    """hardware: Processors.hardware.talos.dev, by socket, from SMBIOS. An empty socket has no values."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PRODUCT_NAME_FIELD_NUMBER: _builtins.int
+    CORE_COUNT_FIELD_NUMBER: _builtins.int
+    product_name: _builtins.str
+    core_count: _builtins.int
+    def __init__(
+        self,
+        *,
+        product_name: _builtins.str = ...,
+        core_count: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["core_count", b"core_count", "product_name", b"product_name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ProcessorSpec: _TypeAlias = ProcessorSpec  # noqa: Y015
+
+@_typing.final
+class CPUSpec(_message.Message):
+    """perf: CPUStats.perf.talos.dev, id "latest". It has one entry for each thread that the kernel runs on."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class Stat(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        def __init__(
+            self,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    CPU_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def cpu(self) -> _containers.RepeatedCompositeFieldContainer[Global___CPUSpec.Stat]: ...
+    def __init__(
+        self,
+        *,
+        cpu: _abc.Iterable[Global___CPUSpec.Stat] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["cpu", b"cpu"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CPUSpec: _TypeAlias = CPUSpec  # noqa: Y015
+
+@_typing.final
+class MemorySpec(_message.Message):
+    """perf: MemoryStats.perf.talos.dev, id "latest", in KiB."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    MEM_TOTAL_FIELD_NUMBER: _builtins.int
+    mem_total: _builtins.int
+    def __init__(
+        self,
+        *,
+        mem_total: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["mem_total", b"mem_total"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MemorySpec: _TypeAlias = MemorySpec  # noqa: Y015
+
+@_typing.final
+class SecurityStateSpec(_message.Message):
+    """runtime: SecurityStates.talos.dev, id "securitystate"."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SECURE_BOOT_FIELD_NUMBER: _builtins.int
+    BOOTED_WITH_UKI_FIELD_NUMBER: _builtins.int
+    secure_boot: _builtins.bool
+    booted_with_uki: _builtins.bool
+    def __init__(
+        self,
+        *,
+        secure_boot: _builtins.bool = ...,
+        booted_with_uki: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["booted_with_uki", b"booted_with_uki", "secure_boot", b"secure_boot"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SecurityStateSpec: _TypeAlias = SecurityStateSpec  # noqa: Y015

@@ -50,15 +50,26 @@ async def logs(call: Call) -> AsyncIterator[common_pb2.Data]:
 
 
 async def list_files(call: Call) -> AsyncIterator[machine_pb2.FileInfo]:
-    """List the links that the kubelet creates as it starts each container (Kubernetes, kuberuntime/legacy.go)."""
-    if call.request.root != _LOG_LINKS:
-        raise GRPCError(Status.UNIMPLEMENTED, f"only {_LOG_LINKS} is simulated")
-    yield machine_pb2.FileInfo(name=_LOG_LINKS, relative_name=".")
-    for info, started in list(_started(call.session)):
+    """List one of the few folders that clients read."""
+    root, hardware = call.request.root, call.session.hardware
+    folders = {
+        _LOG_LINKS: dict(_log_links(call.session)),
+        "/dev": dict.fromkeys(("null", "tpm0", "tpmrm0") if hardware.tpm else ("null",), 0),
+        "/sys/firmware": dict.fromkeys(("acpi", "efi") if hardware.uefi else ("acpi",), 0),
+    }
+    if root not in folders:
+        raise GRPCError(Status.UNIMPLEMENTED, f"only {', '.join(folders)} are simulated")
+    yield machine_pb2.FileInfo(name=root, relative_name=".")
+    for name, modified in folders[root].items():
+        yield machine_pb2.FileInfo(name=f"{root}/{name}", relative_name=name, modified=modified)
+
+
+def _log_links(session: BootSession) -> Iterator[tuple[str, int]]:
+    """Yield the link that the kubelet creates as it starts each container (Kubernetes, kuberuntime/legacy.go)."""
+    for info, started in _started(session):
         if info.id != info.pod_id:
             namespace, pod = info.pod_id.split("/")
-            name = f"{pod}_{namespace}_{info.name}-{info.id.rpartition(':')[2]:0<64}.log"
-            yield machine_pb2.FileInfo(name=f"{_LOG_LINKS}/{name}", relative_name=name, modified=int(started))
+            yield f"{pod}_{namespace}_{info.name}-{info.id.rpartition(':')[2]:0<64}.log", int(started)
 
 
 async def restart_service(call: Call) -> machine_pb2.ServiceRestartResponse:

@@ -12,6 +12,7 @@ from talos_stacks.simulator.machine.resources.block import BLOCK
 from talos_stacks.simulator.machine.resources.kubernetes import KUBERNETES
 from talos_stacks.simulator.machine.resources.network import NETWORK
 from talos_stacks.simulator.machine.resources.services import SERVICES
+from talos_stacks.simulator.machine.resources.system import SYSTEM
 from talos_stacks.simulator.machine.services import status
 
 _MACHINE_TYPES = {"controlplane": specs.CONTROL_PLANE, "worker": specs.WORKER}
@@ -133,6 +134,7 @@ RESOURCE_TYPES: tuple[ResourceType, ...] = (
     ResourceType("BootIDs.runtime.talos.dev", "runtime", (), _boot_id, since=14),
     ResourceType("TimeStatuses.v1alpha1.talos.dev", "runtime", (), _time_status, columns=(("Synced", "{.synced}"),)),
     ResourceType("Members.cluster.talos.dev", "cluster", ("member",), _members, columns=_MEMBER_COLUMNS),
+    *SYSTEM,
     *BLOCK,
     *NETWORK,
     *SERVICES,

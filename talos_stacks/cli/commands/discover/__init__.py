@@ -1,0 +1,160 @@
+"""`talos-stacks discover`: read the hardware of booted machines, and write their nodes into the stack file."""
+
+import argparse
+import json
+import os
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any
+
+from talos_stacks.cli.commands.discover.disks import ask_for_disk
+from talos_stacks.cli.commands.discover.display import format_machines, plain
+from talos_stacks.cli.commands.discover.machine import Machine
+from talos_stacks.cli.commands.discover.nodes import complete, nodes_by_address
+from talos_stacks.cli.commands.discover.scan import Scan, scan
+from talos_stacks.cli.commands.discover.targets import parse_targets
+from talos_stacks.cli.commands.discover.write import patched_roles, write_cluster
+from talos_stacks.cli.deployed import labs, running_configs, state
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    add_command,
+    add_output_option,
+    add_stack_option,
+    add_talosconfig_option,
+    selected_stack,
+    selected_stack_ref,
+)
+from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.cli.project import inventory
+from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.findings import join_names
+from talos_stacks.topology import TopologyError, load
+from talos_stacks.topology.node_ranges import mapping
+from talos_stacks.topology.role import ROLES
+
+_ABOUT = """Show the model, CPU, memory, architecture, firmware, TPM, disks and links of booted Talos machines. Only the
+given addresses and subnets are contacted, and no machine is changed. Machines in maintenance mode need no credentials.
+The stack's nodes are read with its credentials.
+
+--write adds the new machines to the stack file, and fills in the install disk, the volumes' disks and the interface
+where a node lacks them. It keeps your values and comments. If several disks are possible, it asks; without a terminal,
+it leaves the value empty for `check` to reject. It saves the hardware in hardware/STACK.json for rehearsals."""
+_EPILOG = """examples:
+  talos-stacks discover 192.168.1.0/24
+  talos-stacks discover 192.168.1.132 192.168.1.133 --write --stack office
+  talos-stacks discover --stack office --output json
+
+exit codes:
+  0  success
+  1  error, or no machine was read
+  2  a named address was not read, or --write left something for you to correct"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    summary = "read the hardware of booted machines into the stack file"
+    parser = add_command(parsers, "discover", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser.add_argument(
+        "targets", metavar="ADDRESS", nargs="*", help="an IP address or a subnet (default: the stack's nodes)"
+    )
+    parser.add_argument("--write", action="store_true", help="add or complete the nodes of a bare-metal stack")
+    parser.add_argument("--role", metavar="NAME", help="the role of the nodes that --write adds (default: worker)")
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
+    add_output_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Read and show the machines, and write them with --write."""
+    targets = parse_targets(options.targets)
+    stack = _stack(options)
+    nodes = nodes_by_address(stack.config.get("cluster")) if stack else {}
+    if stack and options.write:
+        _check_writable(stack, options.role or "worker")
+    elif options.role:
+        raise CliError("--role names the role of the nodes that --write adds; add --write")
+    if not options.targets:
+        first = {node["name"]: address for address, node in reversed(nodes.items())}
+        targets = dict.fromkeys(reversed(first.values()), True)
+    if not targets:
+        raise CliError("there is nothing to read; name an address or a subnet, such as 192.168.1.0/24")
+    found = scan(targets, nodes, partial(_credentials, options, stack)) if stack else scan(targets)
+    if options.output == "json":
+        print_result(json.dumps(_report(found, nodes), indent=2))  # in ASCII, so that no text controls a terminal
+    elif found.machines:
+        names = {address: str(node["name"]) for address, node in nodes.items()}
+        print_result("\n".join(format_machines(found.machines, names)))
+    if not found.machines:
+        raise CliError("no machine was read; boot the machines from a Talos ISO, and check their addresses")
+    is_complete = _write(stack, found.machines, options.role or "worker") if stack and options.write else True
+    return 0 if is_complete and not any(targets[item.address] or item.address in nodes for item in found.unread) else 2
+
+
+def _stack(options: argparse.Namespace) -> StackFile | None:
+    """Return the selected stack. Reading named addresses needs none, not even a project."""
+    is_named = options.stack or options.project or os.environ.get("PULUMI_STACK")
+    if options.targets and not (is_named or options.write):
+        try:
+            if not selected_stack_ref(options).path.exists():
+                return None
+        except CliError:
+            return None
+    return selected_stack(options)
+
+
+def _check_writable(stack: StackFile, role: str) -> None:
+    cluster, name = mapping(stack.cluster), stack.path.name
+    if mapping(cluster.get("platform")).get("kind") != "bare-metal":
+        raise CliError(f"--write needs `platform.kind: bare-metal` in {name}; other platforms create their machines")
+    if not isinstance(cluster.get("nodes") or [], list):
+        raise CliError(f"nodes in {name} is not a list; see `talos-stacks check --stack {stack.name}`")
+    if role not in (roles := [*ROLES, *mapping(cluster.get("roles"))]):
+        raise CliError(f"--role {role}: {name} has no such role; use {join_names(roles, conjunction='or')}")
+
+
+def _credentials(options: argparse.Namespace, stack: StackFile) -> Sequence[Credentials]:
+    if options.talosconfig:
+        return [running_configs.read_talosconfig(options.talosconfig)]
+    deployed = state.read(stack)
+    return deployed.candidate_credentials or [deployed.credentials]
+
+
+def _report(found: Scan, nodes: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
+    return {
+        "machines": [{"node": nodes.get(it.address, {}).get("name"), **it.record()} for it in found.machines],
+        "unread": [{"address": item.address, "reason": item.reason} for item in found.unread],
+    }
+
+
+def _write(stack: StackFile, machines: Sequence[Machine], role: str) -> bool:
+    """Update the stack file and the inventory. Return whether nothing is left to correct."""
+    known = inventory.read_inventory(stack)
+    roles = {machine.address: role for machine in machines}
+    result = complete(
+        stack.cluster, machines, roles, ask_for_disk, inventory=known, patched_roles=patched_roles(stack.patches)
+    )
+    is_changed = write_cluster(stack, result.cluster)
+    known |= {machine.address: machine.record() for machine in machines}
+    inventory.write_inventory(stack, (known[it] for it in nodes_by_address(result.cluster) if it in known))
+    if labs.is_inside_lab(stack):
+        warn("these machines are simulated; do not deploy these values to real ones")
+    for line in (*result.warnings, *result.problems):
+        warn(line)
+    added = f", and added {join_names(result.added)}" if result.added else ""
+    print_progress(f"updated {stack.path.name}{added}" if is_changed else f"{stack.path.name} is unchanged")
+    print_progress(f"saved the hardware in {inventory.file_name(stack.name)}")
+    return not result.problems and _is_valid(stack)
+
+
+def _is_valid(stack: StackFile) -> bool:
+    written = read(stack.name, stack.folder)
+    try:
+        load(written.cluster)
+    except TopologyError as error:
+        for finding in error.findings:
+            warn(plain(written.format_findings([finding])))
+        return False
+    return True

@@ -1,0 +1,194 @@
+"""Work out the keys that a group of identical machines lacks: the install disk, the volumes' disks and the link."""
+
+import json
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, TypeAlias
+
+from talos_stacks.cli.commands.discover import disks
+from talos_stacks.cli.commands.discover.display import describe_disk
+from talos_stacks.cli.commands.discover.machine import Machine
+from talos_stacks.clients.talos.hardware import Disk
+from talos_stacks.findings import join_names
+from talos_stacks.migration.yaml_writer import Blank
+from talos_stacks.topology.node_ranges import machine_types, mapping
+
+Ask: TypeAlias = Callable[[str, tuple[str, ...]], int | None]
+"""Takes a question and its options, and returns the index of the answer, or None."""
+_BOND_MODES = ("balance-rr", "active-backup", "balance-xor", "broadcast", "802.3ad", "balance-tlb", "balance-alb")
+"""In the order of the kernel's numbers."""
+
+
+@dataclass
+class Member:
+    """A machine and its node."""
+
+    machine: Machine
+    node: Mapping[str, Any]
+    """The node's keys, with those from its range, zone and role."""
+    is_new: bool
+    """Whether the node was just added. Only then is an inherited value overridden if it does not fit."""
+    values: dict[str, Any] = field(default_factory=dict)
+    """The keys to set."""
+    problems: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+
+
+def fill_in(cluster: Mapping[str, Any], group: Sequence[Member], ask: Ask, *, is_shared: bool) -> None:
+    """Set the values of members with identical machines and settings. Each question is asked once for all."""
+    answers: dict[str, str | None] = {}
+    names = join_names((member.node["name"] for member in group), limit=3)
+
+    def choose(machine: Machine, question: str, options: Sequence[Disk]) -> Disk | None:
+        if question not in answers:
+            index = ask(question.format(names), tuple(describe_disk(machine, disk) for disk in options))
+            answers[question] = None if index is None else _position(machine, options[index])
+        return next((disk for disk in options if _position(machine, disk) == answers[question]), None)
+
+    for member in group:
+        _DiskSettings(member, choose, is_shared=is_shared).complete(_volume_disks(cluster, member.node))
+        if not (member.machine.is_configured or member.node.get("customLinks")):  # a running node keeps its network
+            _complete_link(cluster, member)
+
+
+def _position(machine: Machine, disk: Disk) -> str:
+    """Return what identifies a disk across identical machines."""
+    is_unique = sum(other.bus_path == disk.bus_path for other in machine.drives) == 1
+    return disk.bus_path if is_unique else f"{machine.address} {disk.dev_path}"
+
+
+def _volume_disks(cluster: Mapping[str, Any], node: Mapping[str, Any]) -> list[str]:
+    role = str(node.get("role"))
+    volumes = mapping(mapping(cluster.get("platform")).get("volumes"))
+    names = (mapping(volume).get("disk") for volume in volumes.values())
+    is_control_plane = machine_types(cluster).get(role, role) == "controlplane"
+    return [] if is_control_plane else [*dict.fromkeys(name for name in names if isinstance(name, str))]
+
+
+class _DiskSettings:
+    """Completes ``installDisk`` and ``disks`` of one member, and uses no disk twice."""
+
+    def __init__(
+        self, member: Member, choose: Callable[[Machine, str, Sequence[Disk]], Disk | None], *, is_shared: bool
+    ) -> None:
+        self._member, self._machine, self._choose, self._is_shared = member, member.machine, choose, is_shared
+        self._taken: list[Disk] = []
+        self._is_undecided = False
+
+    def complete(self, volume_disks: Sequence[str]) -> None:
+        """Keep the selectors that the node has, and select the missing disks."""
+        named = dict(mapping(self._member.node.get("disks")))
+        install = self._member.node.get("installDisk")
+        alias = install if isinstance(install, str) and not install.startswith("/") else None
+        wanted = dict.fromkeys([*([alias] if alias else []), *named, *volume_disks])
+        missing = [name for name in wanted if not self._keep(f"disks.{name}", named.get(name), installs=name == alias)]
+        if not alias and not self._keep("installDisk", install, installs=True):
+            self._member.values["installDisk"] = self._select_install_disk("installDisk")
+        for name in missing:
+            key = f"disks.{name}"
+            is_last = name == missing[-1]
+            named[name] = self._select_install_disk(key) if name == alias else self._select_data_disk(key, is_last)
+            self._member.values["disks"] = named
+
+    def _keep(self, key: str, selector: object, *, installs: bool) -> bool:
+        """Return whether a selector stays, and report one that stays although it is wrong."""
+        if selector is None:
+            return False
+        matches = disks.matching_disks(self._machine, selector)
+        problem = "" if matches is None else self._mismatch(matches, installs=installs)
+        if problem and self._member.is_new:
+            return False
+        if problem:
+            fix = "correct it, or remove it and run discover again"
+            self._member.problems.append(f"{key}: {json.dumps(selector)} {problem}; {fix}")
+        self._taken += matches or []
+        self._is_undecided |= installs and (matches is None or bool(problem))
+        return True
+
+    def _mismatch(self, matches: Sequence[Disk], *, installs: bool) -> str:
+        system_disk = self._machine.hardware.system_disk
+        if len(matches) != 1:
+            return f"matches {join_names(disk.dev_path for disk in matches) if matches else 'no writable disk'}"
+        if self._machine.is_boot_medium(matches[0]):
+            return f"matches the boot medium {matches[0].dev_path}"
+        if installs and system_disk not in ("", matches[0].dev_path):
+            return f"matches {matches[0].dev_path}, but Talos is installed on {system_disk}"
+        return ""
+
+    def _select_install_disk(self, key: str) -> object:
+        """Talos stays on the disk that it is installed on, also in maintenance mode."""
+        system = [disk for disk in self._machine.drives if disk.dev_path == self._machine.hardware.system_disk]
+        options = system or self._free_disks()
+        disk = system[0] if system and self._machine.is_configured else disks.obvious_choice(options)
+        disk = disk or self._ask("Which disk should Talos ERASE and install to on {}?", options)
+        if disk and not system and (contents := self._machine.contents(disk)):
+            self._member.warnings.append(f"{key}: {disk.dev_path} has {'+'.join(contents)}, which `up` will erase")
+        return self._selector(key, disk, options)
+
+    def _select_data_disk(self, key: str, is_last: bool) -> object:
+        options = [disk for disk in self._free_disks() if disk.dev_path != self._machine.hardware.system_disk]
+        is_obvious = is_last and not self._is_undecided and not any(map(self._machine.contents, options))
+        disk = disks.obvious_choice(options) if is_obvious else None
+        question = f"Which disk is {key.replace('{', '{{').replace('}', '}}')} on {{}}?"
+        return self._selector(key, disk or self._ask(question, options), options)
+
+    def _free_disks(self) -> list[Disk]:
+        return [disk for disk in disks.candidates(self._machine) if disk not in self._taken]
+
+    def _ask(self, question: str, options: Sequence[Disk]) -> Disk | None:
+        return self._choose(self._machine, question, options) if options else None
+
+    def _selector(self, key: str, disk: Disk | None, options: Sequence[Disk]) -> object:
+        """Return the selector of the chosen disk, or a blank that `check` rejects."""
+        if disk and (selector := disks.selector_for(self._machine, disk, is_shared=self._is_shared)):
+            self._taken.append(disk)
+            return selector
+        if disk:
+            problem = f"no serial, wwid, bus path or link identifies {disk.dev_path}; choose another disk"
+        elif options:
+            choices = join_names((self._describe(option) for option in options), conjunction="or")
+            problem = f"run `talos-stacks discover --write` in a terminal to choose, or fill in {choices}"
+        else:
+            problem = "the machine has no suitable disk; add one, or boot an ISO with the extension for its controller"
+        self._member.problems.append(f"{key} is left empty: {problem}")
+        self._is_undecided = True
+        return Blank("run `talos-stacks discover --write` to choose the disk", {"serial": key})
+
+    def _describe(self, disk: Disk) -> str:
+        selector = disks.selector_for(self._machine, disk, is_shared=self._is_shared)
+        return f"{json.dumps(selector)} for {disk.dev_path}" if selector else f"a selector for {disk.dev_path}"
+
+
+def _complete_link(cluster: Mapping[str, Any], member: Member) -> None:
+    """Name the link that has the address, unless the stack file describes the node's link."""
+    machine, node = member.machine, member.node
+    links, name = machine.hardware.links, machine.interface
+    if node.get("link") or mapping(cluster.get("platform")).get("link"):
+        return
+    current = node.get("interface") or mapping(cluster.get("network")).get("interface")
+    existing = next((own for own, link in links.items() if current in (own, link.alias or own, *link.alt_names)), None)
+    if name not in links or name is None:
+        if not existing:
+            member.problems.append(f"interface: no link has {machine.address}; use the machine's own address")
+    elif existing == name:
+        return
+    elif not member.is_new and (existing or node.get("interface")):
+        fix = "correct it, or remove it and run discover again"
+        member.problems.append(f"interface: is {current}, but {name} has {machine.address}; {fix}")
+    elif links[name].kind in ("bond", "vlan"):
+        member.values["link"] = dict(_describe_link(machine, name))
+    else:
+        member.values["interface"] = name
+
+
+def _describe_link(machine: Machine, name: str) -> Iterator[tuple[str, Any]]:
+    """Yield the keys of a bond or a VLAN, which kernel arguments can create in maintenance mode."""
+    links = machine.hardware.links
+    top = links[name]
+    base = next((own for own, link in links.items() if top.kind == "vlan" and link.index == top.link_index), name)
+    yield "name", base
+    if links[base].kind == "bond":
+        members = sorted(link.bus_path for link in links.values() if link.master_index == links[base].index)
+        yield "bond", {"mode": dict(enumerate(_BOND_MODES)).get(links[base].bond_master.mode), "members": members}
+    if top.kind == "vlan":
+        yield "vlan", {"id": top.vlan.vid}

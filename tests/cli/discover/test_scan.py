@@ -1,0 +1,104 @@
+"""`discover` reads simulated machines through the Talos API, and the lab simulates what it has read."""
+
+import asyncio
+import json
+
+import pytest
+
+from talos_stacks.cli.deployed import state
+from talos_stacks.cli.errors import CliError
+from talos_stacks.clients.talos import Client
+from talos_stacks.lifecycle.inspection.fit import check_fit
+from talos_stacks.simulator import stackfile
+from talos_stacks.simulator.lab.hardware import read_hardware
+from talos_stacks.simulator.machine import Machine
+from talos_stacks.topology import load
+from tests.cli.discover.support import CONTROL_PLANE, HEAD, Keyboard, cluster_in, write_project
+from tests.compatibility.pins import assert_pinned_keys
+from tests.contract import recordings
+from tests.contract.metal_machine import MAINTENANCE, answers, recorded_machine
+from tests.simulator.machine.devices import configure, install
+from tests.simulator.machine.lab import until
+
+
+async def test_recorded_machine_is_read_written_and_rehearsed(lab, run, tmp_path, monkeypatch):
+    original = await recorded_machine(lab)
+    path = write_project(tmp_path / "project", HEAD, lab.network)
+    monkeypatch.setattr("sys.stdin", Keyboard("3"))
+    options = ("--write", "--role", "controlplane", "--project", "project", "--output", "json")
+    code, out, err = await asyncio.to_thread(run, "discover", f"{lab.network}.8/29", *options)
+    assert code == 0, err
+    (found,) = json.loads(out)["machines"]
+    recording = recordings.load(MAINTENANCE)
+    version = answers(recording, "version")[0]["messages"][0]["version"]
+    assert (found["talos"], found["architecture"], found["state"]) == (version["tag"], version["arch"], "maintenance")
+    recorded = [disk for disk in answers(recording, "disks")[0]["messages"][0]["disks"] if "type" in disk]
+    assert {disk["device"]: disk["busPath"] for disk in found["disks"]} == {
+        disk["device_name"]: disk["bus_path"] for disk in recorded
+    }
+    assert "/dev/sr0" not in err and cluster_in(path)["nodes"][0]["installDisk"] == {"serial": "NVME1"}
+
+    await original.power_off()
+    lab.simulation.machines.clear()
+    (description,) = stackfile.read("office", path.parent).hardware()
+    copy = Machine(read_hardware(json.loads(json.dumps(description))), lab.simulation)
+    await copy.power_on()
+    await until(lambda: copy.session and copy.session.stage == "maintenance", "the copy in maintenance mode")
+    _, out, _ = await asyncio.to_thread(run, "discover", "--project", "project", "--output", "json")
+    assert {**json.loads(out)["machines"][0], "node": None, "uuid": found["uuid"]} == found
+
+    path.write_text(path.read_text().replace("NVME1", "NVME9"))
+    assert stackfile.read("office", path.parent).hardware() == [description]
+    topology = load(cluster_in(path))
+    port = "machine: {network: {interfaces: [{interface: eno9, dhcp: true}]}}"
+    config = lab.configuration("a", "controlplane", "machine: {install: {diskSelector: {serial: NVME9}}}", port)
+    async with Client(found["address"], None) as client:
+        fit = await check_fit(client, topology, topology.nodes[0], config)
+    assert [fault.subject for fault in fit.errors] == ["installDisk", "link eno9"]
+
+
+@pytest.mark.parametrize(
+    ("version", "uefi", "expected"),
+    [
+        ("v1.10.9", False, ["unknown", "unknown", "unknown"]),
+        ("v1.12.4", True, ["unknown", "uefi", "unknown"]),
+        ("v1.13.9", False, ["arm64", "bios", "yes"]),
+        ("v1.14.1", True, ["arm64", "uefi", "yes"]),
+    ],
+)
+async def test_table_shows_what_each_version_serves_without_a_project(lab, run, version, uefi, expected):
+    await lab.in_maintenance("a", 11, talos_version=version, uefi=uefi, tpm=True, architecture="arm64", model="Box")
+    code, out, err = await asyncio.to_thread(run, "discover", f"{lab.network}.11")
+    assert code == 0, err
+    row = out.splitlines()[1]
+    assert row.split()[-3:] == expected and all(text in row for text in ("Box", "2 cores", "4.0 GiB"))
+    assert "/dev/sda" in out and f"{lab.network}.11/24" in out
+
+
+async def test_only_nodes_of_the_stack_get_its_credentials(lab, run, tmp_path, monkeypatch):
+    for name, octet in (("cp", 10), ("foreign", 11)):
+        await configure(lab, await lab.in_maintenance(name, octet), install(disk="/dev/sda"))
+    write_project(tmp_path, HEAD + CONTROL_PLANE, lab.network)
+    monkeypatch.setattr(state, "read", lambda _: state.State(lab.secrets, lab.credentials(), {}))
+    arguments = ("discover", f"{lab.network}.8/29", f"{lab.network}.12", "--output", "json")
+    code, out, _ = await asyncio.to_thread(run, *arguments)
+    (node,), (foreign, silent) = json.loads(out)["machines"], json.loads(out)["unread"]
+    assert (code, node["node"], node["state"], node["disks"][0]["systemDisk"]) == (2, "cp", "configured", True)
+    assert "not a node of the stack" in foreign["reason"] and "accepts no connection" in silent["reason"]
+    assert_pinned_keys("discover", json.loads(out))
+
+    def locked(_):
+        raise CliError("the passphrase is wrong")
+
+    monkeypatch.setattr(state, "read", locked)
+    code, _, err = await asyncio.to_thread(run, "discover")
+    assert code == 1 and "the stack's credentials cannot be used: the passphrase is wrong" in err
+
+
+@pytest.mark.parametrize("text", ["{", "[]", '{"machines": [{"address": "a", "disks": [{}], "links": []}]}'])
+def test_invalid_inventory_stops_the_lab_with_a_fix(tmp_path, text):
+    write_project(tmp_path, HEAD + CONTROL_PLANE)
+    (tmp_path / "hardware").mkdir()
+    (tmp_path / "hardware/office.json").write_text(text)
+    with pytest.raises(stackfile.StackError, match=r"hardware/office.json is invalid: .*discover --write"):
+        stackfile.read("office", tmp_path).hardware()
