@@ -43,6 +43,11 @@ def run_blocking(awaitable: Awaitable[T]) -> T:
     return _sync_await(awaitable)
 
 
+def parallel_steps() -> int:
+    """Return how many steps Pulumi runs at once, which is its ``--parallel``, or 0 if that is unknown."""
+    return max(settings.SETTINGS.parallel or 0, 0)
+
+
 def hide_interrupt_traceback() -> None:
     """Exit without a traceback after Ctrl-C, which the language host forwards as SIGINT and does not catch.
 

@@ -12,6 +12,7 @@ from talos_stacks.machineconfig.impact import Impact, effects_of_texts
 from talos_stacks.topology import Node
 
 from ..changes.config_impact import ApplyInputs, config_in
+from ..state.deployed import ConfigImages
 from .context import RolloutContext, RolloutPart
 from .image_drift import check_image_drift
 
@@ -31,16 +32,18 @@ class ConfigApplySteps(RolloutPart):
         self._changes: dict[str, ConfigChange] = {}
 
     async def is_installer_only(self, node: Node, inputs: ApplyInputs) -> bool:
-        """Return whether only the installer image changes. A running node never reads it, so this needs no slot.
+        """Return whether the node at most gets another installer image. It never reads that, so this needs no slot.
 
-        The node must also run the config in the state, because reverting a manual edit could reboot it.
+        A Kubernetes upgrade has already set and verified its images. The node must run exactly the rest of the config,
+        because reverting a manual edit could reboot it.
         """
         from talos_stacks.lifecycle.node.config_change import has_config
 
-        applied = self._state.nodes.get(node.name)
-        if applied is None or not applied.differs_by_installer_only(await config_in(inputs)):
+        applied, config = self._state.nodes.get(node.name), await config_in(inputs)
+        if applied is None or applied.text == config or not applied.differs_by_images_only(config):
             return False
-        return await has_config(NodeRef.of(node), applied.text, await self._credentials())
+        expected = config.replace(ConfigImages.of(config).installer, applied.images.installer, 1)
+        return await has_config(NodeRef.of(node), expected, await self._credentials())
 
     async def prepare(self, node: Node, inputs: ApplyInputs) -> None:
         """Check the new config, reboot into it if needed, and move the VIP away. The node must hold a rollout slot."""

@@ -17,6 +17,7 @@ from talos_stacks.once import Once
 from talos_stacks.topology import Node, Topology
 from talos_stacks.versions import image_version
 
+from ..sdk_patches import parallel_steps
 from ..state.deployed import DeployedState, InstalledTalos, kubernetes_images
 from .hooks import Rollout
 from .registry import wait_for_steps
@@ -157,14 +158,27 @@ class NodeOrder:
         if names and not await self._rollout.goes_first(node):
             await asyncio.gather(*(self._finished(step[name]) for step in steps for name in names if name in step))
 
-    async def _wait_for_window(self, node: Node, steps: Mapping[str, pulumi.Resource]) -> None:
+    async def _wait_for_window(
+        self, node: Node, steps: Mapping[str, pulumi.Resource], last_steps: Mapping[str, pulumi.Resource]
+    ) -> None:
         """Register at most two batches at a time. Pulumi runs steps in arrival order, and would apply configs last.
+
+        Also register no more ``steps`` than Pulumi runs at once. Their hooks would occupy all of Pulumi's steps, while
+        the slots stay free for earlier workers that have none. If the batch allows it, one is left for the configs.
+        """
+        limit = self._order.group_of(node.name).limit
+        await self._wait_for_peers(node, last_steps, 2 * limit)
+        if parallel := parallel_steps():
+            await self._wait_for_peers(node, steps, parallel - 1 if limit < parallel else parallel)
+
+    async def _wait_for_peers(self, node: Node, steps: Mapping[str, pulumi.Resource], size: int) -> None:
+        """Wait until fewer than ``size`` of the workers before this one have an unfinished step.
 
         A replaced machine goes first: it only joins, and pods drained from the nodes before it may need the room.
         """
         existing = self._state.releases.keys() | self._state.nodes.keys()
         peers = [steps[name] for name in self._order.peers_before(node.name) if name in existing and name in steps]
-        excess = len(peers) + 1 - 2 * self._order.group_of(node.name).limit
+        excess = len(peers) + 1 - size
         if excess > 0 and not await self._rollout.goes_first(node):
             for finished in islice(asyncio.as_completed([self._finished(peer) for peer in peers]), excess):
                 await finished
@@ -192,7 +206,7 @@ class NodeOrder:
             await _wait_for(static)
             await self._replacements.wait_before_change(node, last_steps)
             await self._rollout.wait_for_predecessors(node, is_upgrade=True)
-            await self._wait_for_window(node, last_steps)
+            await self._wait_for_window(node, self._registry.releases, last_steps)
 
     async def _queue_for_apply(self, node: Node, static: Sequence[pulumi.Resource]) -> None:
         applied, config = self._state.nodes.get(node.name), await self._registry.configs[node.name].future() or ""
@@ -201,7 +215,7 @@ class NodeOrder:
             await self._replacements.wait_before_change(node, self._registry.applies)
             await self._rollout.wait_for_predecessors(node, is_upgrade=False)
             await self._wait_for_groups(node, self._registry.applies)
-            await self._wait_for_window(node, self._registry.applies)
+            await self._wait_for_window(node, self._registry.applies, self._registry.applies)
 
     async def _compare_kubernetes_images(self) -> bool:
         """Return whether any existing node gets a different Kubernetes image."""

@@ -105,6 +105,28 @@ async def test_upgrades_are_limited_to_two_batches_except_replaced_machines(prob
     await asyncio.wait_for(third, 60)
 
 
+@pytest.mark.parametrize(("at_once", "parallel", "registered"), [(3, 4, 3), (4, 4, 4), (9, 4, 4), (2, 8, 4), (1, 1, 1)])
+async def test_waiting_upgrades_do_not_occupy_all_of_pulumis_steps(probe, monkeypatch, at_once, parallel, registered):
+    monkeypatch.setattr(dependencies, "parallel_steps", lambda: parallel)
+    names = [f"w{number}" for number in range(7)]
+    topology, workers = with_workers(*names)
+    settings = topology.rollout.model_copy(update={"workers_at_once": at_once})
+    plan, _ = unchecked_plan(topology.model_copy(update={"rollout": settings}), CHECKOUT / "patches")
+    done = {name: asyncio.Event() for name in names}
+    steps = {name: resource(event) for name, event in done.items()}
+    state = DeployedState(releases=dict.fromkeys(names, InstalledTalos("v1.13.0", "")))
+    order = NodeOrder(plan, fake_rollout(probe, releases=steps, applies=steps), state)
+    releases = [resolve(order.release_dependencies(node)) for node in workers]
+    await asyncio.wait_for(asyncio.gather(*releases[:registered]), 60)
+    await settle()
+    assert sum(release.done() for release in releases) == registered
+    done["w0"].set()
+    await asyncio.wait_for(releases[registered], 60)
+    for event in done.values():
+        event.set()
+    await asyncio.wait_for(asyncio.gather(*releases), 60)
+
+
 @pytest.mark.parametrize(
     ("has_etcd", "is_bootstrapped", "waits"),
     [(True, False, True), (None, True, True), (None, False, False), (False, True, False)],

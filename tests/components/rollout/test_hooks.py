@@ -288,8 +288,9 @@ async def pass_config_gate(probe, monkeypatch, name, *, applied, running, desire
     await gates.before_update[-1](SimpleNamespace(name=name, new_inputs={"machineConfigurationInput": desired}))
 
 
-APPLIED = "machine:\n    install:\n        image: installer:v1\n"
+APPLIED = "machine:\n    kubelet:\n        image: kubelet:old\n    install:\n        image: installer:v1\n"
 UPGRADED, EDIT = APPLIED.replace("v1", "v2"), "    env: {A: b}\n"
+NEW_KUBELET = APPLIED.replace("old", "new")
 
 
 @pytest.mark.parametrize(
@@ -298,10 +299,15 @@ UPGRADED, EDIT = APPLIED.replace("v1", "v2"), "    env: {A: b}\n"
         (APPLIED, UPGRADED, False),
         (APPLIED, UPGRADED + EDIT, True),
         (APPLIED + EDIT, UPGRADED, True),
+        (APPLIED, APPLIED, True),
+        (NEW_KUBELET, NEW_KUBELET, False),
+        (NEW_KUBELET, NEW_KUBELET.replace("v1", "v2"), False),
+        (APPLIED, NEW_KUBELET, True),
+        (NEW_KUBELET + EDIT, NEW_KUBELET + EDIT, True),
         (TalosError(CP1, Code.UNAVAILABLE, "no answer"), UPGRADED, True),
     ],
 )
-async def test_only_an_installer_only_change_skips_the_gate(probe, monkeypatch, running, desired, is_gated):
+async def test_only_the_images_of_a_finished_upgrade_skip_the_gate(probe, monkeypatch, running, desired, is_gated):
     await pass_config_gate(probe, monkeypatch, CP1, applied=APPLIED, running=running, desired=desired)
     assert probe.control_plane_checks == ([CP1] if is_gated else [])
 
