@@ -5,8 +5,9 @@ sequential: etcd starts, the other control plane nodes join one at a time, and t
 The time that a machine waits for its config or for the bootstrap call is the program's overhead, and is excluded.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
+from statistics import median
 
 from talos_stacks.simulator.journal import Entry, JournalEvent
 from talos_stacks.simulator.machine.durations import PULL, UPGRADE
@@ -57,6 +58,20 @@ def upgrade_path_seconds(entries: Sequence[Entry], speed: float) -> float:
         before = max((length for previous_end, length in chains if previous_end <= begin), default=PULL)
         chains.append((end, before + end - begin))
     return max(length for _, length in chains) / speed
+
+
+def cordoned_seconds(entries: Sequence[Entry], speed: float) -> float:
+    """Return the median time for which an upgrade kept a Node cordoned, in real seconds."""
+    cordoned = _first_times(entries, JournalEvent.NODE_CORDONED)
+    uncordoned = _first_times(entries, JournalEvent.NODE_UNCORDONED)
+    return median(uncordoned[machine] - at for machine, at in cordoned.items()) / speed
+
+
+def kubelet_seconds(entries: Sequence[Entry], workers: Collection[str], speed: float) -> float:
+    """Return the real seconds from the first worker's new kubelet image until the last kubelet has joined again."""
+    own = [entry for entry in entries if entry["machine"] in workers]
+    changed, joined = _first_times(own, JournalEvent.CONFIGURATION), _first_times(own, JournalEvent.KUBELET_JOINED)
+    return (max(joined.values()) - min(changed.values())) / speed
 
 
 def _first_times(entries: Iterable[Entry], event: JournalEvent) -> dict[str, float]:

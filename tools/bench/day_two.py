@@ -1,44 +1,78 @@
-"""Benchmark day-2 operations: a Talos upgrade against its critical path, and `talos-stacks status`."""
+"""Benchmark day-2 operations: upgrades of Talos and Kubernetes, the writes of the state, and `talos-stacks status`."""
 
 import argparse
 import signal
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from talos_stacks.simulator.journal import read
+from talos_stacks.simulator.journal import Entry, JournalEvent, read
 from talos_stacks.simulator.lab.exec import wrap_command
 from tools import ROOT
-from tools.bench import processes
-from tools.bench.chain import upgrade_path_seconds
+from tools.bench import peer, processes
+from tools.bench.chain import cordoned_seconds, kubelet_seconds, upgrade_path_seconds
 from tools.bench.day_two_report import write
-from tools.bench.day_two_results import StatusResult, UpgradeResult
+from tools.bench.day_two_results import KubernetesResult, KubernetesTimes, Result, StatusResult, UpgradeResult
 from tools.bench.measurements import wall
 from tools.bench.processes import Cost
 from tools.bench.sections import DOCUMENT
 from tools.bench.stage import BenchLab, bench_lab
+from tools.bench.state_writes import measure_state
 from tools.bench.topologies import STACK
 
-NEXT_TALOS = "v1.13.10"
-"""The patch release after the one that a generated cluster starts with."""
-WORKERS_AT_ONCE = 5
-"""The number of workers that upgrade in parallel."""
+PARTS = ("state", "kubernetes", "talos", "status")
+NEXT_TALOS, PEER_TALOS = "v1.13.10", "v1.13.11"
+NEXT_KUBERNETES = ("v1.36.3", "v1.36.4")
+"""The patch releases after the ones that a generated cluster starts with."""
+WORKERS_AT_ONCE, KUBELETS_AT_ONCE = 5, 10
+"""The number of workers that upgrade Talos, and Kubernetes, in parallel."""
 _SAMPLE_INTERVAL = 10.0
 """Seconds between process samples. Only wall time matters here, and sampling competes for CPU."""
 
 
-def measure_upgrade(nodes: int) -> UpgradeResult:
-    """Create a cluster and measure its upgrade to the next Talos release."""
-    with bench_lab(nodes) as stage:
-        stage.set_up()
-        stage.topology["versions"]["talos"] = NEXT_TALOS
-        stage.topology["rollout"] = {"workersAtOnce": WORKERS_AT_ONCE}
-        stage.rewrite()
-        before = len(read(stage.run.journal))
-        cost = stage.up()
-        entries = read(stage.run.journal)[before:]
-        speed = float(stage.run.settings()["speed"])
-        return UpgradeResult(nodes, cost.wall, upgrade_path_seconds(entries, speed), speed)
+def measure(parts: Sequence[str], options: argparse.Namespace) -> Iterator[tuple[str, Result]]:
+    """Yield the result of each part. Talos is upgraded last, because talosctl leaves the stack file behind."""
+    if set(parts) - {"status"}:
+        with bench_lab(options.upgrade) as stage:
+            if "state" in parts:
+                yield "state", measure_state(stage)
+            else:
+                stage.set_up()
+            if "kubernetes" in parts:
+                yield "kubernetes", measure_kubernetes(stage)
+            if "talos" in parts:
+                yield "talos", measure_upgrade(stage)
+    if "status" in parts:
+        yield "status", measure_status(options.status, options.rounds)
+
+
+def measure_upgrade(stage: BenchLab) -> UpgradeResult:
+    """Measure the upgrade to the next Talos release, and talosctl's upgrade to the one after that."""
+    seconds, entries = _upgrade(stage, "talos", NEXT_TALOS, WORKERS_AT_ONCE)
+    image = next(entry["image"] for entry in entries if entry["event"] == JournalEvent.INSTALLED)
+    by_peer = peer.upgrade(stage, image.replace(NEXT_TALOS, PEER_TALOS), WORKERS_AT_ONCE)
+    path, cordoned = upgrade_path_seconds(entries, stage.speed), cordoned_seconds(entries, stage.speed)
+    return UpgradeResult(len(stage.topology["nodes"]), seconds, path, stage.speed, cordoned, by_peer)
+
+
+def measure_kubernetes(stage: BenchLab) -> KubernetesResult:
+    """Measure two upgrades of Kubernetes: one worker at a time, and then in batches."""
+
+    def times(version: str, at_once: int) -> KubernetesTimes:
+        seconds, entries = _upgrade(stage, "kubernetes", version, at_once)
+        return KubernetesTimes(seconds, kubelet_seconds(entries, stage.workers, stage.speed))
+
+    serial, batched = times(NEXT_KUBERNETES[0], 1), times(NEXT_KUBERNETES[1], KUBELETS_AT_ONCE)
+    return KubernetesResult(len(stage.topology["nodes"]), KUBELETS_AT_ONCE, serial, batched)
+
+
+def _upgrade(stage: BenchLab, software: str, version: str, workers_at_once: int) -> tuple[float, list[Entry]]:
+    """Change one version, and return the wall time and the journal entries of the update."""
+    stage.topology["versions"][software] = version
+    stage.topology["rollout"] = {"workersAtOnce": workers_at_once}
+    stage.rewrite()
+    before = len(read(stage.run.journal))
+    return stage.up().wall, read(stage.run.journal)[before:]
 
 
 def measure_status(nodes: int, rounds: int) -> StatusResult:
@@ -56,16 +90,17 @@ def _status(stage: BenchLab) -> Cost:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run both benchmarks and update the document."""
+    """Run the benchmarks and update the document."""
     parser = argparse.ArgumentParser(prog="tools.bench.day_two", description=__doc__)
+    parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS, help="the parts to measure")
     parser.add_argument("--upgrade", type=int, default=50, metavar="NODES")
     parser.add_argument("--status", type=int, default=200, metavar="NODES")
     parser.add_argument("--rounds", type=int, default=5, help="status calls per median (default: 5)")
     parser.add_argument("--output", type=Path, default=DOCUMENT, help="the Markdown file to update")
     options = parser.parse_args(arguments)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # unwind, so that the lab is stopped
-    upgrade, status = measure_upgrade(options.upgrade), measure_status(options.status, options.rounds)
-    sys.stdout.write(f"{write(upgrade, status, options.output)}\n")
+    for part, result in measure(options.only, options):
+        sys.stdout.write(f"{write(part, result, options.output)}\n")
     return 0
 
 

@@ -92,7 +92,7 @@ def measure(nodes: int, rounds: int, log: Log, *, has_creation: bool) -> Measure
 def _measure_creation(stage: BenchLab) -> Creation:
     stage.preview()  # warms up the file cache and the bytecode
     up = stage.up()
-    return Creation(up, creation_path(read(stage.run.journal), float(stage.run.settings()["speed"])))
+    return Creation(up, creation_path(read(stage.run.journal), stage.speed))
 
 
 def _state_size(checkpoint: bytes) -> StateSize:

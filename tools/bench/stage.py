@@ -41,6 +41,16 @@ class BenchLab:
         """The cluster's checkpoint."""
         return self.run.folder / "state/.pulumi/stacks" / PROJECT / f"{topologies.STACK}.json"
 
+    @property
+    def speed(self) -> float:
+        """Simulated seconds per real second."""
+        return float(self.run.settings()["speed"])
+
+    @property
+    def workers(self) -> set[str]:
+        """The names of the workers."""
+        return {node["name"] for node in self.topology["nodes"] if node["role"] == "worker"}
+
     def start(self) -> None:
         """Start the simulator and create an empty stack."""
         self._lab("start", topologies.STACK)
@@ -58,9 +68,9 @@ class BenchLab:
         """Run a preview as `make preview` does."""
         return self.pulumi("preview", *_QUIET, project=project, variables=WITHOUT_CHECKPOINTS)
 
-    def up(self) -> Cost:
-        """Run `pulumi up`."""
-        return self.pulumi(*_UP, *_QUIET)
+    def up(self, variables: Mapping[str, str] | None = None) -> Cost:
+        """Run `pulumi up`, with more environment variables."""
+        return self.pulumi(*_UP, *_QUIET, variables=variables)
 
     def set_up(self, project: Path | None = None) -> None:
         """Deploy a stack for later measurements. This is faster than `up`, because it writes the state only once."""

@@ -11,9 +11,10 @@ from talos_stacks.pulumi_cli import language_host
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import CHECKOUT
 from tools.bench import report, topologies
-from tools.bench.chain import CriticalPath, creation_path, upgrade_path_seconds
+from tools.bench.chain import CriticalPath, cordoned_seconds, creation_path, kubelet_seconds, upgrade_path_seconds
+from tools.bench.day_two import PARTS
 from tools.bench.day_two_report import section, write
-from tools.bench.day_two_results import StatusResult, UpgradeResult
+from tools.bench.day_two_results import PeerResult, StatusResult, UpgradeResult
 from tools.bench.measurements import Creation, Measurement, Previews, StateSize
 from tools.bench.processes import Cost, Usage, classify
 
@@ -106,13 +107,44 @@ def test_upgrade_critical_path_is_longest_sequence_of_machines() -> None:
     assert upgrade_path_seconds(entries, speed=10.0) == pytest.approx(0.6 + 8.0 + 5.5), "the image pull, then a, then c"
 
 
+def test_cordon_and_kubelet_times_come_from_the_journal() -> None:
+    events = [
+        ("control plane", "configuration", 0.0),
+        ("a", "configuration", 10.0),
+        ("a", "node-cordoned", 10.0),
+        ("b", "configuration", 20.0),
+        ("b", "node-cordoned", 20.0),
+        ("a", "kubelet-joined", 30.0),
+        ("a", "node-uncordoned", 30.0),
+        ("b", "kubelet-joined", 50.0),
+        ("b", "node-uncordoned", 60.0),
+    ]
+    entries = [{"machine": machine, "event": event, "at": at} for machine, event, at in events]
+    assert cordoned_seconds(entries, speed=10.0) == 3.0
+    assert kubelet_seconds(entries, {"a", "b"}, speed=10.0) == 4.0
+
+
 def test_day_two_section_notes_high_load_and_is_replaced(tmp_path: Path) -> None:
-    upgrade, status = UpgradeResult(50, 120.0, 100.0, 20), StatusResult(200, 2.5)
-    assert "load average 3.0.\n" in section(upgrade, status, 3.0, 2)
-    assert "load average 9.0, which is **too high for reliable results**.\n" in section(upgrade, status, 9.0, 2)
+    upgrade, status = UpgradeResult(50, 120.0, 100.0, 20, 4.0, None), StatusResult(200, 2.5)
+    assert "load average 3.0.\n" in section(upgrade, 3.0, 2)
+    assert "load average 9.0, which is **too high for reliable times**.\n" in section(upgrade, 9.0, 2)
     document = tmp_path / "performance.md"
     document.write_text(PROSE)
-    write(upgrade, status, document)
-    write(UpgradeResult(50, 110.0, 100.0, 20), status, document)
+    write("talos", upgrade, document)
+    write("status", status, document)
+    write("talos", UpgradeResult(50, 110.0, 100.0, 20, 4.0, PeerResult("talosctl", 55.0)), document)
     text = document.read_text()
     assert text.startswith(PROSE) and "**1.20**" not in text and "**1.10**" in text
+    assert "**2.00** times as long" in text and "**2.50 s**" in text
+
+
+@pytest.mark.exhaustive
+def test_day_two_benchmark_writes_a_table_for_each_part(tmp_path: Path) -> None:
+    output = tmp_path / "performance.md"
+    sizes = ["--upgrade", "5", "--status", "4", "--rounds", "1"]
+    command = [sys.executable, "-m", "tools.bench.day_two", *sizes, "--output", str(output)]
+    result = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, timeout=600, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+    text = output.read_text()
+    assert all(f"<!-- end of {part} -->" in text for part in PARTS)
+    assert "| writes per worker | 6.0 |" in text, "two for each of its three resources"
