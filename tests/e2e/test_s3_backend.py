@@ -99,6 +99,18 @@ def test_concurrent_update_is_rejected_and_the_first_succeeds(stored: Rehearsal)
     assert stored.steps() == {} and not locks(stored)
 
 
+def test_pulumi_honors_the_lock_of_a_reboot(stored: Rehearsal) -> None:
+    script = (
+        "import shutil, subprocess, sys; from pathlib import Path\n"
+        "from talos_stacks.pulumi_cli import stack, stack_lock\n"
+        "target = stack.PulumiStack(Path(shutil.which('pulumi')), 'lab', Path(sys.argv[1]))\n"
+        "with stack_lock.hold_stack_lock(target, ''): subprocess.run(['pulumi', 'up', '--yes', '--skip-preview'])"
+    )
+    result = stored.execute("env", BACKEND, sys.executable, "-c", script, str(stored.project))
+    assert "currently locked by 1 lock" in result.stdout + result.stderr, result.stderr
+    assert result.returncode == 0 and not locks(stored)
+
+
 def test_recover_unlocks_the_stack_after_a_kill(stored: Rehearsal) -> None:
     stored.patch("all/90-change.yaml", CHANGE.format("second"))
     assert kill_when(stored, lambda progress: bool(progress.pending))
