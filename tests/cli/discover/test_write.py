@@ -81,6 +81,7 @@ def test_recognized_boot_medium_is_not_even_offered(run, booted, tmp_path, monke
     ("values", "expected"),
     [
         ({"serial": "SAME", "wwid": "naa.1"}, {"wwid": "naa.1"}),
+        ({"serial": "{{ 1 }}"}, {"busPath": "/pci/sda"}),
         ({"serial": "S*"}, {"busPath": "/pci/sda"}),
         ({"serial": "S[A]ME", "wwid": "?"}, {"busPath": "/pci/sda"}),
         ({"serial": "a\nb: c", "wwid": "\x1b[2J"}, {"busPath": "/pci/sda"}),
@@ -88,7 +89,7 @@ def test_recognized_boot_medium_is_not_even_offered(run, booted, tmp_path, monke
             {"bus_path": "/pci/*", "symlinks": ["/dev/disk/by-diskseq/1", "/dev/disk/by-id/a"]},
             {"path": "/dev/disk/by-id/a"},
         ),
-        *(({"serial": text}, {"serial": text}) for text in ("0123", "1e3", "off", "a: b # c", '{{ 1 }} "x" \\', "&a")),
+        *(({"serial": text}, {"serial": text}) for text in ("0123", "1e3", "off", "a: b # c", '"x" \\', "&a")),
     ],
 )
 def test_selector_matches_exactly_the_chosen_disk(run, booted, tmp_path, values, expected):

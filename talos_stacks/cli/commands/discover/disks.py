@@ -1,5 +1,6 @@
 """Find the disks that a node may use, and a selector that matches exactly one of them."""
 
+import re
 import sys
 from collections.abc import Iterator, Sequence
 
@@ -11,6 +12,8 @@ from talos_stacks.machineconfig.templates.context import cel_terms
 from talos_stacks.topology.disk import Disk as Selector
 
 _MIN_SIZE = 4 << 30  # bytes: below this, the boot partitions and the smallest EPHEMERAL cannot fit
+_PLAIN_TEXT = re.compile(r"[ -z]+")
+"""Printable ASCII without braces, which start a template expression."""
 
 
 def candidates(machine: Machine) -> list[Disk]:
@@ -32,7 +35,7 @@ def obvious_choice(disks: Sequence[Disk]) -> Disk | None:
 def selector_for(machine: Machine, disk: Disk, *, is_shared: bool) -> dict[str, str] | None:
     """Return a selector that matches only this disk. Identical machines share a bus path, but no serial number."""
     for key, value in _identifiers(disk, is_shared=is_shared):
-        if value.isascii() and value.isprintable() and matching_disks(machine, {key: value}) == [disk]:
+        if _PLAIN_TEXT.fullmatch(value) and matching_disks(machine, {key: value}) == [disk]:
             return {key: value}
     return None
 
