@@ -28,7 +28,7 @@ from .nodes.base import ProvisionedNode, SecretInputs
 from .recovery import Recovery
 from .relay.endpoints import RelayEndpoints
 from .relay.server import Relay
-from .relay.trust import NodeTrust
+from .relay.trust import NodeTrust, is_importing
 from .resources.kubernetes import Kubernetes
 from .resources.manifests import Manifests, visible_manifests
 from .resources.node import LifecycleProvider, Membership, Release, machine_input
@@ -124,10 +124,21 @@ class _Children:
         trust = NodeTrust(topology, deployed)
         relay = Relay(topology, args.credentials, args.authority, trust, args.recovery)
         self._endpoints = endpoints = RelayEndpoints(relay, trust, deployed)
-        self._apply_hooks = _merge_hooks(endpoints.apply_hooks, args.rollout.configuration_gates(reporter.hook))
+        self._import_hooks = self._import_gate()
+        self._apply_hooks = _merge_hooks(
+            _merge_hooks(self._import_hooks, endpoints.apply_hooks), args.rollout.configuration_gates(reporter.hook)
+        )
         self._membership_hooks = _merge_hooks(
             endpoints.replacement_hooks, replacement_hooks(topology, deployed.memberships)
         )
+
+    def _import_gate(self) -> pulumi.ResourceHookBinding:
+        args = self._args
+        if not is_importing(args.topology, self._deployed):
+            return pulumi.ResourceHookBinding()
+        from .rollout.import_gate import ImportGate  # not needed after the first update
+
+        return ImportGate(args.topology, self._deployed, args.rollout, args.credentials).hooks
 
     def register(self) -> AdminConfigs:
         args, topology, deployed, registry = self._args, self._args.topology, self._deployed, self._registry
@@ -215,7 +226,9 @@ class _Children:
         options = self._lifecycle_options(
             replace_with=[membership],
             depends_on=self._order.release_dependencies(node, *provisioned.dependencies, membership),
-            hooks=_merge_hooks(self._endpoints.replacement_hooks, args.rollout.release_gates),
+            hooks=_merge_hooks(
+                _merge_hooks(self._import_hooks, self._endpoints.replacement_hooks), args.rollout.release_gates
+            ),
         )
         release = Release(args.topology, provisioned, args.schematics[node.name], control_planes, options)
         self._registry.releases[node.name] = release

@@ -12,6 +12,7 @@ Release: TypeAlias = tuple[int, int, int]
 _CONTRACT = re.compile(r"v(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]{0,3})")
 _VERSION = re.compile(r"v(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]{0,3})\.(0|[1-9][0-9]{0,5})")
 _TAG = re.compile(rf"v?{_VERSION.pattern.removeprefix('v')}(?:[-+_.][\w.+-]*)?")
+_RELEASE = re.compile(r"v?([0-9]+\.[0-9]+\.[0-9]+(?:-(?:alpha|beta|rc)\.[0-9]+)?)")
 
 
 @dataclass(frozen=True, order=True)
@@ -58,6 +59,12 @@ def parse_tag(tag: str) -> Version | None:
     """Return the release in a tag such as ``v1.35.5-slim`` or ``3.6.4-0``, or None if it names none."""
     match = _TAG.fullmatch(tag)
     return Version(*map(int, match.groups())) if match else None
+
+
+def release_of(tag: str) -> str:
+    """Return the Talos release in a tag: its version and prerelease, but not the suffix of a custom build."""
+    match = _RELEASE.match(tag) if _TAG.fullmatch(tag) else None
+    return f"v{match[1]}" if match else tag
 
 
 @dataclass(frozen=True)

@@ -12,6 +12,12 @@ from talos_stacks.topology import Node, Topology
 from ..state.deployed import DeployedState
 
 
+def is_importing(topology: Topology, state: DeployedState) -> bool:
+    """Return whether this is the first update of a stack whose nodes may already run as a Talos cluster."""
+    is_other_start = topology.migration or topology.bootstrap_given is not None
+    return state.kubeconfig is None and bool(topology.secrets.import_from) and not is_other_start
+
+
 class NodeTrust:
     """Tells the nodes that were never configured, or that the user replaces, from all others."""
 
@@ -24,8 +30,7 @@ class NodeTrust:
         self._configured = {applied.address for applied in state.nodes.values() if applied.resource.exists}
         is_first_update = state.kubeconfig is None
         self._is_recovering = is_first_update and topology.bootstrap_given is not None
-        has_imported_secrets = is_first_update and bool(topology.secrets.import_from)
-        self._is_importing = has_imported_secrets and not (topology.migration or self._is_recovering)
+        self._is_importing = is_importing(topology, state)
 
     async def allows_unverified(self, node: Node, credentials: Credentials) -> bool | None:
         """Return whether the node may get its config without verification, or None if that is not known yet."""

@@ -14,6 +14,7 @@ from talos_stacks.lifecycle.node_removal.spec import Membership as MembershipInp
 from talos_stacks.lifecycle.rollout.order import by_zone
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.machineconfig import NodeFacts
+from talos_stacks.machineconfig.schematic import installed_release
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
@@ -140,7 +141,7 @@ def talos_installation(
     """Return the inputs of a node's Release, with the topology's address."""
     return TalosInstallation(
         **outage_fields(topology, node, control_planes),
-        version=str(topology.talos_of(node)),
+        version=installed_release(topology, node),
         schematic=schematic,
         image=NodeFacts(topology, node).installer,
         staged=topology.rollout.staged,

@@ -10,6 +10,7 @@ from talos_stacks.health.polling import WaitOptions, label, report_heartbeats
 from talos_stacks.health.pulling import explain_failed_pull
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import NodeFacts
+from talos_stacks.machineconfig.schematic import installed_release
 from talos_stacks.topology import Node, Topology
 
 
@@ -30,7 +31,7 @@ async def pull_installers(
     async def pull(node: Node) -> str:
         """Return the error message, or an empty string."""
         image = NodeFacts(topology, node).installer
-        desired = (str(topology.talos_of(node)), schematics[node.name])
+        desired = (installed_release(topology, node), schematics[node.name])
         try:
             client = await client_pool.client(node)
             is_up_to_date[node.name] = is_installed(desired, ((await client.version()).tag, await client.schematic()))

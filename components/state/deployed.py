@@ -12,7 +12,7 @@ from talos_stacks.lifecycle.kubeadm_removal.spec import BACK
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.schematic import installed_schematic
+from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.machinery import Configuration, parse_configuration
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.pulumi_state import MIGRATED as MIGRATED
@@ -139,7 +139,7 @@ class InstalledTalos:
     @classmethod
     def desired(cls, plan: Plan, node: Node) -> "InstalledTalos":
         """Return what the stack file specifies for a node."""
-        return cls(str(plan.topology.talos_of(node)), installed_schematic(plan.topology.image_of(node)))
+        return cls(installed_release(plan.topology, node), installed_schematic(plan.topology.image_of(node)))
 
     def satisfies(self, desired: "InstalledTalos") -> bool:
         """Return whether a node with this installation needs no upgrade."""

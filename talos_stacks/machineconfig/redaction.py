@@ -51,13 +51,32 @@ _ALWAYS_SECRET_KEYS = frozenset(
 )
 """Lowercase Talos keys whose value is always a secret."""
 _IDENTITY = ("clientIdentity", "key")
+CONFIG_FILE_SECRET = re.compile(
+    r"""
+    ^[\s\#]*MONITOR[ \t]+\S+[ \t]+\d+[ \t]+\S+[ \t]+(?!\$)\S+[ \t]+\w
+    | ^[\s\#]*CERTIDENT[ \t]+\S
+    | (?:^[\s\#]*|[;{][ \t]*|\b(?:login|neighbor)[ \t]+\S+[ \t]+)
+      (?:password|passwd|secret|requirepass|auth_pass|r[ow]community6?)[ \t]+(?:"[^"\n]+"|[^\s"=:$/]\S*[ \t]*(?:$|;))
+    | ^[\s\#]*(?:psk|PresharedKey|PrivateKey)[ \t]*=[ \t]*[^\s$]
+    | ^[\s\#]*\d+[ \t]+(?:MD5|SHA\d+|AES\d+)[ \t]+\S
+    | \b(?:Bearer|Basic)[ ]+[\w.+/=~-]{16,}
+    | \$(?:1|2[aby]|5|6|y|apr1|argon2id?)\$[\w./$=,+]{12,}
+    | --(?:[a-z]+-)?(?:password|token|auth-?key)[ ]+[^\s$-]
+    """,
+    re.IGNORECASE | re.MULTILINE | re.VERBOSE,
+)
+"""A secret in a format that does not assign it with ``=`` or ``:`` to a telling name.
+
+These are NUT's upsmon.conf, a keyword with its value (.netrc, BIRD, FRR, keepalived, Redis, SNMP), Wi-Fi and WireGuard
+keys, NTP keys, HTTP credentials, password hashes and command-line flags."""
 _SECRET_PATTERNS = (
+    CONFIG_FILE_SECRET,
     re.compile(r"-----BEGIN |AGE-SECRET-KEY-"),
     re.compile(r"://[^/@\s]+@"),
     re.compile(r"\b[a-z0-9]{6}\.[a-z0-9]{16}\b"),
     re.compile(rf"(?:{_KEYWORD})[\w.-]*[\"']?\s*[:=]\s*\S", re.I),
 )
-"""A PEM block, an age identity, URL credentials, a kubeadm token, and a secret assigned to its name in a text."""
+"""Also a PEM block, an age identity, URL credentials, a kubeadm token, and a secret assigned to its name in a text."""
 _REFERENCE = re.compile(
     rf"(?:{_KEYWORD})[\w.-]*?(?:(?:ref|name|namespace)[\"']?\s*:|[\"']?\s*:[ \t]*(?:$|[{{\[]|[\"']?(?:true|false)\b))",
     re.IGNORECASE | re.MULTILINE,

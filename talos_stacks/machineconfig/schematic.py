@@ -7,9 +7,10 @@ from typing import Protocol, Self
 from urllib.parse import urlsplit
 
 from talos_stacks.machinery.yaml.emit import dump
-from talos_stacks.topology import image_source
+from talos_stacks.topology import Node, Topology, image_source
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.settings import Image, Overlay
+from talos_stacks.versions import release_of
 
 ARCHITECTURE = "amd64"
 _FACTORY_INSTALLER = re.compile(
@@ -102,12 +103,18 @@ def installer(
 
 def installer_of(image: Image, factory: str, platform: str, talos_version: object) -> str:
     """Return the installer image for an image in the topology. The other arguments are those of ``installer``."""
+    talos_version = image.tag or talos_version
     if image.installer:
         return f"{image.installer}:{talos_version}"
     schematic_id = Schematic.of(image).id
     if image.installer_name:
         return f"{_host(factory)}/{image.installer_name}{_suffix(image.secure_boot)}/{schematic_id}:{talos_version}"
     return installer(factory, platform, schematic_id, talos_version, secure_boot=image.secure_boot)
+
+
+def installed_release(topology: Topology, node: Node) -> str:
+    """Return the Talos release that a node must report: its version, or the prerelease in its image's tag."""
+    return release_of(topology.image_of(node).tag or str(topology.talos_of(node)))
 
 
 def installed_schematic(image: Image) -> str:

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from talos_stacks.findings import URL_CREDENTIALS
 from talos_stacks.machineconfig.documents import PatchDocument, parse
 from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machineconfig.redaction import is_machine_secret, is_named_secret
+from talos_stacks.machineconfig.redaction import CONFIG_FILE_SECRET, is_machine_secret, is_named_secret
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry
 
@@ -50,12 +50,17 @@ def _is_secret(entry: Entry) -> bool:
     keys = [part for part in entry.path if isinstance(part, str)]
     if len(keys) > 1 and keys[-2] in _VARIABLES and _is_assigned(f"{keys[-1]}={entry.text}"):
         return True
-    is_assignment = bool(keys) and keys[-1] in _TEXTS and _is_assigned(entry.text)
+    is_assignment = bool(keys) and keys[-1] in _TEXTS and (_is_assigned(entry.text) or _has_file_secret(entry.text))
     return is_assignment or is_named_secret(entry.path) or any(pattern.search(entry.text) for pattern in _PATTERNS)
 
 
 def _is_assigned(text: str) -> bool:
     return not has_placeholder(text) and bool(_ASSIGNED.search(text))
+
+
+def _has_file_secret(text: str) -> bool:
+    """Return whether a config file has a secret in a line that is in effect."""
+    return any(CONFIG_FILE_SECRET.search(line) for line in text.splitlines() if not line.lstrip().startswith("#"))
 
 
 def _has_plaintext_secret(manifest: str) -> bool:

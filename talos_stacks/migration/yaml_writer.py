@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.machinery.yaml.emit import format_scalar
+from talos_stacks.machinery.yaml.spans import Comments
 from talos_stacks.topology.schema import CLUSTER_KEY
 
 _WIDTH = 116
@@ -21,6 +22,18 @@ class Commented:
 
     value: Any
     notes: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Annotated:
+    """A value with comments that are written as they are."""
+
+    value: Any
+    comments: Comments
+
+
+class Inline(dict[str, Any]):
+    """A map that is written on one line if it fits."""
 
 
 @dataclass(frozen=True)
@@ -83,8 +96,12 @@ def comment(text: str, indent: str = "") -> Iterator[str]:
 
 
 def _entry(key: str, value: Any, indent: str) -> Iterator[str]:
-    if isinstance(value, Blank):
+    if isinstance(value, Annotated):
+        yield from _annotated(value.comments, list(_entry(key, value.value, indent)), indent)
+    elif isinstance(value, Blank):
         yield f"{key} # fill in: {value.description}"
+    elif isinstance(value, Inline) and (line := _inline(key, value)):
+        yield line
     elif isinstance(value, Mapping) and value:
         yield key
         yield from block(value, f"{indent}  ")
@@ -94,18 +111,38 @@ def _entry(key: str, value: Any, indent: str) -> Iterator[str]:
         yield f"{key} {_scalar(value, f'{indent}  ')}"
 
 
+def _annotated(comments: Comments, rows: list[str], indent: str) -> Iterator[str]:
+    """Yield an entry with its comments. One beside a value of several lines would become part of that value."""
+    beside = "" if "\n" in rows[0] or rows[0].lstrip().startswith("#") else comments.beside
+    yield from (f"{indent}{line}" for line in (*comments.above, "" if beside else comments.beside) if line)
+    yield f"{rows[0]} {beside}" if beside else rows[0]
+    yield from rows[1:]
+
+
+def _flow_texts(values: Iterable[Any]) -> list[str]:
+    return ["{" if isinstance(one, Mapping | list | tuple | Annotated | Blank) else _scalar(one, "") for one in values]
+
+
+def _inline(key: str, values: Mapping[str, Any]) -> str:
+    texts = [f"{name}: {text}" for name, text in zip(values, _flow_texts(values.values()), strict=True)]
+    line = f"{key} {{ {', '.join(texts)} }}"
+    return line if len(line) <= _WIDTH and all(map(_FLOW_SAFE.fullmatch, texts)) else ""
+
+
 def _list(key: str, values: Sequence[Any], indent: str) -> Iterator[str]:
-    texts = ["{" if isinstance(value, Mapping | list | tuple) else _scalar(value, "") for value in values]
+    texts = _flow_texts(values)
     line = f"{key} [{', '.join(texts)}]"
     if len(line) <= _WIDTH and all(map(_FLOW_SAFE.fullmatch, texts)):
         yield line
         return
     yield key
-    for value in values:
+    for item in values:
+        value, comments = (item.value, item.comments) if isinstance(item, Annotated) else (item, Comments())
         is_block = isinstance(value, Mapping) and value
         rows = list(block(value, f"{indent}    ") if is_block else _entry("", value, f"{indent}  "))
-        yield f"{indent}  - {rows[0].strip()}"
-        yield from rows[1:]
+        while rows[0].lstrip().startswith("#"):  # the comments above the first key
+            comments = Comments((*comments.above, rows.pop(0).lstrip()), comments.beside)
+        yield from _annotated(comments, [f"{indent}  - {rows[0].strip()}", *rows[1:]], f"{indent}  ")
 
 
 def _scalar(value: Any, indent: str) -> str:

@@ -11,9 +11,10 @@ from typing import Any
 from pydantic import BaseModel
 from pydantic_core import ErrorDetails
 
-from talos_stacks.findings import NOTHING, Finding, Path, nearest, show
+from talos_stacks.findings import NOTHING, Finding, Path, join_names, nearest, show
 from talos_stacks.topology.hints import current_name, key_hint, missing_key_hint, number_hint, value_hint
 from talos_stacks.topology.introspection import example_of, field_at, keys_at
+from talos_stacks.trees import walk
 
 _OPTIONAL = ", or remove the key"
 _INTEGER_ERRORS = ("int_type", "int_parsing_size", "int_from_float")
@@ -90,7 +91,11 @@ def _missing(loc: Path, model: type[BaseModel], sibling_keys: object) -> _Parts:
     field = field_at(model, loc)
     example = example_of(field, first=True) if field else None
     shown = example if isinstance(example, str) else json.dumps(example)
-    return NOTHING, "is missing", missing_key_hint(loc, sibling_keys, f"add it (example: {shown})")
+    hint = f"add it (example: {shown})"
+    if any(value is None for _, value in walk(example)) or example is None:
+        hint = f"add it, with {join_names(list(example))}" if isinstance(example, dict) else "add it"
+        hint += "; see docs/reference/stack-file.md"
+    return NOTHING, "is missing", missing_key_hint(loc, sibling_keys, hint)
 
 
 def _empty(loc: Path, model: type[BaseModel]) -> _Parts:

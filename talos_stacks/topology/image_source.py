@@ -11,6 +11,7 @@ OFFICIAL_INSTALLER = "ghcr.io/siderolabs/installer"
 SCHEMATIC_ID = r"[0-9a-f]{64}"
 INSTALLER_NAME = r"([a-zA-Z]+(-[a-z]+)?-)?installer"
 _REPOSITORY = r"[a-zA-Z0-9.-]+(:[0-9]{1,5})?(/[\w.-]+)+"
+_TAG = r"v?[0-9]+\.[0-9]+\.[0-9]+([-_.][A-Za-z0-9_.-]*)?"
 _ID_HINT = "use the 64 hexadecimal digits in the name of the installer image"
 _NAME_HINT = "use a name such as nocloud-installer, and set secureBoot for Secure Boot"
 _REPOSITORY_HINT = "use the form registry.example.net/talos/installer, without a tag or digest"
@@ -18,6 +19,9 @@ _REPOSITORY_HINT = "use the form registry.example.net/talos/installer, without a
 SchematicId = Annotated[str, *typed(matching(SCHEMATIC_ID, "a schematic ID", _ID_HINT), "", SCHEMATIC_ID)]
 InstallerName = Annotated[
     str, *typed(matching(INSTALLER_NAME, "an installer name", _NAME_HINT), "nocloud-installer", INSTALLER_NAME)
+]
+InstallerTag = Annotated[
+    str, *typed(matching(_TAG, "a tag with a Talos version", "use the form v1.14.0-rc.1"), "v1.14.0-rc.1", _TAG)
 ]
 Repository = Annotated[
     str, *typed(matching(_REPOSITORY, "an image repository", _REPOSITORY_HINT), "registry.example.net/installer")

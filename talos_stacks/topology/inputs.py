@@ -465,6 +465,9 @@ class ImageArgs:
     installer: str | None = None
     """An installer that does not come from the Image Factory, without its tag. The Talos version is the tag, and
     only a new version upgrades a node."""
+    tag: str | None = None
+    """The installer's tag for a prerelease or a custom build, such as v1.14.0-rc.1. It must start with the image's
+    Talos version, and defaults to that."""
 
 
 @dataclass(frozen=True, kw_only=True)

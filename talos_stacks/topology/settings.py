@@ -7,7 +7,7 @@ from pydantic import AfterValidator, Field, StrictStr, ValidationInfo, field_val
 from talos_stacks.talos_features import encrypts_in_steps
 from talos_stacks.topology.extensions import ALIASES
 from talos_stacks.topology.health_checks import HealthCheck, OrPresetName
-from talos_stacks.topology.image_source import Customization, InstallerName, Repository, SchematicId
+from talos_stacks.topology.image_source import Customization, InstallerName, InstallerTag, Repository, SchematicId
 from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.talos_access import TalosRole
 from talos_stacks.topology.types import (
@@ -123,6 +123,9 @@ class Image(Model):
     installer: Repository | None = None
     """An installer that does not come from the Image Factory, without its tag. The Talos version is the tag, and only a
     new version upgrades a node."""
+    tag: InstallerTag | None = None
+    """The installer's tag for a prerelease or a custom build, such as v1.14.0-rc.1. It must start with the image's
+    Talos version, and defaults to that."""
 
     @field_validator("extensions")
     @classmethod

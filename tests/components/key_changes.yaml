@@ -353,6 +353,7 @@ elsewhere:
   images.*.keepExtensionOrder: as above
   images.*.schematicId: as above
   images.*.installerName: as above
+  images.*.tag: as above
   images.*.customization.bootloader: as above
   images.*.customization.meta.*.key: as above
   images.*.customization.meta.*.value: as above

@@ -41,6 +41,11 @@ def test_first_update_after_import_changes_no_node(rehearsal: Rehearsal, tmp_pat
     assert "the stack renders the machine configs that the nodes have" in output
     shutil.copytree(out / "patches", rehearsal.project / "patches", dirs_exist_ok=True)
     since = len(rehearsal.journal())
+    outdated = rehearsal.project / "patches/all/90-outdated.yaml"
+    outdated.write_text("machine: {env: {OUTDATED: 'yes'}}\n")
+    output = rehearsal.up("--stack", "adopted", fails=True)
+    assert "the first update would change imported nodes" in output and "has another config in machine.env" in output
+    outdated.unlink()
     rehearsal.up("--stack", "adopted")
     assert [entry for entry in rehearsal.journal()[since:] if entry["event"] in DISRUPTIVE_EVENTS] == []
     assert rehearsal.steps("--stack", "adopted") == {}

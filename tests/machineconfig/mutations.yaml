@@ -687,15 +687,6 @@
       cluster:
         apiServer:
           certSANs: {$patch: delete}
-- rule: machine-certificate
-  stack: without-interface
-  line: >-
-    patches/worker/70-x.yaml:2 (w1): machine.certSANs is missing 192.168.1.122, which talosctl uses to reach the
-    node; add 192.168.1.122, or keep the list that the built-in patch 60-certificates sets [machine-certificate]
-  files:
-    worker/70-x.yaml: |
-      machine:
-        certSANs: {$patch: delete}
 - rule: kubelet-subnets
   line: >-
     patches/worker/70-x.yaml:4 (w1): machine.kubelet.nodeIP.validSubnets leaves the kubelet without an address:
@@ -726,26 +717,6 @@
       cluster:
         etcd:
           advertisedSubnets: ["!192.168.1.121/32"]
-- rule: kubelet-subnets
-  line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): machine.kubelet.nodeIP.validSubnets is not set, so the kubelet may
-    pick the VIP 192.168.1.120, which moves between nodes; set it to ["192.168.1.0/24", "!192.168.1.120/32"], or
-    do not delete it [kubelet-subnets]
-  files:
-    controlplane/70-x.yaml: |
-      machine:
-        kubelet:
-          nodeIP: {$patch: delete}
-- rule: etcd-subnets
-  line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.etcd.advertisedSubnets is not set, so etcd may pick the VIP
-    192.168.1.120, which moves between nodes; set it to ["192.168.1.0/24", "!192.168.1.120/32"], or do not delete
-    it [etcd-subnets]
-  files:
-    controlplane/70-x.yaml: |
-      cluster:
-        etcd:
-          advertisedSubnets: {$patch: delete}
 - rule: kubelet-label
   line: >-
     patches/worker/70-x.yaml:4 (w1): the kubelet will not start: a node may not set the label

@@ -86,7 +86,17 @@ def run_in_project(folder: Path, *arguments: str) -> Result:
     executable = find_tool(PULUMI)
     if executable is None:
         raise CliError("pulumi is not installed")
-    return run_pulumi(executable, *arguments, folder=folder, timeout=60)
+    try:
+        return run_pulumi(executable, *arguments, folder=folder, timeout=_TIMEOUT_SECONDS)
+    except subprocess.TimeoutExpired as error:
+        raise CliError(_describe_timeout(arguments, error)) from None
+
+
+def _describe_timeout(arguments: Sequence[str], error: subprocess.TimeoutExpired) -> str:
+    return (
+        f"`pulumi {arguments[0]}` did not finish within {error.timeout:g} seconds; check the connection to the state"
+        " backend and the load of this machine, and try again"
+    )
 
 
 def _resources_in(export: dict[str, Any]) -> Resources:
@@ -118,7 +128,9 @@ def _run(executable: Path, stack: StackRef, *arguments: str, stdin: str = "") ->
         result = PulumiStack(executable, stack.name, stack.folder).run(
             *arguments, stdin=stdin, environment=environment, timeout=_TIMEOUT_SECONDS
         )
-    except (OSError, subprocess.TimeoutExpired) as error:
+    except subprocess.TimeoutExpired as error:
+        raise CliError(f"stack {stack.name}: {_describe_timeout(arguments, error)}") from None
+    except OSError as error:
         raise CliError(f"cannot run pulumi for stack {stack.name}: {type(error).__name__}") from None
     if result.returncode:  # stdout may contain secrets, so only stderr is shown
         raise CliError(_explain(stack.name, result.stderr) + labs.running_lab_hint(stack))

@@ -68,7 +68,7 @@ CHECKED_ELSEWHERE = (
     Effect(
         "Talos image",
         "versions.talos architecture imageFactory nodes.image images.{architecture,customization.*,installer}"
-        " images.{installerName,keepExtensionOrder,overlay.*,schematicId,secureBoot,talos}",
+        " images.{installerName,keepExtensionOrder,overlay.*,schematicId,secureBoot,tag,talos}",
         "The version, and the schematic ID in `ExtensionStatus`",
     ),
     Effect(

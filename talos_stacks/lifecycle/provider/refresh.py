@@ -21,6 +21,7 @@ from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
 from talos_stacks.lifecycle.node.spec import MAINTENANCE, NodeRef
 from talos_stacks.lifecycle.node_removal.spec import KUBEADM, REMOVED, Membership
+from talos_stacks.versions import release_of
 
 _QUICK_PROBE = WaitOptions(timeout=10)
 _MAX_CONCURRENT = 50
@@ -33,7 +34,7 @@ async def release(
     async with wait_options.client_pool(credentials) as client_pool:
         try:
             client = await client_pool.client(machine)
-            return {"version": (await client.version()).tag, "schematic": await client.schematic()}
+            return {"version": release_of((await client.version()).tag), "schematic": await client.schematic()}
         except TalosError:
             return {}
 

@@ -15,7 +15,7 @@ from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, marker_and_
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation
 from talos_stacks.talos_features import has_lifecycle_service
-from talos_stacks.versions import read_version
+from talos_stacks.versions import parse_tag
 
 _QUICK_PROBE = WaitOptions(timeout=5)
 
@@ -90,7 +90,7 @@ class Observer:
         status = await client.machine_status()
         is_target = self._release.is_met_by(tag, schematic)
         marker, cordoned = await self._read_annotations(fail_fast=self._adopt and is_target)
-        version = read_version(tag)
+        version = parse_tag(tag)
         lifecycle = version is None or has_lifecycle_service(version)
         if lifecycle and not is_target:
             lifecycle = not await client.passes_kernel_arguments()

@@ -8,7 +8,7 @@ from talos_stacks.compatibility import upgrade_path_error
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.provider.inputs import check_inputs, wire
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
-from talos_stacks.versions import ImageRef, read_version
+from talos_stacks.versions import ImageRef, parse_tag, release_of
 
 UNFINISHED = "unfinished"
 """The output that a refresh sets if it finds the marker of an interrupted upgrade. The next update finishes it."""
@@ -32,7 +32,7 @@ class TalosInstallation(Outage):
 
 def is_installed(target: tuple[str, str], running: tuple[str | None, str | None]) -> bool:
     """Compare versions and schematic IDs. A target without an ID, whose installer is not the factory's, accepts any."""
-    return running[0] == target[0] and target[1] in ("", running[1])
+    return release_of(running[0] or "") == target[0] and target[1] in ("", running[1])
 
 
 def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -40,9 +40,9 @@ def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     yield from check_inputs(inputs, TalosInstallation.property_types(), "Release")
     version, image = inputs.get("version"), inputs.get("image")
     if isinstance(version, str):
-        if read_version(version) is None:
+        if parse_tag(version) is None or release_of(version) != version:
             yield "version", f"{version} is not a version such as v1.13.9"
-        elif isinstance(image, str) and ImageRef.parse(image).tag != version:
+        elif isinstance(image, str) and release_of(ImageRef.parse(image).tag) != version:
             yield "image", f"{image} is not an installer for {version}"
 
 

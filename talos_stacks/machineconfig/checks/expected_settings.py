@@ -471,19 +471,24 @@ def _install_disk(facts: NodeFacts) -> Iterator[Setting]:
         yield install("disk", platform.system_disk, default=_GENERATED_DISK)
         if not facts.in_documents:
             yield install("diskSelector", "", display=f"disk: {platform.system_disk}")
-    elif facts.in_documents:
+        return
 
-        def matches_only_device(config: Configuration) -> object:
-            return disk.ambiguous and disk.path and config.find("machine", "install", "disk")
+    def in_document(config: Configuration) -> bool:  # an imported node can have it with an older contract
+        return facts.in_documents or any(config.of_kind("UnattendedInstallConfig"))
 
-        yield install("disk", disk.path, when=matches_only_device)
-        yield install(
-            "diskSelector.match", facts.install_expression, when=lambda config: not matches_only_device(config)
-        )
-    else:
+    def matches_only_device(config: Configuration) -> object:
+        return in_document(config) and disk.ambiguous and disk.path and config.find("machine", "install", "disk")
+
+    def has_expression(config: Configuration) -> bool:
+        return in_document(config) and not matches_only_device(config)
+
+    if not facts.in_documents:
         selector = "" if disk.path else facts.disk_selector(disk)
-        yield install("disk", disk.path or _GENERATED_DISK, default=_GENERATED_DISK, display=disk.path or selector)
-        yield install("diskSelector", selector, display=disk.path or selector)
+        options = {"display": disk.path or selector, "when": lambda config: not in_document(config)}
+        yield install("disk", disk.path or _GENERATED_DISK, default=_GENERATED_DISK, **options)
+        yield install("diskSelector", selector, **options)
+    yield install("disk", disk.path, when=matches_only_device)
+    yield install("diskSelector.match", facts.install_expression, when=has_expression)
 
 
 def _derived_arguments(facts: NodeFacts) -> Iterator[Setting]:

@@ -2,12 +2,12 @@
 
 import base64
 from collections.abc import Iterable, Iterator, Mapping
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_interface, ip_network
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.paths import all_at, format_config_path, leaves
+from talos_stacks.machineconfig.paths import format_config_path, leaves
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.talos_features import adds_endpoint_san
 from talos_stacks.topology.addresses import is_unassignable
@@ -20,12 +20,6 @@ _KEEP_BUILT_IN = "or keep the list that the built-in patch 60-certificates sets"
 _KUBELET = ("machine", "kubelet", "nodeIP", "validSubnets")
 _ADVERTISED = ("cluster", "etcd", "advertisedSubnets")
 _LISTEN = ("cluster", "etcd", "listenSubnets")
-_DEVICES = ("machine", "network", "interfaces", "*")
-_ADDRESSES = (
-    *((*part, *key) for part in (_DEVICES, (*_DEVICES, "vlans", "*")) for key in (("addresses", "*"), ("cidr",))),
-    ("addresses", "*", "address"),
-)
-"""The paths of node addresses, in v1alpha1 and in other documents."""
 _Address = IPv4Address | IPv6Address
 _MAX_MESSAGE_SIZE = 4 * 2**20
 """The gRPC default in bytes, which the maintenance mode API keeps. A configured node accepts 32 MiB."""
@@ -73,9 +67,12 @@ def check_api_server_port(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_machine_sans(final: FinalConfig) -> Iterator[Finding]:
-    """Reject a Talos API certificate that lacks an address used to reach the node."""
-    sans = _normalize_sans(final.find(*_MACHINE_SANS)) | set(_static_addresses(final))
-    for address in map(str, (*final.node.addresses, *final.topology.platform.gateway_addresses)):
+    """Reject a Talos API certificate that lacks the address of a gateway through which the node is reached.
+
+    Talos adds the node's own addresses, also those from DHCP or the platform (controllers/secrets/api_cert_sans.go).
+    """
+    sans = _normalize_sans(final.find(*_MACHINE_SANS))
+    for address in map(str, final.topology.platform.gateway_addresses):
         if address not in sans:
             message = f"machine.certSANs is missing {address}, which talosctl uses to reach the node"
             yield final.finding(message, f"add {address}, {_KEEP_BUILT_IN}", path=_MACHINE_SANS)
@@ -86,9 +83,9 @@ def check_san_format(final: FinalConfig) -> Iterator[Finding]:
     for path in (_SANS, _MACHINE_SANS):
         for title, san_path, name in final.all_at(*path, "*"):
             if not _is_valid_san(str(name)):
-                message = (
-                    f"{name} in {format_config_path(title, san_path[:-1])} is neither a DNS name nor a host address"
-                )
+                entry = str(name) if str(name).strip() else "an empty entry"
+                field = format_config_path(title, san_path[:-1])
+                message = f"{entry} in {field} is neither a DNS name nor a host address"
                 hint = "list each name or address separately, without a scheme, port or prefix length, or remove it"
                 yield final.finding(message, hint, title=title, path=san_path, value=str(name))
 
@@ -101,7 +98,7 @@ def _is_valid_san(name: str) -> bool:
 
 
 def check_kubelet_subnets(final: FinalConfig) -> Iterator[Finding]:
-    """Reject kubelet validSubnets that exclude a node address or include the VIP.
+    """Reject kubelet validSubnets that exclude a node address, or include a VIP that Talos does not manage.
 
     The kubelet needs one node address for each IP family of the pod subnets.
     """
@@ -112,7 +109,7 @@ def check_kubelet_subnets(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_etcd_subnets(final: FinalConfig) -> Iterator[Finding]:
-    """Reject etcd subnets that exclude the node's address or include the VIP, which moves between nodes."""
+    """Reject etcd subnets that exclude the node's address, or that let etcd use the VIP."""
     if final.node.is_controlplane:
         yield from _subnet_findings(final, _ADVERTISED, "etcd", final.node.address)
         if final.find(*_LISTEN):  # by default, etcd listens on the advertised subnets
@@ -152,9 +149,15 @@ def _sizes(values: Mapping[str, Any]) -> Iterator[tuple[str, int]]:
 
 
 def _subnet_findings(final: FinalConfig, path: tuple[str, ...], component: str, address: _Address) -> Iterator[Finding]:
-    """Check the subnets from which a component picks its address, for the IP family of ``address``."""
+    """Check the subnets from which a component picks its address, for the IP family of ``address``.
+
+    Talos excludes the VIPs in the config from the addresses of the kubelet and from those that etcd advertises, but not
+    from those that etcd listens on (controllers/k8s/nodeip_config.go and controllers/etcd/config.go, 1.10 to 1.14).
+    """
     subnets, field = [str(subnet) for subnet in final.find(*path) or ()], ".".join(path)
     vip = next((candidate for candidate in final.topology.network.vips if candidate.version == address.version), None)
+    if path != _LISTEN and str(vip) in _normalize_sans(final.configuration.vips):
+        vip = None
     network = final.topology.network.network_of(address) or ip_network(address)
     exclusion = f"!{vip}/{address.max_prefixlen}"
     if not subnets:  # Talos then picks an address by its own rules
@@ -195,16 +198,6 @@ def _network_of(subnet: str) -> IPv4Network | IPv6Network | None:
         return ip_network(subnet.removeprefix("!"), strict=False)
     except ValueError:  # Talos's validation reports this
         return None
-
-
-def _static_addresses(final: FinalConfig) -> Iterator[str]:
-    """Yield the node's static addresses, which Talos adds to its certificate automatically."""
-    documents = [document.values for document in final.configuration.documents]
-    for _, text in (match for values in documents for path in _ADDRESSES for match in all_at(values, *path)):
-        try:
-            yield str(ip_interface(str(text)).ip)
-        except ValueError:
-            continue
 
 
 def _normalize_sans(values: Iterable[object] | None) -> set[str]:

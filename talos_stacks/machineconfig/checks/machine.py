@@ -14,6 +14,7 @@ from talos_stacks.topology import Topology
 from talos_stacks.topology.labels import worker_may_set
 
 _HOSTNAME = ("machine", "network", "hostname")
+_REGISTER_WITH_FQDN = ("machine", "kubelet", "registerWithFQDN")
 KERNEL_ARGUMENTS = ("machine", "install", "extraKernelArgs")
 USE_UKI_CMDLINE = ("machine", "install", "grubUseUKICmdline")
 _KUBELET_LABELS = ("machine", "kubelet", "extraArgs", "node-labels")
@@ -34,11 +35,15 @@ _LABEL_HINT = "set it through the Kubernetes API after the node joins, or use an
 
 
 def check_hostname(node_patches: NodePatches) -> Iterator[Finding]:
-    """Reject a hostname that differs from the node's name, or that is set in the wrong place for the contract."""
+    """Reject a hostname that differs from the node's name, or that is set in the wrong place for the contract.
+
+    The other place is valid once a patch has deleted the contract's own.
+    """
     contract, name = node_patches.topology.versions.contract, node_patches.node.name
     uses_document = uses_hostname_document(contract)
-    for part, entry in node_patches.fields(*_HOSTNAME):
-        if uses_document and not entry.is_empty:
+    fields, documents = list(node_patches.fields(*_HOSTNAME)), list(node_patches.of_kind("HostnameConfig"))
+    for part, entry in ((part, entry) for part, entry in fields if not entry.is_empty):
+        if uses_document and documents:
             message = (
                 f"{format_path(_HOSTNAME)} is not allowed from contract"
                 f" {uses_hostname_document.contract} on (using {contract})"
@@ -46,18 +51,24 @@ def check_hostname(node_patches: NodePatches) -> Iterator[Finding]:
             yield node_patches.finding(
                 part, entry, message, "remove it: the built-in patch 10-hostname sets HostnameConfig"
             )
-        elif entry.text != name and not entry.is_empty:
+        elif entry.get(PATCH) is None and not _names_node(entry.text, node_patches):
             yield node_patches.finding(part, entry, _hostname_mismatch(part.format_value(entry), name), "remove it")
-    for part in node_patches.of_kind("HostnameConfig"):
+    for part in documents:
         hostname = part.document.root.get("hostname")
-        if not uses_document:
+        if not uses_document and not (fields and fields[-1][1].get(PATCH) is not None):
             message = f"HostnameConfig requires contract {uses_hostname_document.contract} or later (using {contract})"
             hint = f"remove it: the built-in patch 10-hostname sets {format_path(_HOSTNAME)}"
             yield node_patches.finding(part, None, message, hint)
-        elif hostname is not None and hostname.text != name:
+        elif hostname is not None and not _names_node(hostname.text, node_patches):
             yield node_patches.finding(
                 part, hostname, _hostname_mismatch(part.format_value(hostname), name), "remove it"
             )
+
+
+def _names_node(hostname: str, node_patches: NodePatches) -> bool:
+    """Return whether the Node gets the node's name. Talos lowercases a hostname, and by default drops its domain."""
+    keeps_domain = any(entry.text == "true" for _, entry in node_patches.fields(*_REGISTER_WITH_FQDN))
+    return (hostname if keeps_domain else hostname.partition(".")[0]).lower() == node_patches.node.name
 
 
 def check_hostname_auto(node_patches: NodePatches) -> Iterator[Finding]:
@@ -82,7 +93,7 @@ def check_installer_image(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a different installer image, because the next upgrade would change the platform, extensions or version."""
     installer = NodeFacts(node_patches.topology, node_patches.node).installer
     for part, entry in node_patches.fields("machine", "install", "image"):
-        if entry.text not in ("", installer):  # empty-unsets-nothing reports an empty value
+        if entry.text.partition("@")[0] not in ("", installer):  # empty-unsets-nothing reports an empty value
             message = f"sets the installer image {part.format_value(entry)}, but the stack file specifies {installer}"
             hint = f"set versions.talos or images.{node_patches.node.image} in the stack file instead"
             yield node_patches.finding(part, entry, message, hint)

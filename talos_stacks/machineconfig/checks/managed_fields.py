@@ -14,6 +14,11 @@ from talos_stacks.machinery.values import get
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.versions import ImageRef
 
+_FORMER_FIELDS: dict[Path, tuple[str, ...]] = {
+    ("cluster", "allowSchedulingOnControlPlanes"): ("cluster", "allowSchedulingOnMasters")
+}
+"""The deprecated fields that Talos reads if their successor is not set."""
+
 
 def check_managed_fields(final: FinalConfig) -> Iterator[Finding]:
     """Reject a patch that overrides a value from the stack file, such as the name, endpoint, versions or subnets."""
@@ -33,7 +38,8 @@ def check_managed_fields(final: FinalConfig) -> Iterator[Finding]:
 def _field_findings(final: FinalConfig, key: str, form: Form, exact: Exact) -> Iterator[Finding]:
     path, expected = form.path, _text(form.value)
     value = _text(final.find(*map(str, path)))
-    effective = value or _text(exact.default)
+    former = _text(final.find(*_FORMER_FIELDS[path])) if path in _FORMER_FIELDS else ""
+    effective = value or (former if former == expected else "") or _text(exact.default)
     if effective == expected or (exact.when and not exact.when(final.configuration)):
         return
     if path in IMAGES and not _tag(value):  # an image pinned only by digest has no version to compare
@@ -59,6 +65,8 @@ def _normalize(path: Path, text: str) -> str:
     """Normalize a value for comparison, so that equivalent spellings are equal."""
     if path in IMAGES:
         return _tag(text) or text
+    if path[-1] == "clusterName":  # a stack's name is in lowercase
+        return text.lower()
     if path[-1] == "endpoint":
         return text.rstrip("/")
     if path[-1] in ("podSubnets", "serviceSubnets"):

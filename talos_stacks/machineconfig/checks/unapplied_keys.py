@@ -1,6 +1,5 @@
 """Reject stack keys that do not reach a node's machine config, and name the patch that is responsible."""
 
-import re
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -11,12 +10,10 @@ from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, UNAPPLIED_CHECKS, Form, Setting
 from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
+from talos_stacks.machineconfig.layers import is_imported_patch
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.sources import Sources
-
-_IMPORTED_PATCH = re.compile(r"/(70-.+-without|71-.+-imported)\.yaml\.j2$")
-"""The patches in which ``talos-stacks import`` records how a running cluster differs from a new one."""
 
 
 @dataclass(frozen=True)
@@ -94,7 +91,7 @@ class _NodeCheck:
         if not all(is_waived(topology, error) for error in related):
             return None
         cause = self._cause(setting)
-        if setting.is_implied and _IMPORTED_PATCH.search(cause.file):
+        if setting.is_implied and is_imported_patch(topology, cause.file):
             return None
         # A waiver for the same file and path already accepts this. An error in the file has to be fixed first.
         is_reported = any(

@@ -3,6 +3,8 @@
 from collections.abc import Collection, Iterable, Iterator
 
 from talos_stacks.findings import Finding, nearest
+from talos_stacks.machineconfig.checks.deduplicate import CONTRACT_FORMAT
+from talos_stacks.machineconfig.layers import is_imported_patch
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.topology import Topology, Waiver
 
@@ -14,10 +16,24 @@ CHANGE_CHECKS = {
 """The summaries of the change rules that can be waived. They need the state, so only a preview or update runs them."""
 NODE_FAULT = "node-fault"
 """The id of the checks that query a node: whether its config fits its hardware, and whether it took effect."""
+_NARROWED = {
+    "host-name": "hostname",
+    "machine-certificate": "machine.certSANs",
+    "kubelet-subnets": "nodeIP.validSubnets",
+    "etcd-subnets": "etcd.advertisedSubnets",
+}
+"""Checks that earlier releases applied to more configs, with the end of their field's path.
+
+Their waivers also accept that a stack key does not reach that field, and cause only a warning if they are unused."""
 
 
 def is_waived(topology: Topology, finding: Finding) -> bool:
-    """Return whether the stack file waives a finding. A finding without a check id cannot be waived."""
+    """Return whether the stack file waives a finding. A finding without a check id cannot be waived.
+
+    An imported patch needs no waiver for the format of a setting, because it replaces what the contract generates.
+    """
+    if finding.check == CONTRACT_FORMAT and is_imported_patch(topology, finding.location.file):
+        return True
     return any(_covers(waiver, finding) for waiver in topology.waivers)
 
 
@@ -27,7 +43,7 @@ def check_waivers(
     """Report waivers for unknown checks, and waivers that match no finding.
 
     A waiver counts as unused only if its check is in ``completed``, meaning that it ran on every node. An unused waiver
-    with a path is left to ``check_narrow_waivers``.
+    with a path, or of a narrowed check, is left to ``check_narrow_waivers``.
     """
     findings = tuple(findings)
     for index, waiver in enumerate(topology.waivers):
@@ -36,7 +52,7 @@ def check_waivers(
             suggestion = nearest(waiver.check, checks)
             hint = f'did you mean "{suggestion}"?' if suggestion else "use the id in brackets at the end of the finding"
             yield Finding.at(path, waiver.check, "is not a known check id", hint)
-        elif waiver.check in completed and not waiver.path:
+        elif waiver.check in completed and not _is_narrow(waiver):
             yield from _report_if_unused(index, waiver, findings)
 
 
@@ -45,7 +61,7 @@ def check_narrow_waivers(
 ) -> Iterator[Finding]:
     """Warn about unused waivers that have a path. They hide little, and an ordinary change can end their finding."""
     for index, waiver in enumerate(topology.waivers):
-        if waiver.check in completed and waiver.path:
+        if waiver.check in completed and _is_narrow(waiver):
             yield from _report_if_unused(index, waiver, findings)
 
 
@@ -55,6 +71,10 @@ def waiver_path(finding: Finding) -> str:
     return format_config_path(location.document or MAIN, tuple(key for key in location.path if isinstance(key, str)))
 
 
+def _is_narrow(waiver: Waiver) -> bool:
+    return bool(waiver.path) or waiver.check in _NARROWED
+
+
 def _report_if_unused(index: int, waiver: Waiver, findings: Iterable[Finding]) -> Iterator[Finding]:
     if not any(_covers(waiver, finding) for finding in findings):
         scope = f" for {waiver.node}" if waiver.node else ""
@@ -62,8 +82,9 @@ def _report_if_unused(index: int, waiver: Waiver, findings: Iterable[Finding]) -
 
 
 def _covers(waiver: Waiver, finding: Finding) -> bool:
+    field = _NARROWED.get(waiver.check) if finding.check.startswith("unapplied-") else None
     return (
-        waiver.check == finding.check
+        (waiver.check == finding.check or (field is not None and waiver_path(finding).endswith(field)))
         and (waiver.node is None or waiver.node in finding.location.nodes)
         and (waiver.path is None or waiver.path == waiver_path(finding))
         and waiver.value in (None, finding.value)

@@ -10,3 +10,4 @@ from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine, VirtualMachine, node_name
 from talos_stacks.migration.talos.normalize import normalize_config
 from talos_stacks.migration.talos.run import ImportedCluster, import_cluster
+from talos_stacks.migration.talos.source_patches import SourcePatch

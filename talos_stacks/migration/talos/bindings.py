@@ -15,6 +15,7 @@ from talos_stacks.migration.yaml_writer import Expression, literal
 from talos_stacks.versions import ImageRef
 
 _INSTALLER = ("machine", "install", "image")
+_INSTALL_DISK = ("machine", "install", "diskSelector", "match")
 _ENDPOINT = ("cluster", "controlPlane", "endpoint")
 _KUBERNETES_IMAGES = (
     ("machine", "kubelet", "image"),
@@ -40,12 +41,24 @@ class Bindings:
             return {key: self._bind(kind, (*path, key), item) for key, item in value.items()}
         if isinstance(value, list):
             return [self._bind(kind, (*path, index), item) for index, item in enumerate(value)]
+        if kind == MAIN and (variable := self._switches().get((path, value))):
+            return Expression(variable)
         if not isinstance(value, str) or not value:
             return value
         expression = dict(self._variables(kind, path)).get(value)
         if expression is None and not self.known.names_in(value):  # the other expressions quote the value
             expression = self._derived(path if kind == MAIN else v1alpha1_field_of(kind, path), value)
         return expression or value
+
+    def _switches(self) -> dict[tuple[Path, object], str]:
+        """Return the variables for fields that the built-in patches do not write on every node, by path and value."""
+        topology = self.facts.topology
+        scheduling = ("cluster", "allowSchedulingOnMasters"), topology.allow_scheduling_on_control_planes
+        return {
+            scheduling: "cluster.allow_scheduling_on_control_planes",
+            (("cluster", "network", "cni", "name"), topology.network.cni): "cluster.network.cni",
+            (("cluster", "proxy", "disabled"), not topology.network.kube_proxy): "(not cluster.network.kube_proxy)",
+        }
 
     def _variables(self, kind: str, path: Path) -> Iterator[tuple[str, Expression]]:
         """Yield the values that come from the stack file if they are at this path, each with its expression."""
@@ -67,6 +80,9 @@ class Bindings:
         topology = self.facts.topology
         if field == _INSTALLER:
             return self._until_changed(value, "facts.installer", self.facts.installer, "facts.installer")
+        if field == _INSTALL_DISK and self.facts.node.selected_disk:
+            variable, current = "facts.install_expression", self.facts.install_expression
+            return Expression(variable) if value == current else self._until_changed(value, variable, current, variable)
         if field == _ENDPOINT:
             return self._until_changed(value, "cluster.endpoint.url", topology.endpoint.url, "cluster.endpoint.url")
         if field not in _KUBERNETES_IMAGES:

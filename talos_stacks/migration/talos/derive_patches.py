@@ -19,11 +19,11 @@ DELETE = {"$patch": "delete"}
 _IDENTITY_KEYS = ("apiVersion", "kind", "name")
 DISKS = frozenset({("machine", "install", "disk"), ("machine", "install", "diskSelector")})
 """The install disk fields."""
-_REPLACED_MAPS = frozenset({("cluster", "apiServer", "auditPolicy")})
+REPLACED_MAPS = frozenset({("cluster", "apiServer", "auditPolicy")})
 """Maps that a patch replaces rather than merges."""
 _MERGED_KINDS = frozenset(mapping.kind for mapping in FIELD_MAPPINGS)
 """The documents that hold values from the stack file or machine secrets. A patch changes them field by field."""
-_ORDERED_KINDS = ("KubeAuthorizerConfig", "KubeAdmissionControlConfig")
+ORDERED_KINDS = ("KubeAuthorizerConfig", "KubeAdmissionControlConfig")
 """The generated documents whose order matters. They are replaced and shared all together."""
 _NODE_KINDS = (*LINK_KINDS, "HostnameConfig", "UnattendedInstallConfig")
 _NODE_FIELDS = (*DISKS, INTERFACES, ("machine", "install", "image"), ("machine", "network", "hostname"))
@@ -43,7 +43,7 @@ def difference(old: Documents, new: Documents, ignored: Collection[Path] = ()) -
     removed, added = _diff_maps(old.get(MAIN) or {}, new.get(MAIN) or {}, (), ignored)
     removals: dict[str, Any] = {MAIN: removed} if removed else {}
     additions: dict[str, Any] = {MAIN: added} if added else {}
-    reordered = [kind for kind in _ORDERED_KINDS if _of_kind(old, kind) != _of_kind(new, kind)]
+    reordered = [kind for kind in ORDERED_KINDS if _of_kind(old, kind) != _of_kind(new, kind)]
     for title in dict.fromkeys((*new, *old)):
         if title == MAIN or (old.get(title) == new.get(title) and kind_of(title) not in reordered):
             continue
@@ -58,7 +58,7 @@ def shared(differences: Sequence[Difference]) -> Difference:
     sides = [[getattr(item, side) for item in differences] for side in ("removed", "added")]
     unequal = [
         kind
-        for kind in _ORDERED_KINDS
+        for kind in ORDERED_KINDS
         if any(_of_kind(patch, kind) != _of_kind(patches[0], kind) for patches in sides for patch in patches)
     ]
     removed, added = (
@@ -116,7 +116,7 @@ def _diff_values(before: Any, after: Any, path: Path, ignored: Collection[Path])
     """Return the deletion or None, and the value to set or MISSING."""
     if before is MISSING:
         return None, after
-    if isinstance(before, dict) and isinstance(after, dict) and path not in _REPLACED_MAPS:
+    if isinstance(before, dict) and isinstance(after, dict) and path not in REPLACED_MAPS:
         removed, added = _diff_maps(before, after, path, ignored)
         return removed, added or MISSING
     if after is MISSING or after in ("", [], {}, None):  # deleting a field leaves its zero value
@@ -145,7 +145,7 @@ def _common(trees: Sequence[Mapping[str, Any]], parent: Path = ()) -> dict[str, 
             continue  # a node that is added later needs the arguments of its image
         if not has_node_fields and all(other == value for other in values):
             common[key] = value
-        elif field_path is None or field_path in (*_REPLACED_MAPS, *_NODE_FIELDS):
+        elif field_path is None or field_path in (*REPLACED_MAPS, *_NODE_FIELDS):
             continue
         elif all(isinstance(other, dict) and other != DELETE for other in (value, *values)):
             inner = _common([value, *values], key_path)

@@ -31,7 +31,7 @@ def derive_images(
     machines: Sequence[Machine], talos: Version | None, platform: str, known: KnownSecrets
 ) -> ImportedImages:
     """Return images that every node already runs. ``talos`` is versions.talos, and ``platform`` is Talos's name."""
-    installers = filter(None, (FactoryInstaller.parse(machine.installer) for machine in machines))
+    installers = filter(None, (FactoryInstaller.parse(machine.image) for machine in machines))
     hosts = Counter(installer.host for installer in installers)
     host = max(hosts, key=hosts.__getitem__, default=_PUBLIC_HOST)
     used = [
@@ -81,8 +81,8 @@ def _without_empty(values: object) -> dict[str, Any]:
 
 def _image(machine: Machine, host: str, platform: str, known: KnownSecrets) -> dict[str, Any]:
     """Return a node's image. What a node reports wins, because `talosctl upgrade` does not update its config."""
-    installer, running = FactoryInstaller.parse(machine.installer), machine.running_schematic
-    repository = ImageRef.parse(machine.installer).repository or OFFICIAL_INSTALLER
+    installer, running = FactoryInstaller.parse(machine.image), machine.running_schematic
+    repository = ImageRef.parse(machine.image).repository or OFFICIAL_INSTALLER
     if installer and installer.host == host and running != "":
         name = {} if installer.name == f"{platform}-installer" else {"installerName": installer.name}
         image, is_secure = _contents(machine, running or installer.schematic_id, known) | name, installer.secure_boot
@@ -91,6 +91,7 @@ def _image(machine: Machine, host: str, platform: str, known: KnownSecrets) -> d
     else:
         image = {"installer": repository}
         is_secure = "secureboot" in repository or (repository != OFFICIAL_INSTALLER and _has_tpm_key(machine))
+    image |= {"tag": machine.tag} if machine.tag != str(machine.talos) else {}
     return image | ({"secureBoot": True} if is_secure else {})
 
 

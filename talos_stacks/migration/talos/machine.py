@@ -9,9 +9,12 @@ from typing import Any
 
 from talos_stacks.findings import Finding, Location, show
 from talos_stacks.machineconfig.link_settings import LinkSettings, link_settings
+from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.machinery import ConfigError, Configuration
 from talos_stacks.machinery.generate import check_cluster_endpoint
-from talos_stacks.versions import ImageRef, Version, image_version, read_version
+from talos_stacks.migration.talos.source_patches import SourcePatch
+from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
+from talos_stacks.versions import ImageRef, Version, image_version, parse_tag, release_of
 
 _IPV4 = re.compile(r"([0-9]{1,3}\.){3}[0-9]{1,3}")
 
@@ -49,6 +52,12 @@ class Machine:
     """The Talos version that the node reports, or None if it was not queried."""
     running_schematic: str | None = None
     """The schematic ID that the node reports, an empty string if it has none, or None if it was not queried."""
+    running_tag: str = ""
+    """The version as the node reports it, such as ``v1.14.0-rc.1``. Empty if the node was not queried."""
+    running_installer: str = ""
+    """The installer of what the node runs, if the source knows that apart from the config."""
+    patches: tuple[SourcePatch, ...] = field(default=(), repr=False)
+    """The project's patches that may have contributed to the config, in merge order."""
 
     @property
     def name(self) -> str:
@@ -64,6 +73,11 @@ class Machine:
         addresses = [one.ip for link in routed for one in link.addresses if isinstance(one, IPv4Interface)]
         allowed = [ip for ip in addresses if any(ip in network for network in self.kubelet_networks)]
         return next(iter([*allowed, *addresses]), None)
+
+    @property
+    def addresses(self) -> list[str]:
+        """The node's address, and every static address of its links."""
+        return [str(self.address), *(str(address.ip) for link in self._links for address in link.addresses)]
 
     @property
     def static_address(self) -> IPv4Interface | None:
@@ -123,8 +137,33 @@ class Machine:
 
     @property
     def talos(self) -> Version | None:
-        """The Talos version that the node reports, or else the installer's tag."""
-        return self.running_talos or read_version(ImageRef.parse(self.installer).tag)
+        """The Talos version that the node reports, or else the installer's."""
+        return parse_tag(self.tag)
+
+    @property
+    def image(self) -> str:
+        """The installer of what the node runs, as far as the source knows."""
+        return self.running_installer or self.installer
+
+    @property
+    def tag(self) -> str:
+        """The tag of the installer, unless the node reports another release."""
+        own, running = ImageRef.parse(self.image).tag, release_of(self.running_tag or str(self.running_talos or ""))
+        return own if running in ("", release_of(own)) else running
+
+    @property
+    def has_default_installer(self) -> bool:
+        """Whether the node's version is known only from an installer that the config's generator may have chosen."""
+        factory = FactoryInstaller.parse(self.installer)
+        is_plain = factory is not None and factory.schematic_id == Schematic().id
+        is_default = is_plain or ImageRef.parse(self.installer).repository == OFFICIAL_INSTALLER
+        return is_default and not (self.running_talos or self.running_installer)
+
+    @property
+    def allows_scheduling(self) -> bool:
+        """Whether a control plane node runs ordinary pods. Talos reads the deprecated field if the other is unset."""
+        values = (self.configuration.find("cluster", f"allowSchedulingOn{key}") for key in ("ControlPlanes", "Masters"))
+        return bool(next((value for value in values if value is not None), False))
 
     @property
     def kubernetes(self) -> Version | None:

@@ -1,7 +1,7 @@
 """Import a running cluster: generate a stack file, patches and secrets that reproduce its machine configs."""
 
 import copy
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -20,17 +20,20 @@ from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle, generate_configuration
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.talos.bindings import Bindings
-from talos_stacks.migration.talos.derive_patches import DISKS, Difference, difference, shared
+from talos_stacks.migration.talos.derive_patches import DISKS, Difference, difference
 from talos_stacks.migration.talos.install_disk import UNKNOWN_DISK
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
+from talos_stacks.migration.talos.levels import ALL, levels_of, patches_at, with_ignored_settings
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.required_values import blanks_in, with_placeholders
 from talos_stacks.migration.talos.secrets import secrets_of
+from talos_stacks.migration.talos.settings import PatchSetting
 from talos_stacks.migration.talos.stack import check_machines, stack_of
+from talos_stacks.migration.talos.topics import split_by_topic
 from talos_stacks.migration.talos.validation import exposed_secrets, settle
-from talos_stacks.migration.talos.waivers import can_waive, waivers_for
-from talos_stacks.migration.talos.warnings import import_warnings
-from talos_stacks.migration.talos.writing import SecretCollector, patch_files, stack_file
+from talos_stacks.migration.talos.waivers import can_waive, merge_waivers, waivers_for
+from talos_stacks.migration.talos.warnings import copied_files, import_warnings
+from talos_stacks.migration.talos.writing import PatchWriter, SecretCollector, stack_file
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.topology import load
@@ -82,6 +85,7 @@ class _Import:
         self._known = KnownSecrets({**known_secrets, **private})
         self._cluster = stack_of(machines, self._bundle, self._known)
         self._secrets = SecretCollector(self._known)
+        self._written: list[PatchSetting] = []
 
     def run(self, stack: str) -> ImportedCluster:
         cluster = self._cluster
@@ -91,10 +95,13 @@ class _Import:
         exposed = exposed_secrets(cluster, self._known)
         self._prefer_built_in_links()
         files = self._write_patches()
-        plan, waived = self._waive_findings()
-        warnings += import_warnings(plan.topology, self._machines)
+        plan, waived = self._waive_findings(files)
+        self._cluster["waivers"] = merge_waivers(self._cluster["waivers"], self._machines)
+        warnings += import_warnings(plan, self._machines)
+        warnings += copied_files(self._written, self._secrets.values.values())
+        sources = [patch for machine in self._machines for patch in machine.patches]
         return ImportedCluster(
-            {f"Pulumi.{stack}.yaml": stack_file(cluster), **files},
+            {f"Pulumi.{stack}.yaml": stack_file(cluster, list(dict.fromkeys(sources)), self._secrets), **files},
             self._secrets.values,
             self._bundle,
             plan,
@@ -116,24 +123,32 @@ class _Import:
 
     def _write_patches(self) -> dict[str, str]:
         files: dict[str, str] = {}
-        for groups in filter(None, _groups(self._machines)):
-            remaining = self._differences()
+        cluster, names = self._cluster["name"], [machine.name for machine in self._machines]
+        for groups in levels_of(self._machines):
+            remaining = self._differences(for_all=ALL in groups)
             for level, members in groups.items():
-                changes = [remaining[machine.name] for machine in members]
-                change = changes[0] if level.startswith("node/") else shared(changes)
-                for file, text in patch_files(level, self._cluster["name"], change, self._secrets).items():
-                    (self._project / file).parent.mkdir(parents=True, exist_ok=True)
-                    (self._project / file).write_text(text, encoding="utf-8")
-                    files[file] = text
+                change, writer = patches_at(level, members, remaining), PatchWriter(cluster, self._secrets)
+                (self._project / "patches" / level).mkdir(parents=True, exist_ok=True)
+                for name, settings in sorted(split_by_topic(change, members[0].patches, cluster, names).items()):
+                    file = f"patches/{level}/{name}"
+                    files[file] = writer.text(settings)
+                    (self._project / file).write_text(files[file], encoding="utf-8")
+                    self._written += [placed.setting for placed in settings]
         return files
 
-    def _differences(self) -> dict[str, Difference]:
+    def _differences(self, *, for_all: bool) -> dict[str, Difference]:
         """Return the patches that each node still needs, by node name."""
-        by_node = {}
-        for node, (facts, ours, theirs) in zip(self._cluster["nodes"], self._render(self._cluster), strict=True):
-            change = difference(ours, theirs, DISKS if node.get("installDisk") == UNKNOWN_DISK else ())
-            by_node[node["name"]] = replace(change, added=Bindings(facts, self._known).apply(change.added))
-        return by_node
+        rendered = list(self._render(self._cluster))
+        changes = {
+            node["name"]: difference(ours, theirs, DISKS if node.get("installDisk") == UNKNOWN_DISK else ())
+            for node, (_, ours, theirs) in zip(self._cluster["nodes"], rendered, strict=True)
+        }
+        workers = [changes[machine.name] for machine in self._machines if for_all and not machine.is_control_plane]
+        for facts, _, theirs in rendered:
+            change = changes[facts.node.name]
+            change = with_ignored_settings(change, theirs, workers) if facts.node.is_controlplane else change
+            changes[facts.node.name] = replace(change, added=Bindings(facts, self._known).apply(change.added))
+        return changes
 
     def _render(self, cluster: Mapping[str, Any]) -> Iterator[tuple[NodeFacts, Documents, Documents]]:
         """Yield each node with its generated config and its actual one. Raises PlanError if rendering fails."""
@@ -147,7 +162,7 @@ class _Import:
             ours, theirs = normalize_configs([text, machine.configuration.text], str(plan.topology.talos_of(node)))
             yield NodeFacts(plan.topology, node), ours, theirs
 
-    def _waive_findings(self) -> tuple[Plan, list[Finding]]:
+    def _waive_findings(self, files: Collection[str]) -> tuple[Plan, list[Finding]]:
         """Add waivers until the checks pass. One finding can hide another, so this takes several rounds."""
         waived: list[Finding] = []
         waivers = self._cluster["waivers"] = []
@@ -159,27 +174,15 @@ class _Import:
             for finding in findings:
                 waivers += [new for new in waivers_for(finding, self._machines, self._known) if new not in waivers]
             if fatal := [finding for finding in findings if not can_waive(finding) or len(waivers) == count]:
-                raise FindingsError(map(self._in_source, fatal))
+                raise FindingsError(self._in_source(finding, files) for finding in fatal)
             waived += findings
 
-    def _in_source(self, finding: Finding) -> Finding:
+    def _in_source(self, finding: Finding, files: Collection[str]) -> Finding:
         """Move a finding from a generated patch, which the user does not have, to the config that it came from."""
         source = next((machine.source for machine in self._machines if machine.name in finding.location.nodes), None)
-        if source is None or not finding.location.file.endswith(("-without.yaml.j2", "-imported.yaml.j2")):
+        if source is None or finding.location.file not in files:
             return finding
         return replace(finding, location=Location(source), hint="correct this machine config first")
-
-
-def _groups(machines: Sequence[Machine]) -> Iterator[dict[str, list[Machine]]]:
-    """Yield the nodes of each patch level, widest level first. Each level covers what the previous ones left."""
-    types = {
-        name: [machine for machine in machines if machine.configuration.machine_type == name]
-        for name in ("controlplane", "worker")
-    }
-    wide = {"all": list(machines)} if all(types.values()) else {}
-    for groups in (wide, types):
-        yield {level: members for level, members in groups.items() if len(members) > 1}
-    yield {f"node/{machine.name}": [machine] for machine in machines}
 
 
 def _links(config: Documents) -> tuple[Any, dict[str, Any]]:

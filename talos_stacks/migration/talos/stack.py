@@ -6,7 +6,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from talos_stacks.compatibility import NEWEST_TALOS, OLDEST_TALOS
-from talos_stacks.findings import Finding, FindingsError, Location
+from talos_stacks.findings import Finding, FindingsError, Location, show
 from talos_stacks.machineconfig.diff import compare, normalize_configs
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machinery import Bundle, GenerateArgs, generate_configuration
@@ -18,7 +18,7 @@ from talos_stacks.migration.talos.network import network_of
 from talos_stacks.talos_features import can_generate
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import DEFAULT_IMAGE
-from talos_stacks.versions import Contract, Version
+from talos_stacks.versions import Contract, ImageRef, Version
 
 DISK = UNKNOWN_DISK
 """The blank for an install disk that the config does not identify."""
@@ -46,9 +46,9 @@ def stack_of(machines: Sequence[Machine], bundle: Bundle, known: KnownSecrets | 
         "endpoint": _with_port(first.configuration.endpoint),
         "network": network,
         **images.settings,
-        "allowSchedulingOnControlPlanes": bool(first.configuration.find("cluster", "allowSchedulingOnControlPlanes")),
+        "allowSchedulingOnControlPlanes": first.allows_scheduling,
         "platform": platform,
-        "nodes": [_node(machine, images.names[machine.name], network, contract) for machine in machines],
+        "nodes": [_node(machine, images.names[machine.name], network) for machine in machines],
     }
 
 
@@ -91,9 +91,11 @@ def _conflicts(machines: Sequence[Machine]) -> Iterator[Finding]:
 def _version_errors(machines: Sequence[Machine]) -> Iterator[Finding]:
     """Yield each problem once, for the first node that has it."""
     for attribute, image in (("talos", "machine.install.image"), ("kubernetes", "machine.kubelet.image")):
-        if source := next((machine.source for machine in machines if getattr(machine, attribute) is None), None):
+        if machine := next((machine for machine in machines if getattr(machine, attribute) is None), None):
             hint = "add the version as its tag" + (", or use `import cluster`" if attribute == "talos" else "")
-            yield Finding(Location(file=source), f"{image} has no version", hint)
+            tag = ImageRef.parse(str(machine.configuration.find(*image.split(".")) or "")).tag
+            detail = f" in its tag {show(tag)}" if tag else ""
+            yield Finding(Location(file=machine.source), f"{image} has no version{detail}", hint)
     for talos, source in {machine.talos: machine.source for machine in reversed(machines)}.items():
         if talos and talos.contract < OLDEST_TALOS:
             message = f"is for Talos {talos}, but a stack needs {OLDEST_TALOS} to {NEWEST_TALOS}"
@@ -118,7 +120,7 @@ def _closest_contract(machine: Machine, talos: Version, kubernetes: Version, bun
     return min((Contract(1, minor) for minor in range(newest.minor, can_generate.minor - 1, -1)), key=distance)
 
 
-def _node(machine: Machine, image: str, network: Mapping[str, Any], contract: Contract) -> dict[str, Any]:
+def _node(machine: Machine, image: str, network: Mapping[str, Any]) -> dict[str, Any]:
     interface = machine.primary_link.name
     return {
         "name": machine.name,
@@ -127,5 +129,5 @@ def _node(machine: Machine, image: str, network: Mapping[str, Any], contract: Co
         **({} if image == DEFAULT_IMAGE else {"image": image}),
         **({} if interface in ("", network.get("interface")) else {"interface": interface}),
         "customLinks": True,
-        **(machine.virtual.node if machine.virtual else {"installDisk": install_disk_of(machine, contract)}),
+        **(machine.virtual.node if machine.virtual else {"installDisk": install_disk_of(machine)}),
     }

@@ -15,9 +15,9 @@ _UNWAIVABLE = frozenset(
     )
 )
 """Checks that cannot be waived, because no node could run with a config that fails them."""
-_IMAGE_CHECKS = ("installer", "missing-extension", "tpm-key")
+_IMAGE_CHECKS = ("missing-extension", "tpm-key")
 """Checks that depend on a node's image. Their waivers name the node, because another node's image may change."""
-_FORM_CHECKS = ("form-of-contract", "document-and-field", "control-plane-only")
+_FORM_CHECKS = ("document-and-field", "control-plane-only")
 """Checks of where a setting is. Their waivers name no value, which may follow the stack file."""
 _REASON = "the cluster was configured this way before the import"
 
@@ -37,3 +37,14 @@ def waivers_for(finding: Finding, machines: Sequence[Machine], known: KnownSecre
     value = {} if finding.check in _FORM_CHECKS or known.names_in(finding.value) else {"value": finding.value}
     for scope in scopes:
         yield {"check": finding.check, **scope, "path": waiver_path(finding), **value, "reason": _REASON}
+
+
+def merge_waivers(waivers: Sequence[dict[str, Any]], machines: Sequence[Machine]) -> list[dict[str, Any]]:
+    """Replace the same waiver for each of several nodes by one without a node, if no node lacks it."""
+    merged: list[dict[str, Any]] = []
+    for waiver in waivers:
+        wide = {key: value for key, value in waiver.items() if key != "node"}
+        is_general = len(machines) > 1 and all({**wide, "node": machine.name} in waivers for machine in machines)
+        chosen = wide if is_general and waiver["check"] not in _IMAGE_CHECKS else waiver
+        merged += [] if chosen in merged else [chosen]
+    return merged

@@ -1,17 +1,26 @@
 """Warn about what an imported stack keeps although a new one would do it better."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machineconfig import NodeFacts
+from talos_stacks.findings import NOTHING, Finding, Location, join_names
+from talos_stacks.machineconfig import NodeFacts, Plan
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.topology import Topology
+from talos_stacks.migration.talos.settings import PatchSetting
+from talos_stacks.trees import walk
 from talos_stacks.versions import ImageRef
 
+_FILE_KEYS = ("path", "mountPath")
 
-def import_warnings(topology: Topology, machines: Sequence[Machine]) -> Iterator[Finding]:
-    """Yield the stack file's own warnings, and those that need the imported machines."""
-    yield from topology.warnings
+
+def import_warnings(plan: Plan, machines: Sequence[Machine]) -> Iterator[Finding]:
+    """Yield the warnings of `check`, and those that need the imported machines."""
+    topology = plan.topology
+    yield from (*topology.warnings, *plan.warned)
+    if doubtful := [machine for machine in machines if machine.has_default_installer]:
+        names = join_names([machine.name for machine in doubtful])
+        message = f"comes from the default installer in the config of {names}, which may run another version or image"
+        hint = "compare it with `talosctl version` and `talosctl get extensions`, or use `import cluster`"
+        yield Finding.at(("versions", "talos"), str(topology.versions.talos), message, hint)
     for name, image in topology.images.items():
         if image.schematic_id:
             hint = f"upgrades keep it; to edit it, copy it from {topology.image_factory}/schematics/ID into the image"
@@ -30,3 +39,13 @@ def import_warnings(topology: Topology, machines: Sequence[Machine]) -> Iterator
             message = f"describes what {node.name} runs, which is not the installer in its config"
             hint = "verify secureBoot with `talosctl get securitystate` before you upgrade"
             yield Finding.at(("images", node.image), NOTHING, message, hint)
+
+
+def copied_files(settings: Iterable[PatchSetting], secrets: Collection[str]) -> Iterator[Finding]:
+    """Name the files in the patches whose contents stay readable. No rule recognizes a password in every format."""
+    entries = (entry for setting in settings for _, entry in walk(setting.value) if isinstance(entry, dict))
+    files = (entry for entry in entries if entry.get("content") and entry["content"] not in secrets)
+    paths = sorted({str(file[key]) for file in files for key in _FILE_KEYS if file.get(key, "") not in ("", *secrets)})
+    if paths:
+        message = f"the patches have the contents of {', '.join(paths)} in plaintext"
+        yield Finding(Location(), message, 'read them before you commit, and move any password to {{ secret("NAME") }}')

@@ -1,25 +1,39 @@
 """Render the stack file and patches of an imported cluster. Possible secrets are replaced by references."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.paths import MAIN, Documents
+from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.placeholder import child_type_of
-from talos_stacks.machineconfig.redaction import kind_of, looks_secret
+from talos_stacks.machineconfig.redaction import kind_of, looks_secret, manifest_looks_secret
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Struct, Type
+from talos_stacks.machinery.yaml.spans import Comments
 from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
-from talos_stacks.migration.talos.derive_patches import Difference
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
-from talos_stacks.migration.yaml_writer import SecretReference, block
+from talos_stacks.migration.talos.settings import patch_of
+from talos_stacks.migration.talos.source_patches import SourceDocument, SourcePatch, notes_on
+from talos_stacks.migration.talos.topics import Placed
+from talos_stacks.migration.yaml_writer import Annotated, Inline, SecretReference, block
 
 _TOP_LEVEL_KEYS = ("machine", "cluster")
 _TYPE_KEYS = (("apiVersion",), ("kind",))
 _RESERVED_NAMES = (MACHINE_SECRETS_KEY, "cluster", "foundation")
 """The config keys that the program reads for another purpose."""
+_TEMPLATE_START = re.compile(r"\{(?=[{%#])")
+_NETWORK_DEFAULTS = (("dnsDomain", "cluster.local"), ("discovery", True))
+_KEY_FIELDS = {
+    "nameservers": "machine.network.nameservers",
+    "timeServers": "machine.time.servers",
+    "kubeProxy": "cluster.proxy.disabled",
+    "discovery": "cluster.discovery.enabled",
+    "allowSchedulingOnControlPlanes": "cluster.allowSchedulingOnControlPlanes",
+    **{key: f"cluster.network.{key}" for key in ("cni", "podSubnets", "serviceSubnets", "dnsDomain")},
+}
+"""The machine config field that each stack key replaces."""
 
 
 class SecretCollector:
@@ -39,6 +53,10 @@ class SecretCollector:
             return value
         is_secret = self._known.names_in(value) or (isinstance(value, str) and looks_secret(path, value))
         return replace(self._hide(title, path, str(value)), is_number=isinstance(value, int)) if is_secret else value
+
+    def public_comments(self, lines: Iterable[str]) -> list[str]:
+        """Return the lines of a comment that have no secret. A setting that is commented out can have one."""
+        return [line for line in lines if line and not self._known.names_in(line) and not manifest_looks_secret(line)]
 
     def _key(self, title: str, path: Path, key: str) -> str | SecretReference:
         """Hide a key of a free-form map. A field of Talos's own may equal a secret by chance, but reveals nothing."""
@@ -66,27 +84,70 @@ class SecretCollector:
         return free
 
 
-def patch_files(level: str, cluster: str, difference: Difference, secrets: SecretCollector) -> dict[str, str]:
-    """Return the patches of one level by project path. Deletions sort before additions."""
-    sides = {"70-{}-without": difference.removed, "71-{}-imported": difference.added}
-    return {
-        f"patches/{level}/{name.format(cluster)}.yaml.j2": _patch(cluster, documents, secrets)
-        for name, documents in sides.items()
-        if documents
+class PatchWriter:
+    """Writes the patches of one level, with each comment of the project's patches at most once."""
+
+    def __init__(self, cluster: str, secrets: SecretCollector) -> None:
+        self._cluster, self._secrets = cluster, secrets
+        self._used: set[tuple[SourceDocument, Path]] = set()
+
+    def text(self, settings: Sequence[Placed]) -> str:
+        """Return the text of one file."""
+        lines = [f'{{% if cluster.name == "{self._cluster}" %}}']
+        for index, (title, values) in enumerate(patch_of(placed.setting for placed in settings).items()):
+            sources = [placed.source for placed in settings if placed.source and placed.setting.title == title]
+            lines += ["---"] if index else []
+            lines += self._document(title, values, list(dict.fromkeys(sources)))
+        return "\n".join([*lines, "{% endif %}"]) + "\n"
+
+    def _document(self, title: str, values: Any, sources: Sequence[SourceDocument]) -> Iterator[str]:
+        values = sources[0].in_order(values) if sources else values
+        comments: dict[Path, Comments] = {}
+        for source in sources:
+            for path, own_path in source.comments_for(values):
+                if (source, own_path) not in self._used:
+                    self._used.add((source, own_path))
+                    old, new = comments.get(path, Comments()), source.comments[own_path]
+                    above, beside = (self._lines(lines) for lines in (new.above, [new.beside]))
+                    comments[path] = Comments((*old.above, *above), old.beside or "".join(beside))
+        return block(_with_comments((), values, self._secrets.extract(title, (), values), comments))
+
+    def _lines(self, comments: Sequence[str]) -> list[str]:
+        """Return comments without those that may be secret, and escaped for a template."""
+        return [_TEMPLATE_START.sub("{{ '{' }}", line) for line in self._secrets.public_comments(comments)]
+
+
+def _with_comments(path: Path, plain: Any, value: Any, comments: Mapping[Path, Comments]) -> Any:
+    """Attach comments to ``value``, which is ``plain`` with references in place of its secret values and keys."""
+    if isinstance(plain, dict):
+        pairs = zip(plain.items(), value.items(), strict=True)
+        value = {name: _with_comments((*path, key), old, new, comments) for (key, old), (name, new) in pairs}
+    elif isinstance(plain, list):
+        value = [_with_comments((*path, index), old, value[index], comments) for index, old in enumerate(plain)]
+    return Annotated(value, comments[path]) if path in comments else value
+
+
+def stack_file(
+    cluster: Mapping[str, Any], sources: Sequence[SourcePatch] = (), secrets: SecretCollector | None = None
+) -> str:
+    """Return the text of the stack file. A key has the comments of the setting that it replaces in ``sources``."""
+
+    def annotated(key: str, value: Any) -> Any:
+        notes = notes_on(tuple(_KEY_FIELDS[key].split(".")), sources) if key in _KEY_FIELDS else ()
+        lines = (secrets or SecretCollector()).public_comments(notes)
+        return Annotated(value, Comments(tuple(lines))) if lines else value
+
+    network = {key: value for key, value in cluster["network"].items() if (key, value) not in _NETWORK_DEFAULTS}
+    short = {
+        "network": {key: annotated(key, value) for key, value in network.items()},
+        "nodes": [{key: _inline(value) for key, value in node.items()} for node in cluster["nodes"]],
+        **{key: Inline(cluster[key]) for key in ("secrets", "platform")},
     }
-
-
-def _patch(cluster: str, documents: Documents, secrets: SecretCollector) -> str:
-    lines = [f'{{% if cluster.name == "{cluster}" %}}']
-    for index, (title, values) in enumerate(documents.items()):
-        lines += ["---"] if index else []
-        lines += block(secrets.extract(title, (), values))
-    return "\n".join([*lines, "{% endif %}"]) + "\n"
-
-
-def stack_file(cluster: Mapping[str, Any]) -> str:
-    """Return the text of the stack file."""
-    known = {key: value for key, value in cluster.items() if value not in ([], None)}
+    known = {key: short.get(key, annotated(key, value)) for key, value in cluster.items() if value not in ([], None)}
     return yaml_writer.stack_file(
         [f"{cluster['name']}: an existing cluster, imported by `talos-stacks import`."], known
     )
+
+
+def _inline(value: Any) -> Any:
+    return Inline(value) if isinstance(value, dict) and value else value

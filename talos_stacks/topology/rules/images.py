@@ -9,6 +9,7 @@ from talos_stacks.topology.extensions import ALIASES, EXTENSIONS
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
 from talos_stacks.topology.overlays import OVERLAYS
 from talos_stacks.topology.topology import DEFAULT_IMAGE, Topology
+from talos_stacks.versions import parse_tag
 
 
 def check_images_declared(topology: Topology) -> Iterator[Finding]:
@@ -29,8 +30,11 @@ def check_unused_images(topology: Topology) -> Iterator[Finding]:
 
 
 def check_image_source(topology: Topology) -> Iterator[Finding]:
-    """Reject image contents next to a ``schematicId`` or an ``installer``, which would not get them."""
+    """Reject image contents next to a ``schematicId`` or an ``installer``, and a ``tag`` of another version."""
     for name, image in topology.images.items():
+        if image.tag and parse_tag(image.tag) != (talos := topology.talos_in(image)):
+            hint = f"set the tag of your installer for {talos}, or remove this key to use the tag {talos}"
+            yield Finding.at(("images", name, "tag"), image.tag, f"is not a tag of Talos {talos}", hint)
         contents: dict[str, object] = {
             "extensions": image.extensions,
             "extraKernelArgs": image.extra_kernel_args,

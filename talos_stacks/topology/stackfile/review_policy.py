@@ -72,7 +72,8 @@ _PLATFORM = _keys(
     rootVolume=_SYSTEM_VOLUME,
 )
 _IMAGE = _keys(
-    "talos architecture keepExtensionOrder extensions extraKernelArgs secureBoot schematicId installerName installer",
+    "talos architecture keepExtensionOrder extensions extraKernelArgs secureBoot schematicId installerName installer"
+    " tag",
     overlay=_keys("image name options"),
     customization=_keys("bootloader", meta=_keys("key value"), secureboot=_keys("includeWellKnownCertificates")),
 )

@@ -36,7 +36,7 @@ class ExampleCluster:
     worker: Sequence[str] = ()
     contract: str = "v1.13"
     image: str = f"{_FACTORY}/{PLAIN}:v1.13.9"
-    waived: frozenset[str] = frozenset({"kubelet-subnets", "etcd-subnets"})
+    waived: frozenset[str] = frozenset()
     """The checks that the import is expected to waive."""
     secrets: Mapping[str, str] = field(default_factory=dict)
     """The values that must not appear in any generated file."""
@@ -90,7 +90,7 @@ EXAMPLES: Mapping[str, ExampleCluster] = {
             environment: [TS_AUTHKEY=tskey-auth-one]
             """,
         ),
-        waived=ExampleCluster.waived | {"missing-extension"},
+        waived=frozenset({"missing-extension"}),
         secrets={"extensionServiceConfigTailscaleEnvironment0": "TS_AUTHKEY=tskey-auth-one"},
     ),
     "volumes_and_a_firewall": ExampleCluster(
@@ -111,7 +111,7 @@ EXAMPLES: Mapping[str, ExampleCluster] = {
             ingress: [{subnet: 10.0.0.0/8}]
             """,
         ),
-        waived=ExampleCluster.waived | {"firewall-drops-answers"},
+        waived=frozenset({"firewall-drops-answers"}),
     ),
     "labels_taints_and_arguments": ExampleCluster(
         worker=("machine: {nodeLabels: {example.net/rack: r7}, kubelet: {extraArgs: {max-pods: '200'}}}",),
@@ -126,15 +126,11 @@ EXAMPLES: Mapping[str, ExampleCluster] = {
     "cilium_without_kube_proxy": ExampleCluster(
         all=("cluster: {network: {cni: {name: none}}, proxy: {disabled: true}, discovery: {enabled: false}}",),
         controlplane=(f"cluster: {{inlineManifests: [{{name: cilium, contents: '{MANIFEST}'}}]}}",),
-        waived=ExampleCluster.waived | {"control-plane-only"},
     ),
-    "host_names_with_a_domain": ExampleCluster(
-        own=(STATIC, NAME.replace("{name}", "{name}.Example.net")), waived=ExampleCluster.waived | {"host-name"}
-    ),
+    "host_names_with_a_domain": ExampleCluster(own=(STATIC, NAME.replace("{name}", "{name}.Example.net"))),
     "host_names_with_a_domain_in_an_older_contract": ExampleCluster(
         own=(STATIC, "machine: {{network: {{hostname: {name}.example.net}}}}"),
         contract="v1.10",
-        waived=ExampleCluster.waived | {"host-name"},
     ),
     "disk_and_disk_selector": ExampleCluster(all=("machine: {install: {disk: /dev/sda}}",)),
     "audit_policy_per_node": ExampleCluster(
@@ -147,18 +143,18 @@ EXAMPLES: Mapping[str, ExampleCluster] = {
                 auditPolicy: {{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{{level: None, users: [{name}]}}]}}
             """,
         ),
-        waived=ExampleCluster.waived | {"control-plane-only"},
+        waived=frozenset({"control-plane-only"}),
     ),
     "workers_without_cluster_name": ExampleCluster(
-        worker=("cluster: {clusterName: {$patch: delete}}",), waived=ExampleCluster.waived | {"topology-owned"}
+        worker=("cluster: {clusterName: {$patch: delete}}",), waived=frozenset({"topology-owned"})
     ),
     "an_endpoint_without_a_port": ExampleCluster(
         all=("cluster: {controlPlane: {endpoint: 'https://k8s.example.net'}}",),
-        waived=ExampleCluster.waived | {"topology-owned", "api-certificate"},
+        waived=frozenset({"topology-owned", "api-certificate"}),
     ),
     "pod_subnet_with_host_bits": ExampleCluster(all=("cluster: {network: {podSubnets: [10.244.7.0/16]}}",)),
     "a_cluster_named_after_its_domain": ExampleCluster(
-        all=("cluster: {clusterName: home.example.net}",), waived=ExampleCluster.waived | {"topology-owned"}
+        all=("cluster: {clusterName: home.example.net}",), waived=frozenset({"topology-owned"})
     ),
     "template_syntax_in_file_content": ExampleCluster(
         all=("machine: {files: [{path: /var/etc/one, op: create, permissions: 0o644, content: '{% if x %}${HOME}'}]}",)

@@ -6,7 +6,6 @@ from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.migration.talos.install_disk import install_disk_of
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.versions import Contract
 from tests.machineconfig.stacks import BARE_METAL, stack
 
 
@@ -26,4 +25,4 @@ def test_imported_comparison_with_an_asterisk_stays_literal() -> None:
     match = 'disk.serial == "AB*"'
     text = f"apiVersion: v1alpha1\nkind: UnattendedInstallConfig\nprovisioning: {{diskSelector: {{match: '{match}'}}}}"
     machine = Machine("a.yaml", parse_configuration(text))
-    assert install_disk_of(machine, Contract(1, 14)) == {"match": match, "ambiguous": True}
+    assert install_disk_of(machine) == {"match": match, "ambiguous": True}

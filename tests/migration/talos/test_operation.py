@@ -9,12 +9,14 @@ import pytest
 import yaml
 
 from talos_stacks.findings import FindingsError
+from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import NodeFacts, PlanError
 from talos_stacks.machineconfig.link_settings import link_settings
-from talos_stacks.machineconfig.schematic import installed_schematic
+from talos_stacks.machineconfig.redaction import looks_secret
+from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.migration.talos import images_in
 from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
-from talos_stacks.versions import Version
+from talos_stacks.versions import ImageRef, Version
 from tests.migration.talos.clusters import NAME, PLAIN, STATIC, VIP_ON_DHCP, ExampleCluster, configurations
 from tests.migration.talos.imported import import_example
 
@@ -140,7 +142,7 @@ def test_waivers_accept_only_the_imported_finding(tmp_path: Path) -> None:
 )
 def test_links_follow_the_vip_and_gateway_keys(example: ExampleCluster, interface: str | None, tmp_path: Path) -> None:
     imported = import_example(example, tmp_path)
-    assert imported.waived == {"kubelet-subnets", "etcd-subnets"}
+    assert not imported.waived
     assert imported.cluster["nodes"][0].get("interface") == interface
     config = imported.config(imported.plan(lambda it: it["network"].update(vip="10.1.0.9", gateway="10.1.0.2")))
     assert (config.vips, config.endpoint) == (("10.1.0.9",), "https://10.1.0.9:6443")
@@ -204,12 +206,12 @@ def test_ambiguous_install_disk_is_kept_with_a_warning(install: str, disk: Any, 
     assert "is ambiguous on cp-1, cp-2 and worker-1" in warnings and "{ serial: S9 } on the running cp-1" in warnings
 
 
-def in_talos_114(*, old_secrets: bool) -> dict[str, str]:
+def in_talos_114(*, old_secrets: bool, disk: str = 'disk.serial == "S1"') -> dict[str, str]:
     """Return configs in Talos 1.14 documents, optionally with the Kubernetes CAs in the v1alpha1 fields."""
     patches = (
         DOCUMENT.format("UnattendedInstallConfig")
         + f"installer: {{image: 'factory.talos.dev/installer/{UNKNOWN}:v1.14.1'}}\n"
-        + "provisioning: {diskSelector: {match: disk.serial == 'S1'}}".replace("'", '"'),
+        + f"provisioning: {{diskSelector: {{match: '{disk}'}}}}",
         DOCUMENT.format("KubeletConfig") + "image: mirror.example.net/kubelet:v1.33.1\nextraArgs: {max-pods: '99'}",
     )
     server = DOCUMENT.format("KubeAPIServerConfig") + "extraArgs: {profiling: 'true'}"
@@ -230,12 +232,73 @@ def in_talos_114(*, old_secrets: bool) -> dict[str, str]:
 def test_talos_114_documents_follow_the_version_keys(old_secrets: bool, tmp_path: Path) -> None:
     imported = import_example(in_talos_114(old_secrets=old_secrets), tmp_path)
     assert not [name for name in imported.result.secrets if name.lower().endswith("cakey")]
-    assert old_secrets or imported.waived == {"kubelet-subnets", "etcd-subnets"}
+    assert imported.waived == ({"machine-secrets"} if old_secrets else set())  # no rotation reaches their documents
     plan = imported.plan(versions(talos="v1.14.2", kubernetes="v1.34.0"))
     config = imported.config(plan)
     assert config.find("machine", "kubelet", "image") == "mirror.example.net/kubelet:v1.34.0"
     assert config.find("cluster", "apiServer", "image").endswith(":v1.34.0")
     assert config.find("machine", "install", "image") == NodeFacts(plan.topology, plan.topology.node("cp-1")).installer
+
+
+@pytest.mark.parametrize("match", ['disk.model == "X"', "disk.size > 9u * GB && !disk.rotational"])
+def test_disk_expression_beside_an_older_ca_follows_the_stack_file(match: str, tmp_path: Path) -> None:
+    imported = import_example(in_talos_114(old_secrets=True, disk=match), tmp_path)
+    assert imported.waived == {"machine-secrets"} and not imported.result.blanks
+    config = imported.config(imported.plan(lambda it: it["nodes"][0].update(installDisk={"serial": "S7"})))
+    assert config.find("machine", "install", "diskSelector") == {"match": 'disk.serial == "S7"'}
+
+
+@pytest.mark.parametrize(
+    ("installer", "release"),
+    [
+        (f"factory.talos.dev/metal-installer/{PLAIN}:v1.13.0-rc.1", "v1.13.0-rc.1"),
+        (f"registry.example.net/own:v1.13.0-board2@sha256:{UNKNOWN}", "v1.13.0"),
+    ],
+    ids=["prerelease", "custom-build"],
+)
+def test_installer_tag_with_a_suffix_is_kept_until_an_upgrade(installer: str, release: str, tmp_path: Path) -> None:
+    imported = import_example(ExampleCluster(image=installer), tmp_path)
+    topology, tag = imported.plan().topology, ImageRef.parse(installer).tag
+    assert imported.cluster["images"]["default"]["tag"] == tag and not imported.waived
+    assert installed_release(topology, topology.node("cp-1")) == release and is_installed((release, ""), (tag, ""))
+    assert not is_installed(("v1.13.0", ""), ("v1.13.0-rc.1", ""))
+    with pytest.raises(FindingsError, match=r"images\.default\.tag.* is not a tag of Talos v1\.13\.9"):
+        imported.plan(versions(talos="v1.13.9"))
+
+
+def test_deprecated_scheduling_field_follows_the_stack_key(tmp_path: Path) -> None:
+    imported = import_example(ExampleCluster(controlplane=("cluster: {allowSchedulingOnMasters: true}",)), tmp_path)
+    assert imported.cluster["allowSchedulingOnControlPlanes"] is True and not imported.waived
+    config = imported.config(imported.plan(lambda it: it.update(allowSchedulingOnControlPlanes=False)))
+    assert not config.find("cluster", "allowSchedulingOnMasters")
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "MONITOR ups@10.1.0.8 1 watcher hush secondary",
+        "machine a.example.net login me password hush",
+        'protocol bgp { password "hush"; }',
+        " neighbor 10.1.0.1 password hush",
+        "rocommunity hush",
+        "1 SHA1 hush",
+        "admin:$2y$05$hushhushhushhush",
+        "agent --token hush",
+    ],
+)
+def test_password_in_a_config_file_is_recognized(line: str) -> None:
+    assert looks_secret(("configFiles", 0, "content"), f"MINSUPPLIES 1\n{line}\n")
+
+
+def test_config_file_becomes_a_secret_or_is_named(tmp_path: Path) -> None:
+    files = [
+        {"mountPath": "/a/upsmon.conf", "content": "MONITOR ups 1 me hush secondary"},
+        {"mountPath": "/a/other.conf", "content": "unknown format"},
+    ]
+    service = DOCUMENT.format("ExtensionServiceConfig") + yaml.safe_dump({"name": "own", "configFiles": files})
+    result = import_example(ExampleCluster(all=(service,)), tmp_path).result
+    assert "hush" not in str(result.files)
+    assert "the patches have the contents of /a/other.conf in plaintext" in [one.message for one in result.warnings]
 
 
 def test_kubernetes_digest_lasts_until_the_version_changes(tmp_path: Path) -> None:

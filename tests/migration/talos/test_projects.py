@@ -10,8 +10,6 @@ from talos_stacks.cli.main import main
 from tests.migration.talos.projects import PROJECTS, addresses_in, write_project
 
 Capture = pytest.CaptureFixture[str]
-USUAL = {"kubelet-subnets", "etcd-subnets", "machine-certificate"}
-"""The checks that are waived for every cluster with DHCP addresses."""
 
 
 @pytest.mark.parametrize(("tool", "name"), [(tool, name) for tool in PROJECTS for name in PROJECTS[tool]])
@@ -25,7 +23,7 @@ def test_imported_stack_reproduces_rendered_configs(
     files = json.loads(output.out)["files"]
     cluster = yaml.safe_load(files["Pulumi.imported.yaml"])["config"]["talos-stacks:cluster"]
     assert cluster | project.get("has", {}) == cluster
-    assert {waiver["check"] for waiver in cluster.get("waivers", ())} - USUAL == set(project.get("waived", ()))
+    assert {waiver["check"] for waiver in cluster.get("waivers", ())} == set(project.get("waived", ()))
     assert {node["name"]: node["address"] for node in cluster["nodes"]} == addresses_in(project)
     assert [text for text in project.get("plaintext", ()) if text not in "".join(files.values())] == []
 

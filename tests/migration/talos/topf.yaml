@@ -1,6 +1,6 @@
 # topf projects. Each one extends the first. `cluster` and `nodes` hold keys of topf.yaml, and `files` the other files. Null removes a key
 # or a file, and an empty file gets the machine secrets. `encrypted` has the keys that sops encrypts in a file, `environment` variables, and `options` import flags.
-# The rest is expected: `has` stack file keys, `addresses` further nodes, `waived` further waivers, and `plaintext` text in any file. Secrets contain "hush".
+# The rest is expected: `has` stack file keys, `addresses` further nodes, `waived` waivers, and `plaintext` text in any file. Secrets contain "hush".
 addresses_by_dhcp:
   cluster: { clusterName: prod, clusterEndpoint: "https://10.1.0.11:6443", talosVersion: 1.13.9, kubernetesVersion: 1.33.1 }
   nodes:
@@ -74,7 +74,6 @@ a_node_of_another_platform_with_a_schematic_by_id:
 hosts_that_only_dns_knows:
   nodes: { cp-1: { host: cp-1.example.net, ip: null }, worker-1: { host: worker-1.example.net, ip: null } }
   options: [--control-plane=cp-1=10.1.0.11, --worker=worker-1=10.1.0.21]
-  waived: [host-name]
 no_host_names_and_one_host_that_ends_like_another:
   nodes: { big-worker-1: { host: big-worker-1, ip: 10.1.0.22, role: worker } }
   files: { all/name.yaml.tpl: null }

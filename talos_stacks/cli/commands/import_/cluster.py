@@ -17,7 +17,7 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.migration.talos import Machine, images_in
-from talos_stacks.versions import read_version
+from talos_stacks.versions import parse_tag
 
 _ABOUT = """Get the list of nodes from a control plane, then read each node's machine config, system disk, Talos
 version and schematic. This needs a talosconfig with the role os:admin, because machine configs contain secrets."""
@@ -82,6 +82,7 @@ async def _read_machine(name: str, ip: IPv4Address, credentials: Credentials) ->
         ip,
         disk,
         images=(*images_in(documents_in(schematic)), guess),  # older images do not record their schematic
-        running_talos=read_version(version),
+        running_talos=parse_tag(version),
+        running_tag=version,
         running_schematic=schematic_id,
     )

@@ -17,6 +17,7 @@ from talos_stacks.findings import Path as KeyPath
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
+from talos_stacks.migration.talos import SourcePatch
 
 _SOPS = Program(
     "sops",
@@ -53,6 +54,19 @@ class SourceFile:
     text: str
     secrets: tuple[Secret, ...] = ()
 
+    def as_patch(self, name: str, level: str) -> SourcePatch:
+        """Return the file as a patch that lends its name to the imported ones, and its comments unless encrypted."""
+        return (
+            SourcePatch(name, self.text, level, is_encrypted=True)
+            if is_encrypted(self.stored)
+            else SourcePatch(name, self.stored, level)
+        )
+
+
+def is_encrypted(text: str) -> bool:
+    """Return whether SOPS has encrypted a file."""
+    return bool(_SOPS_MAC.search(text))
+
 
 def read_source(path: Path, folder: Path, *, with_vals: bool = False) -> SourceFile:
     """Read and decrypt a file of the project in ``folder``. Raises CliError.
@@ -62,7 +76,7 @@ def read_source(path: Path, folder: Path, *, with_vals: bool = False) -> SourceF
     stored = path.read_text(encoding="utf-8-sig", errors="replace") if path.is_file() else ""
     text = stored
     try:
-        if _SOPS_MAC.search(stored):
+        if is_encrypted(stored):
             input_type = ["--input-type", "yaml"] if _YAML_METADATA.search(stored) else []
             text = _SOPS.run(["--decrypt", *input_type, "--output-type", "yaml", str(path.absolute())], folder)
         if with_vals and any(_VALS_REFERENCE.match(str(value)) for _, value in leaves(documents_in(text))):

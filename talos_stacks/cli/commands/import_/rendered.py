@@ -21,7 +21,7 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.talos import Machine, NodeSpec, images_in, machines_per_file, node_name
 
-_SCHEMATIC_SEARCH_DEPTH = 3
+_SEARCH_DEPTH = 3
 
 
 def add_plaintext_option(parser: argparse.ArgumentParser) -> None:
@@ -76,7 +76,7 @@ def machines_of_hosts(
     for machine in machines_per_file(texts, hosts):
         addresses = [ip for part in hosts.get(machine.label, "").split(",") if (ip := first_ipv4(part))]
         for one in _per_address(replace(machine, images=tuple(images)), addresses):
-            machines.append(_with_declared(one, declared))
+            machines.append(with_declared(one, declared))
     return machines
 
 
@@ -90,7 +90,7 @@ def _per_address(machine: Machine, addresses: Sequence[IPv4Address]) -> list[Mac
     ]
 
 
-def _with_declared(machine: Machine, declared: Sequence[NodeSpec]) -> Machine:
+def with_declared(machine: Machine, declared: Sequence[NodeSpec]) -> Machine:
     """Take the address of the declared node with the machine's name, or the name of the one with its address."""
     for node in declared:
         if node_name(node.name) in (machine.name, node_name(machine.label)):
@@ -103,13 +103,19 @@ def _with_declared(machine: Machine, declared: Sequence[NodeSpec]) -> Machine:
 
 def images_near(folder: Path) -> Iterator[dict[str, Any]]:
     """Yield the schematics in a project's YAML files. Projects often keep the file behind a schematic ID there."""
+    for _, text in yaml_files_in(folder):
+        if "customization:" in text or "overlay:" in text:
+            yield from images_in(documents_in(text))
+
+
+def yaml_files_in(folder: Path) -> Iterator[tuple[Path, str]]:
+    """Yield the readable YAML files in a folder and its nearest subfolders, each with its text."""
     for parent, folders, files in os.walk(folder):
-        is_deepest = len(Path(parent).relative_to(folder).parts) >= _SCHEMATIC_SEARCH_DEPTH
+        is_deepest = len(Path(parent).relative_to(folder).parts) >= _SEARCH_DEPTH
         folders[:] = [] if is_deepest else sorted(name for name in folders if not name.startswith("."))
         for path in (Path(parent, name) for name in sorted(files) if ".yaml" in name or ".yml" in name):
-            text = path.read_text(errors="replace") if os.access(path, os.R_OK) and path.is_file() else ""
-            if "customization:" in text or "overlay:" in text:
-                yield from images_in(documents_in(text))
+            if os.access(path, os.R_OK) and path.is_file():
+                yield path, path.read_text(encoding="utf-8-sig", errors="replace")
 
 
 def parse_yaml_map(text: str, path: Path) -> dict[str, Any]:

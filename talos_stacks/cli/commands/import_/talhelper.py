@@ -3,11 +3,12 @@
 import argparse
 import os
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
-from talos_stacks.cli.commands.import_.encrypted import documents_in, read_source
+from talos_stacks.cli.commands.import_.encrypted import SourceFile, documents_in, read_source
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.rendered import (
     add_plaintext_option,
@@ -23,7 +24,8 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.texts import read_text_file
 from talos_stacks.machineconfig.paths import leaves
-from talos_stacks.migration.talos import images_in
+from talos_stacks.machinery.values import get
+from talos_stacks.migration.talos import SourcePatch, images_in
 
 _ABOUT = """Run talhelper to render the machine configs of a talconfig.yaml, with the secrets and variables next to
 it, and create a stack from them. Values from SOPS files become secrets of the stack. So do other
@@ -66,18 +68,45 @@ def run(options: argparse.Namespace) -> int:
     bundles = [folder / name for name in _SECRETS if (folder / name).exists()]
     if not bundles:  # talhelper would generate new secrets, which no node has
         raise CliError(f"{folder / _SECRETS[0]} is missing; put the cluster's machine secrets there")
-    config, values = _read_project(template, folder)
+    config, sources, values = _read_project(template, folder)
     secrets = SourceSecrets(values, options.plaintext)
     with secrets.masked_errors():
         arguments = ["genconfig", "--config-file", options.file.name, "--no-gitignore", "--offline-mode", "--out-dir"]
         texts = run_renderer(_TALHELPER, arguments, folder, bundles=bundles)
         hosts = {str(node.get("hostname")): str(node.get("ipAddress") or "") for node in nodes_in(config)}
         machines = machines_of_hosts(texts, hosts, [*images_in(config), *images_near(folder)], options.declared)
+    patches = _patches_by_host(template, config, sources)
+    machines = [replace(machine, patches=patches.get(machine.label, ())) for machine in machines]
     return import_machines(options, machines, secrets)
 
 
-def _read_project(template: Mapping[str, Any], folder: Path) -> tuple[dict[str, Any], list[Secret]]:
-    """Return the config with its variables substituted, and the project's secrets."""
+def _patches_by_host(
+    template: Mapping[str, Any], config: Mapping[str, Any], files: Mapping[str, SourceFile]
+) -> dict[str, tuple[SourcePatch, ...]]:
+    """Return the patches of each node. Inline ones come from ``template``, whose variables show no secret."""
+
+    def patches(written: Any, section: Any, level: str) -> Iterator[SourcePatch]:
+        entries = zip(get(written, "patches") or (), get(section, "patches") or (), strict=True)
+        for inline, entry in ((str(inline), str(entry)) for inline, entry in entries):
+            file = files.get(entry.removeprefix("@").strip())
+            yield file.as_patch(Path(entry).name.lstrip("@"), level) if file else SourcePatch("", inline, level)
+
+    shared = tuple(patches(template, config, "all"))
+    roles = {key: tuple(patches(template.get(key), config.get(key), "role")) for key in ("controlPlane", "worker")}
+    return {
+        str(node.get("hostname")): (
+            *roles["controlPlane" if node.get("controlPlane") else "worker"],
+            *patches(written, node, "node"),
+            *shared,
+        )
+        for written, node in zip(nodes_in(template), nodes_in(config), strict=True)
+    }
+
+
+def _read_project(
+    template: Mapping[str, Any], folder: Path
+) -> tuple[dict[str, Any], dict[str, SourceFile], list[Secret]]:
+    """Return the config with its variables substituted, the files that it includes, and the project's secrets."""
     variables, encrypted = dict(os.environ), set[str]()
     for file in _VARIABLES:
         source = read_source(folder / file, folder)
@@ -85,8 +114,9 @@ def _read_project(template: Mapping[str, Any], folder: Path) -> tuple[dict[str, 
         variables |= assigned
         encrypted |= {name for name, value in assigned.items() if stored.get(name) != value}
     config = substitute(template, variables)
-    sources = [read_source(folder / file, folder) for file in dict.fromkeys(_files_in(config))]
-    texts = [*(str(part) for path, value in leaves(template) for part in (*path, value)), *(s.text for s in sources)]
+    sources = {file: read_source(folder / file, folder) for file in dict.fromkeys(_files_in(config))}
+    texts = [str(part) for path, value in leaves(template) for part in (*path, value)]
+    texts += [source.text for source in sources.values()]
     used = {name for text in texts for name in names_in(text) if name in variables}
     settings = {name for path, value in leaves(template) if _SETTING_KEYS & {*path} for name in names_in(str(value))}
     secrets = [
@@ -95,9 +125,9 @@ def _read_project(template: Mapping[str, Any], folder: Path) -> tuple[dict[str, 
         if name in encrypted or not (name in settings or is_setting(variables[name]))
         for value in _pasted_into_yaml(variables[name])
     ]
-    for name, value in (secret for source in sources for secret in source.secrets):
+    for name, value in (secret for source in sources.values() for secret in source.secrets):
         secrets += [(name, value), (name, substitute(value, variables))]
-    return config, secrets
+    return config, sources, secrets
 
 
 def _pasted_into_yaml(value: str) -> list[str]:

@@ -6,24 +6,24 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any
 
-from talos_stacks.cli.commands.import_ import openstack, proxmox, scaleway
+from talos_stacks.cli.commands.import_ import openstack, proxmox, scaleway, talos_provider
 from talos_stacks.cli.commands.import_.attributes import MissingAttributeError, address_of, instances_of
-from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, first_ipv4, import_machines
+from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
+from talos_stacks.cli.commands.import_.rendered import with_declared
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.texts import read_input
 from talos_stacks.findings import format_path
-from talos_stacks.machinery import ConfigError, parse_configuration
 from talos_stacks.migration.shapes import Shape, shape_errors
 from talos_stacks.migration.talos import Machine
 from talos_stacks.migration.talos.stack import check_machines
 
-_APPLY = "talos_machine_configuration_apply"
+_NODES = " or ".join(talos_provider.NODE_KINDS)
 _PLATFORMS = (openstack, proxmox, scaleway)
 _STATE: Shape = {"resources!": [{"type!": str, "name!": str, "instances!": [{"attributes!": {}}]}]}
 _HINT = "pass the unencrypted output of `tofu state pull`"
 _ABOUT = f"""Read an OpenTofu or Terraform state, as `tofu state pull` prints it from any backend. Each
-{_APPLY} resource in it becomes a node.
+{_NODES} resource in it becomes a node.
 
 With --adopt, the stack also takes over the OpenStack, Proxmox VE or Scaleway VMs in the state, by their
 ids. Other resources are not imported."""
@@ -42,7 +42,7 @@ def add(parsers: Parsers) -> None:
     )
     parser.add_argument("file", metavar="FILE", help="the state file, or - for standard input")
     parser.add_argument("--adopt", action="store_true", help="also manage the existing VMs in the new stack")
-    add_import_options(parser, with_machines=False)
+    add_import_options(parser)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -56,9 +56,9 @@ def run(options: argparse.Namespace) -> int:
     resources = state["resources"]
     if errors := [f"{options.file}: {error}; {_HINT}" for error in _attribute_errors(resources, adopt=options.adopt)]:
         raise CliError("\n".join(errors))
-    machines = list(_read_machines(resources))
+    machines = [with_declared(machine, options.declared) for machine in talos_provider.machines_in(resources)]
     if not machines:
-        raise CliError(f"{options.file} has no {_APPLY}")
+        raise CliError(f"{options.file} has no {_NODES}, so it lacks the nodes' configs; {talos_provider.FROM_NODES}")
     try:
         machines = _add_vms(options.file, machines, resources) if options.adopt else machines
     except MissingAttributeError as error:
@@ -68,7 +68,7 @@ def run(options: argparse.Namespace) -> int:
 
 def _attribute_errors(resources: Sequence[dict[str, Any]], *, adopt: bool) -> Iterator[str]:
     shapes = {kind: shape for module in _PLATFORMS if adopt for kind, shape in module.SHAPES.items()}
-    shapes[_APPLY] = {"machine_configuration!": str}
+    shapes |= talos_provider.SHAPES
     for resource in resources:
         for instance in resource["instances"]:
             for path, problem in shape_errors(instance["attributes"], shapes.get(resource["type"], {})):
@@ -85,14 +85,3 @@ def _add_vms(file: str, machines: Sequence[Machine], resources: Sequence[dict[st
     if unknown := [machine.name or machine.source for machine in with_vms if machine.virtual is None]:
         raise CliError(f"{file} has no {platform.KIND} with the name or address of {', '.join(unknown)}")
     return with_vms
-
-
-def _read_machines(resources: list[dict[str, Any]]) -> Iterator[Machine]:
-    for resource in resources:
-        for instance in resource["instances"] if resource["type"] == _APPLY else ():
-            source, attributes = address_of(resource, instance), instance["attributes"]
-            try:
-                configuration = parse_configuration(attributes["machine_configuration"])
-            except ConfigError as error:
-                raise CliError(f"{source}: {error}") from None
-            yield Machine(source, configuration, said_address=first_ipv4(attributes.get("node")))

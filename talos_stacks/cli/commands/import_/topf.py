@@ -3,12 +3,13 @@
 import argparse
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.commands.import_.common import EXIT_CODES, add_import_options, import_machines
-from talos_stacks.cli.commands.import_.encrypted import documents_in, read_source
+from talos_stacks.cli.commands.import_.encrypted import SourceFile, documents_in, read_source
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.rendered import (
     add_plaintext_option,
@@ -21,7 +22,7 @@ from talos_stacks.cli.commands.import_.rendered import (
 from talos_stacks.cli.commands.import_.source_secrets import Secret, SourceSecrets, is_setting
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command
-from talos_stacks.migration.talos import images_in
+from talos_stacks.migration.talos import Machine, SourcePatch, images_in
 
 _ABOUT = """Run topf to render the machine configs of a directory with a topf.yaml, and create a stack from them.
 Values from SOPS files, vals references and the environment become secrets of the stack."""
@@ -38,7 +39,8 @@ _TOPF = Program(
 )
 _ALL_NODES = ("--topfconfig=topf.yaml", "--nodes-filter=.*")
 """These flags override environment variables that could select another cluster, or only some of its nodes."""
-_PATCH_FOLDERS = ("all", "control-plane", "worker", "node")
+_PATCH_FOLDERS = {"all": "all", "control-plane": "role", "worker": "role", "node": "node"}
+"""The level of the patches in each folder."""
 _PATCH_NAME = re.compile(r"\.ya?ml")
 _ENVIRONMENT_ACTION = re.compile(r"\{\{(?:(?!\}\}).)*?\b(?:expand)?env\b.*?\}\}", re.DOTALL)
 """A template action that reads the environment."""
@@ -66,19 +68,30 @@ def run(options: argparse.Namespace) -> int:
     if not config.get("secretsProvider") and not bundle.exists():  # topf would keep prompting to generate new ones
         raise CliError(f"{bundle} is missing; put the cluster's machine secrets there")
     values = [(name, value) for name, value in source.secrets if not _SYNTAX.fullmatch(name)]
-    secrets = SourceSecrets([*values, *_patch_secrets(config, folder)], options.plaintext)
+    root = folder / str(config.get("patchesDir") or "")
+    sources = {  # topf resolves no vals references in templates
+        path.relative_to(root): read_source(path, folder, with_vals=path.suffix != ".tpl")
+        for path in _patch_files(root)
+    }
+    secrets = SourceSecrets([*values, *_patch_secrets(sources.values())], options.plaintext)
     with secrets.masked_errors():
         texts = run_renderer(_TOPF, [*_ALL_NODES, "render", "--output"], folder, bundles=[bundle])
         hosts = {str(node.get("host")): str(node.get("ip") or node.get("host")) for node in nodes_in(config)}
         images = [*_named_images(config, folder), *images_near(folder)]
         machines = machines_of_hosts(texts, hosts, images, options.declared)
-    return import_machines(options, machines, secrets)
+    patches = {path: source.as_patch(path.name, _PATCH_FOLDERS[path.parts[0]]) for path, source in sources.items()}
+    return import_machines(options, [_with_patches(machine, patches) for machine in machines], secrets)
 
 
-def _patch_secrets(config: Mapping[str, Any], folder: Path) -> Iterator[Secret]:
-    """Yield the secrets that the patches use. topf resolves no vals references in templates."""
-    for path in _patch_files(folder / str(config.get("patchesDir") or "")):
-        source = read_source(path, folder, with_vals=path.suffix != ".tpl")
+def _with_patches(machine: Machine, patches: Mapping[Path, SourcePatch]) -> Machine:
+    folders = ("all", "control-plane" if machine.is_control_plane else "worker", f"node/{machine.label}")
+    own = (patch for path, patch in patches.items() if any(map(path.is_relative_to, folders)))
+    return replace(machine, patches=tuple(own))
+
+
+def _patch_secrets(sources: Iterable[SourceFile]) -> Iterator[Secret]:
+    """Yield the secrets that the patches use."""
+    for source in sources:
         yield from source.secrets
         for action in _ENVIRONMENT_ACTION.findall(source.text):
             names = (name for name in _VARIABLE.findall(action) if name in os.environ)

@@ -20,7 +20,7 @@ from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machineconfig.plan import checked_plan
-from talos_stacks.machineconfig.schematic import installed_schematic
+from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.topology import Node, Topology
@@ -90,7 +90,7 @@ class DesiredState:
     def pending_changes(self, node: Node, report: NodeReport) -> Iterator[str]:
         """Yield what `up` would do to a node that stays, as far as that is known without running Pulumi."""
         topology = self.topology
-        desired = (str(topology.talos_of(node)), installed_schematic(topology.image_of(node)))
+        desired = (installed_release(topology, node), installed_schematic(topology.image_of(node)))
         # A schematic that could not be read is no evidence of a difference.
         running = (report.version, desired[1] if report.schematic is None else report.schematic)
         if report.version and not report.maintenance and not is_installed(desired, running) and topology.installs(node):

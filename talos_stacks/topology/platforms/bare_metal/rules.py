@@ -63,7 +63,11 @@ def check_ambiguous_disks(topology: Topology) -> Iterator[Finding]:
                 hint = "identify the disk, or move the selector to installDisk"
                 yield Finding.at(("nodes", index, "disks", name, "ambiguous"), True, "is only for installDisk", hint)
             key, other = ("size", "match") if uses_documents(contract) else ("match", "the other keys")
-            if value := getattr(node.install_disk, key):
+            # An imported node can have the document that takes an expression, whatever the contract.
+            has_document = node.install_disk.match and topology.secrets.import_from
+            if not (has_document and uses_documents(topology.talos_of(node))) and (
+                value := getattr(node.install_disk, key)
+            ):
                 message = f"cannot be used with contract {contract}"
                 yield Finding.at(("nodes", index, "installDisk", key), value, message, f"use {other}")
 

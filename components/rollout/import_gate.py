@@ -1,0 +1,74 @@
+"""Keep the first update of an imported stack from changing the nodes. The imported files may have been outdated."""
+
+import asyncio
+import os
+from collections.abc import Sequence
+
+import pulumi
+
+from talos_stacks.clients.talos import Credentials, TalosError
+from talos_stacks.health.polling import WaitOptions, label
+from talos_stacks.lifecycle.node.blank_machines import blank_machines
+from talos_stacks.machineconfig import NodeFacts
+from talos_stacks.migration.talos.drift import RunningNode, config_differences, image_differences
+from talos_stacks.once import Once
+from talos_stacks.topology import Node, Topology
+
+from ..state.deployed import DeployedState
+from .hooks import Rollout
+
+CHANGE_IMPORTED = "TALOS_STACKS_CHANGE_IMPORTED"
+"""The environment variable that lets the first update change nodes that differ from the stack."""
+
+
+class ImportGate:
+    """Compares all running nodes with the stack, before the first one gets its Release or its config."""
+
+    def __init__(
+        self, topology: Topology, state: DeployedState, rollout: Rollout, credentials: pulumi.Output[Credentials]
+    ) -> None:
+        self._topology, self._rollout, self._credentials = topology, rollout, credentials
+        # A node with one of these resources has passed the gate in an interrupted update.
+        configured = (name for name, applied in state.nodes.items() if applied.resource.exists)
+        known = {*blank_machines(topology, ()), *state.releases, *configured}
+        self._pending = {node.name: node for node in topology.nodes if node.name not in known}
+        self._check_all = Once(lambda: self._check(list(self._pending.values()), is_required=False))
+        hook = pulumi.ResourceHook("compare with the imported node", self._before_create)
+        self.hooks = pulumi.ResourceHookBinding(before_create=[hook])
+
+    async def _before_create(self, args: pulumi.ResourceHookArgs) -> None:
+        if os.environ.get(CHANGE_IMPORTED) == "1" or await self._rollout.etcd_exists() is False:
+            return
+        await self._check_all()
+        node = self._pending.get(args.name)
+        if node and not await self._rollout.probe.wait_for_response(node):
+            await self._check([node], is_required=True)
+        self._pending.pop(args.name, None)
+
+    async def _check(self, nodes: Sequence[Node], *, is_required: bool) -> None:
+        results = await asyncio.gather(*(self._differences(node, is_required=is_required) for node in nodes))
+        if lines := [f"{label(node)}: {line}" for node, lines in zip(nodes, results, strict=True) for line in lines]:
+            hint = (
+                "make the stack match the nodes (`talos-stacks diff --talosconfig FILE` shows the configs), or import"
+                " them with `talos-stacks import cluster`; to change them instead, run"
+                f" `{CHANGE_IMPORTED}=1 talos-stacks up`"
+            )
+            raise pulumi.RunError("\n".join(["the first update would change imported nodes", *lines, hint]))
+
+    async def _differences(self, node: Node, *, is_required: bool) -> list[str]:
+        """Return how a node differs. One that does not respond is left for its own turn, unless ``is_required``."""
+        credentials = await self._credentials.future()
+        assert credentials is not None  # noqa: S101 - hooks run only in updates, where secrets are known
+        try:
+            async with WaitOptions(timeout=30, attempts=1).client_pool(credentials) as client_pool:
+                client = await client_pool.client(node)
+                tag, schematic = (await client.version()).tag, await client.schematic()
+                running = RunningNode(tag, schematic, await client.machine_configuration())
+        except TalosError as error:
+            if is_required:
+                raise pulumi.RunError(f"{label(node)}: cannot compare it with the stack: {error.message}") from None
+            return []
+        del self._pending[node.name]
+        facts, desired = NodeFacts(self._topology, node), await self._rollout.registry.configs[node.name].future()
+        images = image_differences(facts, running) if self._topology.installs(node) else ()
+        return [*images, *config_differences(facts, running, desired or "")]

@@ -1,0 +1,51 @@
+"""Take a patch apart into settings, which can each go into another file, and put settings together again."""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+from talos_stacks.findings import Path
+from talos_stacks.machineconfig.paths import MAIN, Documents
+from talos_stacks.migration.talos.derive_patches import DELETE, REPLACED_MAPS
+
+
+@dataclass(frozen=True)
+class PatchSetting:
+    """A scalar, a list or a deletion in the main document, or a whole document with a kind, whose path is empty."""
+
+    title: str
+    path: Path
+    value: Any = field(repr=False)
+
+    def is_within(self, *paths: Path) -> bool:
+        """Return whether the setting is at or below one of some fields of the main document."""
+        return self.title == MAIN and any(self.path[: len(path)] == path for path in paths)
+
+    def overlaps(self, other: "PatchSetting") -> bool:
+        """Return whether one of two settings contains the other."""
+        return self.title == other.title and all(a == b for a, b in zip(self.path, other.path, strict=False))
+
+
+def settings_in(patch: Documents) -> list[PatchSetting]:
+    """Return the settings of a patch, in its order."""
+    return [setting for title, values in patch.items() for setting in _settings(title, (), values)]
+
+
+def patch_of(settings: Iterable[PatchSetting]) -> Documents:
+    """Return the patch that has some settings. Lists at the same path are joined."""
+    patch: dict[str, Any] = {}
+    for setting in settings:
+        *parents, last = (setting.title, *setting.path)
+        section: dict[Any, Any] = patch
+        for key in parents:
+            section = section.setdefault(key, {})
+        section[last] = section[last] + setting.value if last in section else setting.value
+    return patch
+
+
+def _settings(title: str, path: Path, value: Any) -> Iterator[PatchSetting]:
+    if title == MAIN and isinstance(value, dict) and value not in ({}, DELETE) and path not in REPLACED_MAPS:
+        for key, item in value.items():
+            yield from _settings(title, (*path, key), item)
+    else:
+        yield PatchSetting(title, path, value)

@@ -1,0 +1,123 @@
+"""The patches of an imported stack are shared, split by topic, and keep the project's file names and comments."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.cli.main import main
+from talos_stacks.migration.talos import SourcePatch
+from tests.machineconfig.stacks import write
+from tests.migration.talos.clusters import NAME, STATIC, ExampleCluster, configurations
+from tests.migration.talos.imported import Imported, import_example
+from tests.migration.talos.projects import write_project
+
+TUNING = """\
+# For the {{ database }}.
+machine:
+  sysctls:
+    vm.swappiness: "10" # no swap yet
+    # password: hush
+    # MONITOR ups 1 me hush secondary
+    fs.file-max: "99999"
+"""
+MODULE = "machine:\n  kernel:\n    modules:\n      # why {0}\n      - name: {0}\n"
+
+
+def patches_of(imported: Imported) -> dict[str, str]:
+    """Return the patches by a short name, such as ``all/71-kernel``."""
+    files = (file for file in imported.result.files.items() if file[0].startswith("patches/"))
+    prefix = f"-{imported.cluster['name']}"
+    return {file[len("patches/") : -len(".yaml.j2")].replace(prefix, "", 1): text for file, text in files}
+
+
+def test_second_node_gets_the_settings_of_a_single_node(tmp_path: Path) -> None:
+    volume = "{apiVersion: v1alpha1, kind: UserVolumeConfig, name: a, provisioning: "
+    volume += "{minSize: 1GB, diskSelector: {match: 'disk.serial == \"S5\"'}}}"
+    example = ExampleCluster(
+        own=(STATIC, NAME, "machine: {{nodeAnnotations: {{example.net/at: {address}}}}}"),
+        all=(TUNING, volume, "machine: {kubelet: {extraConfig: {maxPods: 200}}}"),
+        controlplane=(
+            "cluster: {etcd: {extraArgs: {election-timeout: '2000'}}, allowSchedulingOnControlPlanes: true}",
+        ),
+    )
+    imported = import_example({"cp-1": configurations(example)["cp-1"]}, tmp_path)
+    expected = {"all/71-kernel", "all/71-kubelet", "controlplane/71-etcd", "node/cp-1/71-disks", "node/cp-1/71-labels"}
+    assert expected <= patches_of(imported).keys()
+    nodes = [
+        {"name": role, "role": role, "address": f"10.1.0.{number}", "installDisk": {"serial": "S9"}}
+        for number, role in enumerate(("controlplane", "worker"), start=30)
+    ]
+    plan = imported.plan(lambda cluster: cluster["nodes"].extend(nodes))
+    for role in ("controlplane", "worker"):
+        config = imported.config(plan, role)
+        assert config.find("machine", "sysctls", "vm.swappiness") == "10" and "S5" not in config.text
+        assert bool(config.find("cluster", "etcd", "extraArgs")) == (role == "controlplane")
+
+
+def test_files_keep_their_names_order_and_comments_but_no_secret(tmp_path: Path) -> None:
+    texts = {"10-Tuning.yaml": TUNING, "storage.yaml": MODULE.format("nbd"), "gpu.yaml": MODULE.format("uinput")}
+    texts["dns.yaml"] = "# the router\nmachine: {network: {nameservers: [10.1.0.1]}}"
+    sources = tuple(SourcePatch(name, text) for name, text in texts.items())
+    imported = import_example(ExampleCluster(all=tuple(texts.values())), tmp_path, patches=sources)
+    patches = patches_of(imported)
+    assert patches["all/71-tuning"].splitlines()[1:-1] == [
+        "# For the {{ '{' }}{ database }}.",
+        "machine:",
+        "  sysctls:",
+        '    vm.swappiness: "10" # no swap yet',
+        '    fs.file-max: "99999"',
+    ]
+    assert MODULE.format("nbd") in patches["all/71-storage"] and MODULE.format("uinput") in patches["all/72-gpu"]
+    assert "# the router\n      nameservers:" in imported.result.files["Pulumi.prod.yaml"]
+
+
+def test_list_in_an_order_that_files_cannot_have_stays_together(tmp_path: Path) -> None:
+    outer = SourcePatch("outer.yaml", "machine: {kernel: {modules: [{name: nbd}, {name: rbd}]}}")
+    example = ExampleCluster(all=tuple(map(MODULE.format, ("nbd", "uinput", "rbd"))))
+    imported = import_example(example, tmp_path, patches=(outer, SourcePatch("inner.yaml", MODULE.format("uinput"))))
+    assert "# why uinput\n      - name: uinput" in patches_of(imported)["all/71-outer"]
+
+
+def test_encrypted_file_lends_only_its_name(tmp_path: Path) -> None:
+    source = SourcePatch("tuning.sops.yaml", TUNING, is_encrypted=True)
+    assert (
+        "#"
+        not in patches_of(import_example(ExampleCluster(all=(TUNING,)), tmp_path, patches=(source,)))["all/71-tuning"]
+    )
+
+
+def test_talosctl_import_finds_the_patches_next_to_the_configs(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    config = configurations(ExampleCluster(all=(TUNING,)))["cp-1"]
+    write(tmp_path, {"out/cp-1.yaml": config, "patches/tuning.yaml": TUNING, "patches/unused.yaml": MODULE.format("a")})
+    assert main(["import", "talosctl", str(tmp_path / "out"), "--stack=a", "--output=json"]) == 0
+    files = json.loads(capsys.readouterr().out)["files"]
+    assert [file.rpartition("-")[2] for file, text in files.items() if "# no swap yet" in text] == ["tuning.yaml.j2"]
+    assert not [file for file in files if "unused" in file]
+
+
+@pytest.mark.parametrize(
+    ("tool", "project"),
+    [
+        ("topf", {"files": {"control-plane/swap.yaml": TUNING}}),
+        (
+            "talhelper",
+            {
+                "cluster": {"controlPlane": {"patches": ["@./swap.yaml"]}},
+                "files": {"swap.yaml": TUNING.split("\n", 1)[1]},
+            },
+        ),
+    ],
+    ids=["topf", "talhelper"],
+)
+def test_patch_of_a_role_stays_with_that_role(
+    tool: str,
+    project: dict[str, object],
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    assert main([*write_project(tool, project, tmp_path, monkeypatch).arguments, "--stack=a", "--output=json"]) == 0
+    assert "# no swap yet" in json.loads(capsys.readouterr().out)["files"]["patches/controlplane/71-prod-swap.yaml.j2"]
