@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from talos_stacks.versions import Contract, Version, read_version
+from talos_stacks.versions import Contract, Version, parse_tag, read_version
 
 
 @dataclass(frozen=True)
@@ -90,9 +90,9 @@ def upgrade_path_error(running: str, target: str) -> str:
     """Return why a node cannot go from one Talos version to another, or "" if it can.
 
     The Talos installer accepts slightly more, but only adjacent minor versions are tested upstream, and it rejects
-    larger downgrades. A version that cannot be parsed, such as a custom build, is accepted.
+    larger downgrades. A version that cannot be parsed, such as that of a development build, is accepted.
     """
-    old, new = read_version(running), read_version(target)
+    old, new = parse_tag(running), parse_tag(target)
     if old is None or new is None:
         return ""
     if old.major == new.major and abs(new.minor - old.minor) <= 1:
