@@ -50,3 +50,8 @@ def test_certificate_without_the_gateway_address_is_rejected(tmp_path: Path) -> 
 def test_empty_certificate_name_is_called_so(tmp_path: Path) -> None:
     warnings = errors_and_warnings(tmp_path, {"all/70-x.yaml": "machine: {certSANs: ['']}"})[1]
     assert [line for line in warnings if "an empty entry in machine.certSANs is neither" in line]
+
+
+def test_mount_of_the_root_directory_exists(tmp_path: Path) -> None:
+    patch = "machine: {kubelet: {extraMounts: [{source: /, destination: /host, type: bind, options: [bind]}]}}"
+    assert "cannot exist" not in str(errors_and_warnings(tmp_path, {"all/70-x.yaml": patch}))

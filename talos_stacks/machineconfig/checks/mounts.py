@@ -101,7 +101,7 @@ def _partition_findings(final: FinalConfig, volumes: _Volumes) -> Iterator[Findi
 def _source_problems(volumes: _Volumes, mount: _Mount) -> Iterator[tuple[str, str, str]]:
     """Yield the key, message and hint for a mount whose source is not what it appears to be."""
     source, key = mount.source, mount.keys[0]
-    if not any(_is_under(source, directory) for directory in _ROOT_DIRECTORIES):
+    if source != "/" and not any(_is_under(source, directory) for directory in _ROOT_DIRECTORIES):
         name = next((segment for segment in source.split("/") if segment in volumes.mounted), "")
         message = f"mounts {source}, which cannot exist because the root file system is read-only"
         hint = f"use {key}: {_MOUNT_ROOT}/{name}" if name else "use a path under /var, or a volume under /var/mnt"

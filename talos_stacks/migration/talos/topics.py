@@ -57,11 +57,16 @@ def split_by_topic(
     """Return the settings of each file, by its name. The deletions that make way for other values come first."""
 
     def place(setting: PatchSetting) -> Placed:
-        source = source_of(setting, sources)
+        source = source_of(setting, ranked)
         name = _topic_of_file(source.patch.name) if source and kind_of(setting.title) not in ORDERED_KINDS else ""
         return Placed(setting, _topic(setting) if not name or name in (*_LEVEL_NAMES, *nodes) else name, source)
 
+    def likelihood(patch: SourcePatch) -> int:
+        """Rank the patches that may be for other nodes by how much of this level they have."""
+        return 0 if patch.level else sum(document.score(setting) for document in patch.documents for setting in added)
+
     added, early, late = settings_in(change.added), [], []
+    ranked = sorted(sources, key=likelihood)
     for setting in settings_in(change.removed):
         placed = place(setting)
         is_kept = (
