@@ -25,6 +25,7 @@ def import_warnings(plan: Plan, machines: Sequence[Machine]) -> Iterator[Finding
         if image.schematic_id:
             hint = f"upgrades keep it; to edit it, copy it from {topology.image_factory}/schematics/ID into the image"
             yield Finding.at(("images", name, "schematicId"), NOTHING, "stands for contents that are not listed", hint)
+    outdated: dict[str, list[str]] = {}
     for machine in machines:
         node = topology.node(machine.name)
         path, disk = topology.place_of(node), node.selected_disk
@@ -36,9 +37,11 @@ def import_warnings(plan: Plan, machines: Sequence[Machine]) -> Iterator[Finding
             ImageRef.parse(machine.installer).repository
             != ImageRef.parse(NodeFacts(topology, node).installer).repository
         ):
-            message = f"describes what {node.name} runs, which is not the installer in its config"
-            hint = "verify secureBoot with `talosctl get securitystate` before you upgrade"
-            yield Finding.at(("images", node.image), NOTHING, message, hint)
+            outdated.setdefault(node.image, []).append(node.name)
+    for name, nodes in outdated.items():
+        message = f"describes what runs on {join_names(nodes)}, which is not the installer in the config"
+        hint = "verify secureBoot with `talosctl get securitystate` before you upgrade"
+        yield Finding.at(("images", name), NOTHING, message, hint)
 
 
 def copied_files(settings: Iterable[PatchSetting], secrets: Collection[str]) -> Iterator[Finding]:
