@@ -1283,7 +1283,7 @@
   stack: contract-1.14
   line: >-
     patches/controlplane/70-x.yaml:4 (cp1): does not set anonymous, so the API server accepts anonymous requests
-    on all paths; add anonymous: {enabled: false}, or limit it with conditions for paths such as /livez
+    on all paths; add anonymous: {enabled: true, conditions: [{path: /livez}, {path: /readyz}, {path: /healthz}]}
     [anonymous-access]
   files:
     controlplane/70-x.yaml: |

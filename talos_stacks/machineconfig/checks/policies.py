@@ -33,5 +33,5 @@ def check_anonymous_access(final: FinalConfig) -> Iterator[Finding]:
     for document in final.configuration.of_kind(_AUTHENTICATION):
         if "anonymous" not in (document.values.get("configuration") or {}):
             message = "does not set anonymous, so the API server accepts anonymous requests on all paths"
-            hint = "add anonymous: {enabled: false}, or limit it with conditions for paths such as /livez"
+            hint = "add anonymous: {enabled: true, conditions: [{path: /livez}, {path: /readyz}, {path: /healthz}]}"
             yield final.finding(message, hint, title=document.title, path=("configuration",))
