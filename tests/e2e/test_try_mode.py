@@ -48,7 +48,7 @@ def test_wrong_vlan_is_reverted_and_never_reaches_the_state(pair: Rehearsal) -> 
     assert pair.machines_with("configuration", since) == [CONTROL_PLANE] and pair.configurations() == configs
     set_vlan(pair, id=20)
     status = json.loads(pair.cli("status", "--output", "json"))
-    assert [node["configState"] for node in status["machines"]] == ["applied", "applied"]
+    assert [node["configState"] for node in status["nodes"]] == ["applied", "applied"]
 
 
 @pytest.mark.exhaustive

@@ -17,8 +17,10 @@ from talos_stacks.health.try_mode import GRACE, mark_as_tried
 Gate = Callable[[float], Awaitable[None]]
 """Waits for the node's health for at most so many seconds. Raises NotReady."""
 
-SETTLE = 3.0
-"""Seconds for Talos's network controllers to act. A connection before that would only prove the old network."""
+SETTLE = 5.0
+"""Seconds for Talos's network controllers to act. A connection before that would only prove the old network.
+
+On a busy host, Talos 1.13.9 took up to 2 s."""
 _APPLY_TIMEOUT = 10.0
 _ENDED_EARLY = "the trial ended before the node had passed it: the time was too short, or the node rebooted"
 

@@ -13,6 +13,7 @@ FATAL = 10.0  # from a fatal error to the reboot
 STOP = 4.0  # stopping pods and services before a reboot
 POWER_OFF = 10.0  # from the end of the Talos API until the power is off; not measured on a real machine
 CRI = 2.0  # until the container runtime is up
+NETWORK = 2.0  # until a live network change is in the kernel; the longest seen on Talos 1.13.9
 KUBELET = 3.0
 API_SERVER = 8.0  # from a healthy etcd until the API server serves
 STATIC_POD_POLL = 20.0  # until the kubelet sees a changed static pod

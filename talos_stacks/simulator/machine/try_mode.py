@@ -11,7 +11,7 @@ from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.settings import Settings
 
-_SHORTEST_OUTAGE = 10.0  # real seconds, in which a client can notice that the machine is lost
+_SHORTEST_OUTAGE = 12.0  # real seconds, in which a client can notice that the machine is lost
 _POLL = 0.1  # real seconds
 
 

@@ -7,6 +7,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
     ApplyConfigurationRequest,
     ApplyConfigurationResponse,
 )
+from talos_stacks.machinery.go_formats import format_go_duration
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.api.dispatch import Call
@@ -79,6 +80,9 @@ def _apply(session: BootSession, call: Call) -> ApplyConfigurationResponse:
         return _response(mode, f"Dry run summary:\n{details} (skipped in dry-run).\nConfig diff:\n\n{changes}", ())
     if (request.mode, mode) == (Request.AUTO, Request.REBOOT):
         details += f": {_reboot_required_message(session, text)}"
+    if mode == Request.TRY:
+        timeout = format_go_duration(round(_try_seconds(request) * 1e9))
+        details += f"\nThe config is applied in 'try' mode and will be automatically reverted back in {timeout}"
     _commit(session, request, mode, text, settings)
     return _response(mode, details, warnings)
 
@@ -139,9 +143,7 @@ def _resolve_mode(
         raise GRPCError(Status.INVALID_ARGUMENT, _reboot_required_message(session, text))
     if requested == Request.REBOOT or (requested == Request.AUTO and reboot_paths):
         return Request.REBOOT, "Applied configuration with a reboot"
-    if requested == Request.TRY:
-        return requested, "Applied configuration without a reboot\nThe config is applied in 'try' mode"
-    return Request.NO_REBOOT, "Applied configuration without a reboot"
+    return requested if requested == Request.TRY else Request.NO_REBOOT, "Applied configuration without a reboot"
 
 
 def _minor(session: BootSession) -> int:
@@ -160,13 +162,17 @@ def _commit(
             raise GRPCError(Status.UNKNOWN, "error writing the configuration: no space left on device")
         session.persist_config(text)
     if mode == Request.TRY:
-        seconds = request.try_mode_timeout.ToTimedelta().total_seconds()
-        session.try_mode.start(seconds if request.HasField("try_mode_timeout") else _TRY_TIMEOUT)
+        session.try_mode.start(_try_seconds(request))
     if mode in (Request.TRY, Request.NO_REBOOT):
         session.configure(text, settings)
     if mode == Request.REBOOT:
         session.applied_with_reboot = True
         session.end("reboot")
+
+
+def _try_seconds(request: ApplyConfigurationRequest) -> float:
+    is_set = request.HasField("try_mode_timeout")
+    return request.try_mode_timeout.ToTimedelta().total_seconds() if is_set else _TRY_TIMEOUT
 
 
 def _record(session: BootSession, settings: Settings, mode: "Mode.ValueType", dry_run: bool) -> None:

@@ -65,6 +65,7 @@ class ApiPort:
 
     async def follow_network(self) -> None:
         """Lose, regain or move the port after a live change. A firewall leaves established connections alone."""
+        await self._session.clock.sleep(durations.NETWORK)
         async with self._lock:
             before, addresses = self.lockout, self._session.addresses
             if not self._opened_on or (self._check_wiring() == before and addresses == self._opened_on):
