@@ -9,13 +9,13 @@ import pytest
 from tests.e2e.support.killing import kill_and_recover
 from tests.e2e.support.rehearsal import Rehearsal
 
-pytestmark = pytest.mark.stack
+pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 CONTROL_PLANE, WORKER = "lab-controlplane-01", "lab-worker-01"
 REVERTED = "Talos has reverted the change, and the node runs its previous config"
 
 
-@pytest.fixture(scope="module", params=["v1.13", pytest.param("v1.14", marks=pytest.mark.exhaustive)])
+@pytest.fixture(scope="module", params=["v1.13", "v1.14"])
 def pair(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("try"))
     topology = rehearsal.topology
@@ -51,7 +51,6 @@ def test_wrong_vlan_is_reverted_and_never_reaches_the_state(pair: Rehearsal) -> 
     assert [node["configState"] for node in status["nodes"]] == ["applied", "applied"]
 
 
-@pytest.mark.exhaustive
 def test_preview_says_which_changes_are_protected(pair: Rehearsal) -> None:
     assert pair.steps() == {}
     set_vlan(pair, id=21)
@@ -63,7 +62,6 @@ def test_preview_says_which_changes_are_protected(pair: Rehearsal) -> None:
     assert re.search(rf"warning: the network change of {WORKER} .* not protected .*needs a reboot", output), output
 
 
-@pytest.mark.exhaustive
 def test_killed_update_leaves_the_node_reachable_and_resumes(pair: Rehearsal) -> None:
     set_vlan(pair, id=21)
     kill_and_recover(pair, "address-lost")
