@@ -7,7 +7,7 @@ config:
     versions:
       talos: v1.13.9 # change this to upgrade Talos
       kubernetes: v1.36.2
-      contract: v1.13 # the Talos minor version the cluster was created with; do not change it
+      contract: v1.13 # the config format; only `talos-stacks raise-contract` changes it
     secrets: { generate: true }
     network:
       nodes: 192.168.1.0/24

@@ -47,6 +47,7 @@ nav:
       - how-to/manifests.md
       - how-to/nodes.md
       - how-to/upgrade.md
+      - how-to/raise-contract.md
       - how-to/health-checks.md
       - how-to/rollout-order.md
       - how-to/etcd.md

@@ -42,6 +42,11 @@ from .state.address_mapping import check_port_forwards
 PROJECT = Path.cwd()
 """The program's working directory. Patches and relative paths in the topology are looked up here."""
 PATCHES = PROJECT / "patches"
+_FORMAT_CHECKS = ("form-of-contract", "document-and-field", "host-name", "json-patch", "kernel-arguments")
+"""The checks that a patch for an older contract fails. They run before the contract is compared with the state."""
+_CONTRACT_NOTE = (
+    "if you changed versions.contract of a deployed cluster, restore it and run `talos-stacks raise-contract`"
+)
 _HIDDEN_REASON = (
     "fails with the real value of one of its secrets (the reason is not shown, as it could contain the value)"
 )
@@ -194,9 +199,15 @@ def check_changes(edits: StackChange, other_errors: Iterable[Finding]) -> None:
 
 def validation_error(faults: Iterable[Finding | str]) -> pulumi.RunError:
     """Return the exception that ends an update with a list of errors, before anything has changed."""
+    faults = tuple(faults)
     lines = tuple(dict.fromkeys(str(_with_line(fault)) for fault in faults))
     summary = f"{plural(len(lines), 'error')}; nothing was changed"
-    return pulumi.RunError("\n".join([summary, *(f"  {line}" for line in lines)]))
+    note = (
+        [_CONTRACT_NOTE]
+        if any(isinstance(fault, Finding) and fault.check in _FORMAT_CHECKS for fault in faults)
+        else []
+    )
+    return pulumi.RunError("\n".join([summary, *(f"  {line}" for line in lines), *note]))
 
 
 def read_stack_file() -> stackfile.StackFileContents | None:

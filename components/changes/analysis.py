@@ -9,6 +9,7 @@ from talos_stacks.machineconfig.checks.waivers import is_waived
 
 from . import (
     cluster_settings,
+    contract,
     create_only,
     disk_encryption,
     etcd_upgrade,
@@ -47,7 +48,8 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(node_changes.check_roles),
     ChangeRule(node_changes.check_addresses),
     ChangeRule(node_changes.check_reused_addresses),
-    ChangeRule(cluster_settings.check_contract),
+    ChangeRule(contract.check_contract),
+    ChangeRule(contract.check_supported_by_nodes),
     ChangeRule(cluster_settings.check_subnets),
     ChangeRule(token_issuer.check_tokens_stay_valid),
     ChangeRule(secrets_encryption.check_secrets_stay_readable),
@@ -88,6 +90,7 @@ NOTES: tuple[ChangeRule[str], ...] = (
     ChangeRule(migration.describe_point_of_no_return, before_bootstrap=True),
     ChangeRule(rotation.describe_rotations),
     ChangeRule(secrets_encryption.describe_next_step),
+    ChangeRule(contract.describe_raise),
     ChangeRule(talos_upgrade.describe_upgrades),
     ChangeRule(kubernetes_upgrade.describe_upgrade),
     ChangeRule(create_only.describe_kept_secrets),

@@ -1,4 +1,4 @@
-"""Rules for the cluster's contract, subnets, name and endpoint."""
+"""Rules for the cluster's subnets, name and endpoint."""
 
 from collections.abc import Iterator
 
@@ -6,18 +6,6 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 
 from .change import StackChange
-
-
-def check_contract(change: StackChange) -> Iterator[Finding]:
-    """Reject a different Talos version contract."""
-    old, new = change.state.contract, str(change.topology.versions.contract)
-    if old not in ("", new):
-        yield Finding.at(
-            ("versions", "contract"),
-            new,
-            f"is not the contract that this cluster was created with ({old}); it selects defaults and never changes",
-            f"restore {old}; to upgrade Talos, change versions.talos",
-        )
 
 
 def check_subnets(change: StackChange) -> Iterator[Finding]:

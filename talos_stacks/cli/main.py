@@ -27,6 +27,7 @@ COMMAND_GROUPS = {
         "reset",
         "replace",
         "wipe",
+        "raise-contract",
         "rotate-ca",
         "rotate-token",
         "destroy",

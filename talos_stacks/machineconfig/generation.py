@@ -14,6 +14,7 @@ def generate_args(
     topology: Topology, node: Node, patches: Sequence[Patch], bundle: Bundle, *, lenient: bool = False
 ) -> GenerateArgs:
     """Return the generation arguments for a node. The Pulumi program never sets ``lenient``."""
+    reads_plaintext = "encrypted-only" in topology.versions.without_defaults
     return GenerateArgs(
         cluster_name=topology.name,
         cluster_endpoint=topology.endpoint.url,
@@ -23,7 +24,7 @@ def generate_args(
         runs=str(topology.talos_of(node)),
         kubernetes_version=str(topology.versions.kubernetes),
         patches=tuple(patch.text for patch in patches),
-        encryption=topology.api_server.encryption or "",
+        encryption=topology.api_server.encryption or ("writes" if reads_plaintext else ""),
         tolerant=True,
         lenient=lenient,
     )

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from talos_stacks.findings import Finding, FindingsError
+from talos_stacks.machineconfig.contracts.defaults import without_defaults
 from talos_stacks.machineconfig.kubernetes_secrets import is_gitops_key
 from talos_stacks.machineconfig.manifests import build_manifest_patches
 from talos_stacks.machineconfig.model import Patch
@@ -94,6 +95,8 @@ def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = Fals
     schematics = {node.name: Schematic.of(topology.image_of(node)) for node in topology.nodes}
     patches, findings, warnings = render_nodes(topology, sources)
     for node in topology.nodes:
+        if node.name in patches:
+            patches[node.name] = without_defaults(topology, node, patches[node.name])
         if node.name in patches and topology.image_of(node).extra_kernel_args:
             from talos_stacks.machineconfig.kernel_arguments import with_kernel_arguments  # imports the slow checks
 

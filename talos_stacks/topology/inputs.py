@@ -1178,8 +1178,27 @@ class VersionsArgs:
     kubernetes: str
     """The Kubernetes version. Change it to upgrade, one minor version at a time."""
     contract: str
-    """The Talos minor version that the cluster was created with, which determines the machine config's format and
-    defaults. Do not change it when you upgrade."""
+    """The Talos minor version that determines the machine config's format and defaults. An upgrade does not change
+    it; `talos-stacks raise-contract` does."""
+    contract_proof: str | None = field(default=None, metadata={"key": "contractProof"})
+    """The record that `talos-stacks raise-contract` writes. Without it, a deployed cluster rejects another
+    contract."""
+    without_defaults: (
+        Sequence[
+            Literal[
+                "uki-cmdline",
+                "workload-isolation",
+                "filesystem-trim",
+                "secure-ephemeral",
+                "api-server-probes",
+                "encrypted-only",
+                "dhcp-client-id",
+            ]
+        ]
+        | None
+    ) = field(default=None, metadata={"key": "withoutDefaults"})
+    """The contract's defaults that the cluster does without, to behave as it did before a raise. Remove an entry to
+    take that default."""
 
 
 @dataclass(frozen=True, kw_only=True)

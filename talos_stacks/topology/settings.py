@@ -5,6 +5,7 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, Field, StrictStr, ValidationInfo, field_validator
 
 from talos_stacks.talos_features import encrypts_in_steps
+from talos_stacks.topology.contract_raise import DefaultName
 from talos_stacks.topology.extensions import ALIASES
 from talos_stacks.topology.health_checks import HealthCheck, OrPresetName
 from talos_stacks.topology.image_source import Customization, InstallerName, InstallerTag, Repository, SchematicId
@@ -42,8 +43,13 @@ class Versions(Model):
     kubernetes: VersionValue = Field(examples=["v1.36.2"])
     """The Kubernetes version. Change it to upgrade, one minor version at a time."""
     contract: ContractValue = Field(examples=["v1.13"])
-    """The Talos minor version that the cluster was created with, which determines the machine config's format and
-    defaults. Do not change it when you upgrade."""
+    """The Talos minor version that determines the machine config's format and defaults. An upgrade does not change it;
+    `talos-stacks raise-contract` does."""
+    contract_proof: Text | None = None
+    """The record that `talos-stacks raise-contract` writes. Without it, a deployed cluster rejects another contract."""
+    without_defaults: Annotated[tuple[DefaultName, ...], AfterValidator(distinct)] = ()
+    """The contract's defaults that the cluster does without, to behave as it did before a raise. Remove an entry to
+    take that default."""
 
     @property
     def encryption_in_steps(self) -> bool:

@@ -304,6 +304,8 @@ elsewhere:
   nodes.*.rootVolume.type: as above
   platform.rootVolume.type: as above
   nodes.*.volumes.*.adopt: as above
+  versions.contractProof: only the command writes it; see changes/test_contract.py
+  versions.withoutDefaults: see tests/cli/raise_contract
   network.vip: a cluster across three sites has no VIP; see changes/test_analysis.py
   nodes.*.role: no zone has room for a fourth control plane; see changes/test_analysis.py
   images.*.talos: all deployed nodes run the same version; see changes/test_analysis.py

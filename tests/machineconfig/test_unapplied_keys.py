@@ -37,6 +37,7 @@ NOT_IN_MACHINE_CONFIG = (
         "roles.*.workersAtOnce",
         "rollout.*",
         "secrets.*",
+        "versions.contractProof",
         "waivers.*",
         "zones.*.storage",
     ),
@@ -46,7 +47,9 @@ NOT_IN_MACHINE_CONFIG = (
     # For the user's templates: find_unused_data reports what none of them reads.
     *("data", "nodes.*.data", "zones.*.data"),
 )
-GENERATOR_ARGUMENTS = ("endpoint", "versions.kubernetes", "versions.contract", "apiServer.encryption")
+GENERATOR_ARGUMENTS = (
+    *("endpoint", "versions.kubernetes", "versions.contract", "versions.withoutDefaults", "apiServer.encryption"),
+)
 """Keys that Talos's config generator takes directly, so that no built-in patch can lose them."""
 VERIFIED_AS = {
     "nodes.*.disks.*": "volumes",

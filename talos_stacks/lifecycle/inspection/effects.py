@@ -121,8 +121,8 @@ UNCHECKED = (
     ),
     Effect(
         "program settings",
-        "name versions.contract rollout.* backup.* waivers.* data nodes.{count,from,data}"
-        " roles.{nodes,workersAtOnce} zones.{data,nodes,storage}",
+        "name versions.{contract,contractProof,withoutDefaults} rollout.* backup.* waivers.* data"
+        " nodes.{count,from,data} roles.{nodes,workersAtOnce} zones.{data,nodes,storage}",
         "They control talos-stacks or its templates.",
     ),
 )

@@ -10,6 +10,7 @@ from typing import Any
 from talos_stacks.machineconfig.disk_settings import DISK_TYPE_CEL, cel_comparison
 from talos_stacks.machineconfig.ingress import Ingress
 from talos_stacks.machineconfig.links import as_documents, as_interfaces, bond_members, bond_settings
+from talos_stacks.machineconfig.oidc import jwt_authenticators
 from talos_stacks.machineconfig.schematic import installer_of
 from talos_stacks.machinery.base_multidoc import ANONYMOUS_AUTH
 from talos_stacks.talos_features import uses_documents, uses_hostname_document
@@ -255,16 +256,9 @@ class NodeFacts:
     @property
     def authentication(self) -> dict[str, object]:
         """The OIDC settings as a Kubernetes AuthenticationConfiguration, with the same defaults as the flags."""
-        oidc = self.topology.api_server.oidc
-        if oidc is None:
-            return {}
-        name = oidc.username_claim or "sub"
-        prefix = oidc.username_prefix or ("-" if name == "email" else f"{oidc.issuer}#")
-        mappings = {"username": {"claim": name, "prefix": "" if prefix == "-" else prefix}}
-        if oidc.groups_claim:
-            mappings["groups"] = {"claim": oidc.groups_claim, "prefix": oidc.groups_prefix or ""}
-        issuer = {"url": oidc.issuer, "audiences": [oidc.client_id]}
-        return {"anonymous": ANONYMOUS_AUTH, "jwt": [{"issuer": issuer, "claimMappings": mappings}]}
+        jwt, _ = jwt_authenticators(self.api_server_arguments)
+        has_probes = "api-server-probes" not in self.topology.versions.without_defaults
+        return {"anonymous": ANONYMOUS_AUTH if has_probes else {"enabled": False}, "jwt": jwt} if jwt else {}
 
     @property
     def system_disk(self) -> str | None:

@@ -33,6 +33,7 @@ RULES: tuple[Rule[Topology], ...] = (
     Rule(versions.check_kubernetes_version, reads=(*_TALOS, ("versions", "kubernetes"))),
     Rule(versions.check_image_versions, reads=_TALOS),
     Rule(versions.check_contract, reads=(*_TALOS, ("versions", "contract"))),
+    Rule(versions.check_declined_defaults, reads=(("versions", "contract"), ("versions", "withoutDefaults"))),
     Rule(versions.check_encryption_mode, reads=_TALOS),
     Rule(secrets.check_secrets_source, reads=(("secrets", "*"),)),
     Rule(network.check_endpoint_present, reads=(*_ROLES, ("network", "vip"), ("endpoint",))),

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from talos_stacks.compatibility import NEWEST_TALOS, OLDEST_CONTRACT, OLDEST_TALOS, SUPPORT
 from talos_stacks.findings import Finding, Path
 from talos_stacks.talos_features import encrypts_in_steps
+from talos_stacks.topology.contract_raise import declinable_defaults
 from talos_stacks.topology.topology import Topology
 from talos_stacks.versions import Version
 
@@ -56,6 +57,15 @@ def check_contract(topology: Topology) -> Iterator[Finding]:
     if contract < OLDEST_CONTRACT:
         hint = "use the Talos minor version that the cluster was created with"
         yield Finding.at(("versions", "contract"), contract, f"is older than {OLDEST_CONTRACT}", hint)
+
+
+def check_declined_defaults(topology: Topology) -> Iterator[Finding]:
+    """Reject an entry of `versions.withoutDefaults` that the contract does not have, or cannot do without."""
+    contract = topology.versions.contract
+    for index, name in enumerate(topology.versions.without_defaults):
+        if name not in declinable_defaults(contract):
+            message = f"is not a default that contract {contract} can do without"
+            yield Finding.at(("versions", "withoutDefaults", index), name, message, "remove it")
 
 
 def check_encryption_mode(topology: Topology) -> Iterator[Finding]:

@@ -36,6 +36,7 @@ type question struct {
 	Make      *arguments `json:"make"`
 	Patches   []string   `json:"patches"`
 	Read      *string    `json:"read"`
+	Settings  *string    `json:"settings"`
 	Modes     []string   `json:"modes"`
 	Structure []string   `json:"structure"`
 	PKI       *directory `json:"pki"`
@@ -64,6 +65,7 @@ type answer struct {
 	Text       string               `json:"text,omitempty"`
 	Error      string               `json:"error,omitempty"`
 	Judgements map[string]judgement `json:"judgements,omitempty"`
+	Settings   any                  `json:"settings,omitempty"`
 	Kinds      map[string]string    `json:"kinds,omitempty"`
 	Types      map[string]*shape    `json:"types,omitempty"`
 }
@@ -127,6 +129,8 @@ func answerTo(asked question) answer {
 			found.Text, err = imported(*asked.PKI)
 		case asked.Read != nil:
 			found.Text, found.Judgements, err = read(*asked.Read, asked.Modes)
+		case asked.Settings != nil:
+			found.Settings, err = settings(*asked.Settings)
 		default:
 			found.Kinds, found.Types = structure(asked.Structure)
 		}

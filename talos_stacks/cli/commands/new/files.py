@@ -19,7 +19,7 @@ _TEMPLATES = Path(__file__).parent / "project"
 _DOC_SUFFIXES = (".md", ".png", ".svg", ".jpg", ".jpeg", ".gif", ".webp")
 _VERSION_COMMENTS = {
     "talos": "change this line to upgrade Talos",
-    "contract": "the Talos minor version that the cluster was created with; leave it when you upgrade",
+    "contract": "the config format; only `talos-stacks raise-contract` changes it",
 }
 
 

@@ -1,0 +1,66 @@
+"""Rules for a change of the Talos version contract."""
+
+from collections.abc import Iterator
+
+from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.contracts.meaning import format_for, format_of
+from talos_stacks.topology.contract_raise import proven_since
+from talos_stacks.versions import Contract, image_version, read_contract, read_version
+
+from ..messages import node_list
+from ..state.deployed import AppliedConfig
+from .change import StackChange
+
+_KEY = ("versions", "contract")
+
+
+def check_contract(change: StackChange) -> Iterator[Finding]:
+    """Reject a different contract, unless `talos-stacks raise-contract` raised it or an unfinished raise is undone."""
+    old, new = read_contract(change.state.contract), change.topology.versions.contract
+    if old is None or old == new or _is_proven_raise(change, old) or (new < old and _is_unfinished(change, old, new)):
+        return
+    verb = "has" if change.topology.versions.contract_proof else "was created with"
+    message = f"is not the contract that this cluster {verb} ({old})"
+    if new < old:
+        yield Finding.at(_KEY, new, f"{message}, and a contract cannot be lowered", f"restore {old}")
+    else:
+        hint = f"restore {old}, and run `talos-stacks raise-contract`; to upgrade Talos, change only versions.talos"
+        yield Finding.at(_KEY, new, f"{message}, and a change by hand can change what the nodes do", hint)
+
+
+def check_supported_by_nodes(change: StackChange) -> Iterator[Finding]:
+    """Reject a raised contract until every node runs a Talos version that supports it."""
+    old, new = read_contract(change.state.contract), change.topology.versions.contract
+    if old is None or not _is_proven_raise(change, old):
+        return
+    if behind := [node for applied, node in change.existing_nodes if _running_talos(change, applied, new) < new]:
+        message = f"needs Talos {new}, which does not run on {node_list(behind)} yet"
+        hint = f"undo the raise, upgrade Talos with contract {old} in a separate update, and raise it afterward"
+        yield Finding.at(_KEY, new, message, hint)
+
+
+def describe_raise(change: StackChange) -> Iterator[str]:
+    """Note a raise of the contract."""
+    if (old := read_contract(change.state.contract)) and _is_proven_raise(change, old):
+        yield f"contract {old} to {change.topology.versions.contract}, as proven by `talos-stacks raise-contract`"
+
+
+def _is_proven_raise(change: StackChange, old: Contract) -> bool:
+    versions = change.topology.versions
+    return proven_since(versions.contract_proof, change.topology.name, versions.contract) <= old < versions.contract
+
+
+def _is_unfinished(change: StackChange, old: Contract, new: Contract) -> bool:
+    """Return whether a node's config still has the format of ``new``. The state names ``old`` from the start."""
+    formats = (
+        format_of({document.title: document.values for document in applied.configuration.documents})
+        for applied in change.state.nodes.values()
+    )
+    wanted, current = format_for(new), format_for(old)
+    return wanted != current and wanted in formats
+
+
+def _running_talos(change: StackChange, applied: AppliedConfig, unknown: Contract) -> Contract:
+    release = change.state.releases.get(applied.name)
+    version = read_version(release.version) if release else image_version(applied.images.installer)
+    return version.contract if version else unknown

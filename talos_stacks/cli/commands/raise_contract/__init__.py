@@ -1,0 +1,73 @@
+"""`talos-stacks raise-contract`: move a stack to the next contract, without changing what its nodes do.
+
+``plan`` builds and proves the result in a scratch copy of the project, from ``patches`` and ``stack_file``. Nothing is
+written until the user has seen the ``report``.
+"""
+
+import argparse
+
+from talos_stacks.cli.commands.raise_contract.files import write
+from talos_stacks.cli.commands.raise_contract.plan import plan_raise, target_contract
+from talos_stacks.cli.commands.raise_contract.report import report_text
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.output.terminal import print_result
+
+_SUMMARY = "move a stack to the next contract"
+_ABOUT = """Raise versions.contract by one minor version. This changes the stack file and your patches, and needs no
+state and no network. Commit the result, and roll it out with `up`.
+
+Patches are rewritten where that is mechanical, and keep their comments. Templates and other fields are listed
+with their replacement. Other stacks that share a patch keep their configs. Each new default of the contract is
+declined in versions.withoutDefaults, or needs --accept.
+
+Nothing is written unless every node's config is proven to mean the same as before. If the command is
+interrupted, all stacks still work; run it again with --to."""
+_EPILOG = """examples:
+  talos-stacks raise-contract --stack homelab --dry-run
+  talos-stacks raise-contract --stack homelab
+  talos-stacks raise-contract --stack homelab --to v1.14 --accept kube-proxy-config --yes
+
+exit codes:
+  0  the contract was raised, or can be raised (--dry-run)
+  1  an error, described on stderr
+  2  something is left to change or to accept first; nothing was written"""
+_NOT_PROVEN = 2
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(parsers, "raise-contract", run, summary=_SUMMARY, about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser, SINGLE_STACK)
+    parser.add_argument(
+        "--to", metavar="CONTRACT", help="the next contract, such as v1.14; a stack that has it already keeps it"
+    )
+    parser.add_argument(
+        "--accept",
+        metavar="NAME",
+        action="append",
+        default=[],
+        help="take a new default, or a difference by its path, as the report names them; repeatable",
+    )
+    parser.add_argument("--dry-run", action="store_true", help="print the changes and write nothing")
+    add_yes_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Plan, prove, report, confirm and write the raise."""
+    stack = selected_stack(options)
+    plan = plan_raise(stack, target_contract(stack, options.to), options.accept)
+    if not plan.is_raise and not plan.edits:
+        print_result(f"{stack.name} has contract {plan.contract} already")
+        return 0
+    print_result(report_text(plan))
+    if not plan.is_proven:
+        return _NOT_PROVEN
+    if not options.dry_run:
+        confirm(options, f"\nThis changes the files for contract {plan.contract}. No node is touched.", stack.name)
+        write(stack.folder, plan.edits)
+        print_result(
+            f"{stack.name} has contract {plan.contract}; commit the changes, and roll them out with"
+            f" `talos-stacks up --stack {stack.name}`"
+        )
+    return 0

@@ -1,0 +1,200 @@
+"""Build the raised project in a scratch folder, and prove that each node's config keeps its meaning."""
+
+import tempfile
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from talos_stacks.cli.commands.raise_contract.files import Edit, File, write
+from talos_stacks.cli.commands.raise_contract.other_stacks import OtherStack, other_stacks
+from talos_stacks.cli.commands.raise_contract.patches import PatchChanges, PatchPlanner, Task
+from talos_stacks.cli.commands.raise_contract.stack_file import (
+    with_contract,
+    with_declined_defaults,
+    with_moved_waivers,
+)
+from talos_stacks.cli.configs.rendered_configs import prepare
+from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.compatibility import NEWEST_TALOS
+from talos_stacks.findings import Finding, did_you_mean
+from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.machineconfig.contracts.defaults import NewDefault
+from talos_stacks.machineconfig.contracts.meaning import Meaning
+from talos_stacks.machineconfig.contracts.proof import Difference, find_differences, meanings_of
+from talos_stacks.machineconfig.plan import unchecked_plan
+from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.machinery import ConfigError
+from talos_stacks.topology.contract_raise import declinable_defaults
+from talos_stacks.versions import Contract, read_contract
+
+
+@dataclass(frozen=True)
+class RaisePlan:
+    """The changes of a raise, and what stands in their way."""
+
+    stack: str
+    old: Plan
+    contract: Contract
+    accepted_names: Sequence[str]
+    edits: Sequence[Edit] = ()
+    tasks: Sequence[Task] = ()
+    declined: Sequence[NewDefault] = ()
+    differences: Sequence[Difference] = ()
+    errors: Sequence[str] = ()
+    """What `check` would report about the result, and the other stacks that it would change."""
+    warnings: Sequence[str] = ()
+    """The warnings that are new."""
+
+    @property
+    def is_raise(self) -> bool:
+        """Whether the contract changes. If not, the plan only finishes an interrupted run."""
+        return self.contract > self.old.topology.versions.contract
+
+    def is_accepted(self, difference: Difference) -> bool:
+        """Return whether the user has named a difference, or the default that causes it."""
+        return any(_names(name, difference) for name in self.accepted_names)
+
+    @property
+    def obstacles(self) -> int:
+        """The number of things that the user must change or accept first."""
+        unaccepted = [difference for difference in self.differences if not self.is_accepted(difference)]
+        return len(self.errors) + len(unaccepted) + sum(task.is_required for task in self.tasks)
+
+    @property
+    def is_proven(self) -> bool:
+        """Whether the changes may be written."""
+        return not self.obstacles
+
+
+def _names(name: str, difference: Difference) -> bool:
+    default = difference.default
+    return not difference.is_identity and (difference.is_within(name) or bool(default and default.name == name))
+
+
+def target_contract(stack: StackFile, wanted: str | None) -> Contract:
+    """Return the next contract, or the current one if that is wanted or the newest. Raises CliError."""
+    topology = load_topology(stack)
+    old, talos = topology.versions.contract, topology.versions.talos
+    following = min(Contract(old.major, old.minor + 1), NEWEST_TALOS)
+    contract = read_contract(wanted) if wanted is not None else following
+    if contract is None or contract not in (old, following):
+        raise CliError(
+            f"--to {wanted}: {stack.name} has contract {old}, which rises one step at a time; use {following}"
+        )
+    if contract > talos.contract:
+        raise CliError(
+            f"{stack.name} has contract {old}, the newest that Talos {talos} supports; for {contract}, first change"
+            f" versions.talos and run `talos-stacks up --stack {stack.name}`"
+        )
+    if topology.migration and contract > old:
+        raise CliError(f"{stack.name} still has kubeadm nodes; raise its contract after `talos-stacks kubeadm finish`")
+    return contract
+
+
+def plan_raise(stack: StackFile, contract: Contract, accepted: Sequence[str]) -> RaisePlan:
+    """Plan a raise without changing the project. Raises CliError if the stack is invalid as it is."""
+    start = RaisePlan(stack.name, prepare(stack).plan, contract, accepted)
+    try:
+        planner = _Planner(stack, start, meanings_of(start.old), [*other_stacks(stack)])
+        plan = planner.prove(keeps_deprecated=False)
+        if not plan.is_proven:  # a field that only is deprecated can stay, if a template depends on its form
+            plan = min(plan, planner.prove(keeps_deprecated=True), key=lambda candidate: candidate.obstacles)
+    except ConfigError as error:
+        raise CliError(f"{stack.path.name}: {error}; write it without an alias, and run the command again") from None
+    if plan.is_proven and plan.is_raise:
+        _reject_unused(plan)
+    return plan
+
+
+def _reject_unused(plan: RaisePlan) -> None:
+    known = [default.name for default in plan.declined]
+    for name in plan.accepted_names:
+        if not any(_names(name, difference) for difference in plan.differences):
+            hint = did_you_mean(name, known) or "; remove it"
+            raise CliError(f"--accept {name}: the raise has no such default or difference{hint}")
+
+
+@dataclass
+class _Planner:
+    stack: StackFile
+    start: RaisePlan
+    meanings: Mapping[str, Meaning]
+    others: Sequence[OtherStack]
+    _scratch: Path = field(init=False)
+
+    def prove(self, *, keeps_deprecated: bool) -> RaisePlan:
+        """Apply the raise to a copy of the project, and compare the result with the original."""
+        stack, start, old = self.stack, self.start, self.start.old.topology
+        content = stack.path.read_bytes()
+        text = content.decode()
+        if start.is_raise:
+            kept = [name for name in old.versions.without_defaults if name in declinable_defaults(start.contract)]
+            text = with_contract(text, stack.cluster, old, start.contract)
+            text = text if len(kept) == len(old.versions.without_defaults) else with_declined_defaults(text, kept)
+        with tempfile.TemporaryDirectory() as folder:
+            self._scratch = Path(folder)
+            Sources(stack.patches).copy_to(self._scratch / "patches")
+            planner = PatchPlanner(stack.folder, old.versions.contract, self._render(text), self.meanings, self.others)
+            patches = planner.plan(keeps_deprecated=keeps_deprecated)
+            if any(task.is_required for task in patches.tasks):
+                return replace(start, tasks=patches.tasks)
+            write(self._scratch, patches.edits)
+            plan, text = self._settle(patches, text)
+        file = File(_written_name(stack), content)
+        edits = [Edit(file, file, File(file.name, text.encode()))] * start.is_raise
+        return replace(plan, edits=[*edits, *patches.edits])
+
+    def _settle(self, patches: PatchChanges, text: str) -> tuple[RaisePlan, str]:
+        """Decline the new defaults, move the waivers, and check and compare the result."""
+        start, rendered = self.start, self._render(text)
+        declined = {
+            default.name: default
+            for difference in find_differences(self.meanings, meanings_of(rendered))
+            if (default := difference.default)
+            and default.name in declinable_defaults(start.contract)
+            and not start.is_accepted(difference)
+        }
+        if declined:
+            text = with_declined_defaults(text, sorted({*rendered.topology.versions.without_defaults, *declined}))
+        new, errors = self._check(text)
+        if start.is_raise and (moved := with_moved_waivers(text, new.topology, (*errors, *new.warned))) != text:
+            text, (new, errors) = moved, self._check(moved)
+        meanings = meanings_of(new)
+        unbuilt = [
+            f"{name}: its config cannot be built" for name in self.meanings if name not in meanings and not errors
+        ]
+        changed = [other.name for other in self.others if not other.is_unaffected(self.stack.patches, self._patches)]
+        known = {(warning.check, warning.message) for warning in start.old.warned}
+        plan = replace(
+            start,
+            tasks=patches.tasks,
+            declined=[declined[name] for name in sorted(declined)],
+            differences=find_differences(self.meanings, meanings),
+            errors=[*map(str, errors), *unbuilt, *(f"the configs of stack {name} would change" for name in changed)],
+            warnings=[str(item) for item in new.warned if item.check and (item.check, item.message) not in known],
+        )
+        return plan, text
+
+    @property
+    def _patches(self) -> Path:
+        return self._scratch / "patches"
+
+    def _read(self, text: str) -> StackFile:
+        (self._scratch / self.stack.path.name).write_bytes(text.encode())
+        return read(self.stack.name, self._scratch)
+
+    def _render(self, text: str) -> Plan:
+        return unchecked_plan(load_topology(self._read(text)), self._patches)[0]
+
+    def _check(self, text: str) -> tuple[Plan, Sequence[Finding]]:
+        try:
+            return make_plan(self._read(text).cluster, patches=self._patches), ()
+        except PlanError as error:
+            return error.plan or self._render(text), error.findings
+
+
+def _written_name(stack: StackFile) -> str:
+    """Return the stack file's name, or the path of its target if it is a symlink."""
+    return str(stack.path.resolve()) if stack.path.is_symlink() else stack.path.name

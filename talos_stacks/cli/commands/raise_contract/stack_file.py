@@ -1,0 +1,66 @@
+"""The changes of a raise in the stack file's text."""
+
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from talos_stacks.findings import Finding, Path
+from talos_stacks.machineconfig.checks.waivers import waiver_path
+from talos_stacks.machineconfig.disk_settings import install_expression
+from talos_stacks.machinery.yaml.editing import remove_value, set_value
+from talos_stacks.talos_features import uses_documents
+from talos_stacks.topology import Topology
+from talos_stacks.topology.contract_raise import proven_since, raise_record
+from talos_stacks.topology.schema import CLUSTER_KEY
+from talos_stacks.trees import walk
+from talos_stacks.versions import Contract
+
+_CLUSTER: Path = ("config", CLUSTER_KEY)
+
+
+def with_contract(text: str, raw_cluster: Any, topology: Topology, contract: Contract) -> str:
+    """Set the contract and the record of the raise, which also covers earlier raises that may not be deployed yet."""
+    since = proven_since(topology.versions.contract_proof, topology.name, topology.versions.contract)
+    text = set_value(text, (*_CLUSTER, "versions", "contract"), str(contract))
+    text = set_value(text, (*_CLUSTER, "versions", "contractProof"), raise_record(topology.name, since, contract))
+    for path, disk in walk(raw_cluster) if uses_documents(contract) else ():
+        if path[-1:] == ("installDisk",) and isinstance(disk, dict) and disk.get("ambiguous") and "path" not in disk:
+            # A bare condition, such as a size, would also match loop devices.
+            selector = {key: value for key, value in disk.items() if key != "ambiguous"}
+            text = _replace_selector(text, (*_CLUSTER, *path), selector)
+    return text
+
+
+def _replace_selector(text: str, path: Path, selector: dict[str, str]) -> str:
+    changed = text
+    for key in selector:
+        changed = remove_value(changed, (*path, key))
+    is_alias = changed == text  # the node with the anchor has the selector
+    return text if is_alias else set_value(changed, (*path, "match"), install_expression(selector))
+
+
+def with_declined_defaults(text: str, names: Sequence[str]) -> str:
+    """Set ``versions.withoutDefaults``."""
+    path = (*_CLUSTER, "versions", "withoutDefaults")
+    return set_value(text, path, [*names]) if names else remove_value(text, path)
+
+
+def with_moved_waivers(text: str, topology: Topology, findings: Iterable[Finding]) -> str:
+    """Point each waiver that no longer matches at the new path of its finding, or remove it if there is none."""
+    open_findings = [*findings]
+    paths = (finding.location.path for finding in open_findings if finding.location.is_in_stack_file)
+    for index in sorted({int(path[1]) for path in paths if path[::2] == ("waivers", "check")}, reverse=True):
+        waiver = topology.waivers[index]
+        moved = [
+            finding
+            for finding in open_findings
+            if finding.check == waiver.check
+            and waiver.node in (None, *finding.location.nodes)
+            and waiver.value in (None, finding.value)
+        ]
+        if not (moved and waiver.path):
+            text = remove_value(text, (*_CLUSTER, "waivers", index))
+            continue
+        key = waiver.path.rpartition(".")[2]
+        finding = max(reversed(moved), key=lambda finding: waiver_path(finding).endswith(key))
+        text = set_value(text, (*_CLUSTER, "waivers", index, "path"), waiver_path(finding))
+    return text

@@ -1,0 +1,117 @@
+"""The defaults that each contract adds, and the patches that decline them. Covers Talos 1.10 to 1.14."""
+
+import json
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from talos_stacks.machineconfig.built_in import is_built_in_path
+from talos_stacks.machineconfig.documents import parse
+from talos_stacks.machineconfig.model import Patch
+from talos_stacks.machinery import ConfigError
+from talos_stacks.topology import Node, Topology
+
+SOURCE = "generated/without-defaults.yaml"
+
+
+@dataclass(frozen=True)
+class NewDefault:
+    """A behavior that a contract turns on."""
+
+    name: str
+    effect: str
+    paths: tuple[str, ...]
+    """Where it shows in a config's meaning. ``*`` matches any text."""
+    patch: str = ""
+    """What restores the earlier behavior, before the project's patches."""
+    control_plane_patch: str = ""
+
+
+def _document(kind: str, *lines: str) -> str:
+    return "".join(f"{line}\n" for line in ("---", "apiVersion: v1alpha1", f"kind: {kind}", *lines))
+
+
+NEW_DEFAULTS = (
+    NewDefault(
+        "uki-cmdline",
+        "from the next upgrade, GRUB takes the kernel arguments from the image alone; arguments from the first boot,"
+        " such as net.ifnames=0, are lost",
+        ("behavior:ukiCmdline", "machine.install.extraKernelArgs*"),
+        "machine:\n  install:\n    grubUseUKICmdline: false\n",
+    ),
+    NewDefault(
+        "workload-isolation",
+        "the kubelet and pods run in a sandbox with its own PID and mount namespaces; needs a reboot",
+        ("SecurityProfileConfig:workloadIsolation",),
+        _document("SecurityProfileConfig", "$patch: delete"),
+    ),
+    NewDefault(
+        "filesystem-trim",
+        "Talos discards the unused blocks of its file systems once a week",
+        ("FilesystemTrimConfig:interval",),
+        _document("FilesystemTrimConfig", "$patch: delete"),
+    ),
+    NewDefault(
+        "secure-ephemeral",
+        "/var is mounted with nosuid and nodev; needs a reboot",
+        ("VolumeConfig/EPHEMERAL:mount.secure",),
+        _document("VolumeConfig", "name: EPHEMERAL", "$patch: delete"),
+    ),
+    NewDefault(
+        "api-server-probes",
+        "the API server gets probes, and answers /livez, /readyz and /healthz without authentication",
+        ("KubeAPIServerConfig:startupProbes", "KubeAuthenticationConfig:configuration.anonymous.*"),
+        control_plane_patch=_document("KubeAPIServerConfig", "startupProbes: false")
+        + _document("KubeAuthenticationConfig", "configuration: { anonymous: { enabled: false }, jwt: [] }"),
+    ),
+    NewDefault(
+        "encrypted-only",
+        "the API server cannot read a Secret that was stored without encryption",
+        ("KubeEtcdEncryptionConfig:config.resources?0?.providers???.identity",),
+    ),
+    NewDefault(
+        "dhcp-client-id",
+        "DHCP requests carry the MAC address as a client identifier; some servers then lease another address",
+        ("DHCPv4Config/*:clientIdentifier",),
+    ),
+    NewDefault(
+        "no-default-dhcp",
+        "links that the config does not mention no longer run DHCP; list those that need it under otherLinks first",
+        ("behavior:defaultDhcp",),
+    ),
+    NewDefault(
+        "kube-proxy-config",
+        "kube-proxy reads its settings from a file instead of flags, and restarts",
+        ("behavior:kubeProxyConfigFile",),
+    ),
+    NewDefault(
+        "managed-taints",
+        "Talos keeps a role's taints on its Nodes; a worker that lacks one updates no labels until you restore it",
+        ("behavior:managedTaints*",),
+    ),
+)
+
+
+def without_defaults(topology: Topology, node: Node, patches: tuple[Patch, ...]) -> tuple[Patch, ...]:
+    """Add the patches for ``versions.withoutDefaults``. They come before the project's, which can override them."""
+    names = topology.versions.without_defaults
+    text = "".join(
+        default.patch + default.control_plane_patch * node.is_controlplane
+        for default in NEW_DEFAULTS
+        if default.name in names
+    )
+    if "dhcp-client-id" in names:
+        patches = tuple(extended for patch in patches for extended in _without_client_id(patch))
+    return (Patch(SOURCE, text, is_built_in=True), *patches) if text else patches
+
+
+def _without_client_id(patch: Patch) -> Iterator[Patch]:
+    """Yield a patch, and another for the DHCP clients that it starts for the stack file's links."""
+    yield patch
+    try:
+        documents = parse(patch.text) if is_built_in_path(patch.source) else ()
+    except ConfigError:  # the checks report this
+        return
+    kind = "DHCPv4Config"
+    names = [document.name for document in documents if document.kind == kind]
+    if text := "".join(_document(kind, f"name: {json.dumps(name)}", "clientIdentifier: none") for name in names):
+        yield Patch(SOURCE, text, is_built_in=True)

@@ -1,0 +1,168 @@
+"""Rewrite the text of one patch for a newer contract."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from talos_stacks.findings import Path
+from talos_stacks.machineconfig.contracts.both_forms import as_template
+from talos_stacks.machineconfig.contracts.conversion import Move, convert, put_into
+from talos_stacks.machineconfig.contracts.manual import ManualStep, is_rejected, manual_steps
+from talos_stacks.machineconfig.contracts.writing import write_documents
+from talos_stacks.machineconfig.deletes import PATCH
+from talos_stacks.machineconfig.render import has_content
+from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
+from talos_stacks.machinery.values import get
+from talos_stacks.machinery.yaml.editing import Comments, comments_of, dump_commented, remove_value
+from talos_stacks.machinery.yaml.emit import Verbatim
+from talos_stacks.machinery.yaml.entries import Entry, parse_entries
+from talos_stacks.machinery.yaml.load import MappingNode, ScalarNode, scalar_value
+from talos_stacks.machinery.yaml.spans import line_end, read_spans
+from talos_stacks.talos_features import uses_hostname_document
+from talos_stacks.versions import Contract
+
+_SEPARATOR = re.compile(r"^(---[ \t]*(?:#.*)?\n)", re.MULTILINE)
+_EXPRESSION = re.compile(r'\{\{(?:"(?:\\.|[^"\\\n])*"|[^"\n])*?\}\}')
+_CONDITIONAL = re.compile(r"(\{% if [^\n]* %\}\n)(.*)(\{% endif %\}\n)", re.DOTALL)
+_JINJA_COMMENT = re.compile(r"^( *)\{#-? *(.*?) *-?#\}$", re.MULTILINE)
+_STRATEGIC = "a strategic merge patch, which deletes a list entry with `$patch: delete`"
+
+
+@dataclass(frozen=True)
+class RewriteOptions:
+    """The target of a rewrite, and what is known about the nodes that get the patch."""
+
+    contract: Contract
+    reaches_workers: bool = False
+    """Whether documents for control planes need a condition. Workers ignore the fields, but reject the documents."""
+    link_kinds: Mapping[str, str] = field(default_factory=dict)
+    """The document kind of each link that is not a plain one. A patch that only adds to a bond does not show it."""
+    keeps_deprecated: bool = False
+    """Whether fields stay that the contract still accepts."""
+
+
+@dataclass
+class Rewrite:
+    """A rewritten patch."""
+
+    template: str = ""
+    """The new text, escaped as a template. It is empty if nothing is left."""
+    is_changed: bool = False
+    is_required: bool = False
+    """Whether the contract rejects a field that the new text replaces."""
+    manual: list[tuple[int, ManualStep]] = field(default_factory=list)
+    """What is left to the author, each with its line in the old text."""
+
+
+def rewrite_patch(text: str, options: RewriteOptions) -> Rewrite:
+    """Replace the fields of a patch with documents. Everything else keeps its text. Raises ConfigError."""
+    result, line = Rewrite(), 0
+    parts = ["", *_SEPARATOR.split(text)]
+    for separator, chunk in zip(parts[::2], parts[1::2], strict=True):
+        line += bool(separator)
+        result.template += separator + _rewrite_document(chunk, line, options, result)
+        line += chunk.count("\n")
+    return result if has_content(result.template) else replace(result, template="")
+
+
+def suggest_template(template: str, options: RewriteOptions) -> str | None:
+    """Return a template's new form with its expressions kept, or None if that depends on their values."""
+    if outer := _CONDITIONAL.fullmatch(template):
+        body = suggest_template(outer[2], options)
+        return body and f"{outer[1]}{body}{outer[3]}"
+    expressions = {expression: f"expression{n}x" for n, expression in enumerate(_EXPRESSION.findall(template))}
+    masked = _EXPRESSION.sub(lambda match: expressions[match[0]], _JINJA_COMMENT.sub(r"\1# \2", template))
+    try:
+        rewrite = rewrite_patch(masked, options) if as_template(masked) == masked else Rewrite()
+    except ConfigError:
+        return None
+    text = rewrite.template
+    for expression, mask in expressions.items():
+        if text.count(mask) < masked.count(mask):
+            return None
+        text = text.replace(mask, expression)
+    return text if rewrite.is_changed and not any(step.is_required for _, step in rewrite.manual) else None
+
+
+def _rewrite_document(text: str, first_line: int, options: RewriteOptions, result: Rewrite) -> str:
+    """Return the template for one document, and note in ``result`` what changes."""
+    root = next(iter(parse_entries(text)), None)
+    if root is None or root.get("kind"):
+        return as_template(text)
+    if root.items:
+        return _rewrite_json_patch(text, root, options, result)
+    values = _values_of(root)
+    moves = [_with_link_kinds(move, options) for move in convert(values, options.contract)]
+    lines = {entry.path: first_line + entry.line for entry in root.walk()}
+    result.manual += [(lines[step.path], step) for step in manual_steps(values, moves, options.contract)]
+    required = [move for move in moves if is_rejected(move.source, options.contract)]
+    if not (moves := required if options.keeps_deprecated else moves):
+        return as_template(text)
+    result.is_changed, result.is_required = True, result.is_required or bool(required)
+    (span,) = read_spans(text)
+    if any(part.has_anchor for part in span.walk()):  # an alias cannot refer to another document
+        text = dump_commented(values, comments_of(text)) + text[line_end(text, span.end) :]
+    rest = text
+    for move in reversed(moves):
+        rest = remove_value(rest, move.source)
+    return _with_comments(text, _join(rest, write_documents(text, values, moves), options))
+
+
+def _join(rest: str, documents: list[tuple[str, str]], options: RewriteOptions) -> str:
+    """Put the new documents after what is left of the old one. Those for control planes come last."""
+    guarded = [text for kind, text in documents if options.reaches_workers and kind in CONTROL_PLANE_KINDS]
+    has_rest = has_content(rest)
+    parts = [*([rest.rstrip("\n") + "\n"] * has_rest), *(text for _, text in documents if text not in guarded)]
+    template = as_template("---\n".join(parts))
+    if guarded:
+        body = as_template("---\n" * bool(parts) + "---\n".join(guarded))
+        template += f"{{% if node.is_controlplane %}}\n{body}{{% endif %}}\n"
+    return template + as_template("" if has_rest or not rest.strip() else rest.lstrip("\n"))
+
+
+def _with_comments(old: str, template: str) -> str:
+    """Add the comments of ``old`` that found no place, such as those of a field that is no longer needed."""
+    comments = (line for own in comments_of(old).values() for line in (*own.above, own.beside) if line)
+    return "".join(f"{line}\n" for line in map(as_template, comments) if line not in template) + template
+
+
+def _with_link_kinds(move: Move, options: RewriteOptions) -> Move:
+    puts = (
+        replace(put, kind=options.link_kinds.get(put.name, put.kind)) if put.kind == "LinkConfig" else put
+        for put in move.puts
+    )
+    return Move(move.source, tuple(puts))
+
+
+def _rewrite_json_patch(text: str, root: Entry, options: RewriteOptions, result: Rewrite) -> str:
+    """Turn a JSON patch, which Talos cannot apply to several documents, into a strategic merge patch."""
+    if not uses_hostname_document(options.contract):
+        return as_template(text)
+    values: dict[str, Any] = {}
+    comments: dict[Path, Comments] = {}
+    for item in root.items:
+        operation = _values_of(item)
+        path = tuple(key.replace("~1", "/").replace("~0", "~") for key in str(get(operation, "path")).split("/")[1:])
+        action, value = get(operation, "op"), get(operation, "value")
+        if path[-1:] == ("-",):
+            path, value = path[:-1], [value]
+        if action not in ("add", "replace", "remove") or not path or any(key.isdecimal() for key in path):
+            result.manual.append((item.line, ManualStep(path, _STRATEGIC)))
+            continue
+        put_into(values, path, {PATCH: "delete"} if action == "remove" else value)
+        if own := comments_of(text).get(item.path):
+            comments[path] = own
+    result.is_changed = result.is_required = True
+    return _with_comments(text, _rewrite_document(dump_commented(values, comments), 0, options, result))
+
+
+def _values_of(entry: Entry) -> Any:
+    """Convert an entry to plain values. A number keeps its spelling, because its field may be a string."""
+    if isinstance(entry.node, ScalarNode):
+        value = scalar_value(entry.node)
+        return value if value is None or type(value) in (str, bool) else Verbatim(entry.text)
+    if isinstance(entry.node, MappingNode):
+        return {child.path[-1]: _values_of(child) for child in entry.keys}
+    return [_values_of(item) for item in entry.items]

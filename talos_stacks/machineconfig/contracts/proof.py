@@ -1,0 +1,64 @@
+"""Compare what each node's config means under two contracts."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+
+from talos_stacks.machineconfig.contracts.defaults import NEW_DEFAULTS, NewDefault
+from talos_stacks.machineconfig.contracts.meaning import Meaning, meaning
+from talos_stacks.machineconfig.diff import Change, compare
+from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
+from talos_stacks.machineconfig.plan import Plan
+
+_IDENTITY = """HostnameConfig KubeClusterConfig DiscoveryIdentityConfig KubeAPIServerCAConfig KubeAggregatorCAConfig
+    KubeServiceAccountConfig:issuer KubeEtcdEncryptionConfig KubeNetworkConfig KubeAPIServerConfig:certExtraSANs
+    machine.type machine.token machine.ca machine.acceptedCAs machine.certSANs cluster.token cluster.etcd.ca"""
+"""The names, keys and certificates of a node and its cluster."""
+
+
+@dataclass(frozen=True)
+class Difference:
+    """A value whose meaning differs on some nodes. ``change`` has the values of the first one."""
+
+    change: Change
+    nodes: list[str] = field(default_factory=list)
+
+    @property
+    def path(self) -> str:
+        """The document and the key."""
+        return self.change.display_path
+
+    @property
+    def default(self) -> NewDefault | None:
+        """The contract's new default that explains the difference, if any."""
+        return next((item for item in NEW_DEFAULTS if any(fnmatchcase(self.path, path) for path in item.paths)), None)
+
+    @property
+    def is_identity(self) -> bool:
+        """Whether a name, a key or a certificate differs. Nobody can accept that."""
+        return self.default is None and any(map(self.is_within, _IDENTITY.split()))
+
+    def is_within(self, path: str) -> bool:
+        """Return whether the value is at or below a path, or in a document with that title."""
+        return self.path == path or self.path.startswith(tuple(path + separator for separator in ".:["))
+
+
+def meanings_of(plan: Plan) -> dict[str, Meaning]:
+    """Return the meaning of each config that can be built, by node name."""
+    return dict(_meanings(plan))
+
+
+def _meanings(plan: Plan) -> Iterator[tuple[str, Meaning]]:
+    for node in plan.topology.nodes:
+        final = node.name in plan.patches and build_shared_config(plan.topology, node, plan.patches[node.name])
+        if isinstance(final, FinalConfig):
+            yield node.name, meaning({document.title: document.values for document in final.configuration.documents})
+
+
+def find_differences(old: Mapping[str, Meaning], new: Mapping[str, Meaning]) -> list[Difference]:
+    """Return each value that differs, with its nodes. Every node of ``new`` must be in ``old``."""
+    found: dict[tuple[str, str], Difference] = {}
+    for name in new:
+        for change in compare(old[name], new[name]):
+            found.setdefault((change.display_path, change.kind), Difference(change)).nodes.append(name)
+    return [*found.values()]
