@@ -130,7 +130,7 @@ talhelper: setup
 	@$(BIN)/python -m tests.migration.talos.programs
 
 .PHONY: bench
-bench: setup tools ## benchmark preview, creation, upgrade and status with up to 500 nodes; takes twenty minutes
+bench: setup tools ## benchmark preview, creation, upgrade and status with up to 500 nodes; takes half an hour
 	@$(BIN)/python -m tools.bench
 	@$(BIN)/python -m tools.bench.day_two
 	@$(BIN)/python -m tools.bench.snapshot --output docs/reference/performance.md

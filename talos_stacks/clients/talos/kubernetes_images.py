@@ -9,6 +9,9 @@ import yaml
 from talos_stacks.component_arguments import Setting, settings_of
 from talos_stacks.versions import ImageRef
 
+_FastLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+"""For reading, which an upgrade does in every poll. Its positions are not always indexes into the text."""
+
 
 @dataclass(frozen=True)
 class Component:
@@ -49,7 +52,7 @@ COMPONENTS = (*CONTROL_PLANE, KUBELET)
 
 def images(configuration: str) -> dict[str, str]:
     """Return the images that a machine config sets, by component name."""
-    documents = documents_in(configuration)
+    documents = documents_in(configuration, _FastLoader)
     nodes = {component.name: _image(documents, component) for component in COMPONENTS}
     return {name: node.value for name, node in nodes.items() if node}
 
@@ -75,7 +78,7 @@ class Argument:
 
 def arguments(configuration: str) -> Iterator[Argument]:
     """Yield the extra arguments that a machine config passes to the components."""
-    for document in yaml.safe_load_all(configuration):
+    for document in yaml.load_all(configuration, _FastLoader):
         for component in COMPONENTS if isinstance(document, dict) else ():
             yield from _arguments(document, component)
 
@@ -100,9 +103,9 @@ def _arguments(document: Mapping[str, Any], component: Component) -> Iterator[Ar
         yield Argument(component.name, setting.kind, setting.name, prefix + path, setting)
 
 
-def documents_in(configuration: str) -> list[yaml.MappingNode]:
+def documents_in(configuration: str, loader: Any = yaml.SafeLoader) -> list[yaml.MappingNode]:
     """Parse a machine config into YAML nodes, which keep their position and style."""
-    composed = yaml.compose_all(configuration, Loader=yaml.SafeLoader)
+    composed = yaml.compose_all(configuration, Loader=loader)
     return [node for node in composed if isinstance(node, yaml.MappingNode)]
 
 

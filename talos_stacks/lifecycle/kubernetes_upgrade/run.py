@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from functools import cached_property
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
@@ -37,7 +38,7 @@ class NodeConfig:
     member: NodeImages
     text: str
 
-    @property
+    @cached_property
     def outdated_components(self) -> list[Component]:
         """The components whose configured image is not the target image."""
         current, target = images(self.text), self.member.images
