@@ -17,11 +17,12 @@ def describe_causes(
 ) -> list[str]:
     """Return each patch with its first changed line and the stack file keys behind it, and then the removals."""
     settings = [setting for find in UNAPPLIED_CHECKS.values() for setting in find(facts) if setting.key]
+    has_own_link = getattr(facts.node, "link", None) is not None
     traced = [(change, lookup.origin_of(facts.node.name, change)) for change in changes]
 
     def name_keys(found: Iterable[Setting]) -> str:
         keys = dict.fromkeys(
-            "platform.link" if setting.key == "link" and facts.node.link is None else setting.key for setting in found
+            "platform.link" if setting.key == "link" and not has_own_link else setting.key for setting in found
         )
         return f"{join_names(keys)} in {lookup.stack_file}" if keys else ""
 

@@ -1,0 +1,20 @@
+# rollout.tryTimeout: 5 is too short for a node to pass its health gate; use at least 10, or 0 for no trial
+config:
+  talos-stacks:cluster:
+    name: demo
+    versions: {talos: v1.13.9, kubernetes: v1.36.2, contract: v1.13}
+    secrets: {generate: true}
+    network: {nodes: 192.168.1.0/24, gateway: 192.168.1.1, vip: 192.168.1.120}
+    images:
+      default:
+        extensions: [siderolabs/qemu-guest-agent]
+    platform:
+      kind: proxmox
+      endpoint: https://pve.example.internal:8006
+      host: pve
+      datastore: local-lvm
+      pciMappings: [gpu0]
+    nodes:
+    - {name: cp-01, role: controlplane, address: 192.168.1.121, cores: 4, memory: 8192}
+    - {name: worker-01, role: worker, address: 192.168.1.131, cores: 4, memory: 8192}
+    rollout: {tryTimeout: 5}
