@@ -375,6 +375,7 @@ silent:
   backup.recipients: affects only the next snapshot
   backup.region: affects only the next snapshot
   backup.to: affects only the next snapshot
+  rollout.tryTimeout: affects only the next network change; see changes/test_network_changes.py
 
 # Keys common to all platforms whose change has a different effect on some.
 different:

@@ -55,7 +55,7 @@ def test_preview_says_which_changes_are_protected(pair: Rehearsal) -> None:
     assert pair.steps() == {}
     set_vlan(pair, id=21)
     pair.patch("worker/80-env.yaml", "machine: {env: {A: b}}\n")
-    output = pair.cli("preview")
+    output = pair.cli_result("preview").stdout
     (pair.project / "patches/worker/80-env.yaml").unlink()
     set_vlan(pair, id=20)
     assert re.search(rf"note: the network change of {CONTROL_PLANE} \(.*\) is protected by try mode", output), output
