@@ -99,7 +99,8 @@ def check_ids(case: dict[str, Any]) -> set[str]:
     patches.append(Patch("node/cp-01/15-install.yaml", "machine: {install: {disk: /dev/disk/by-id/x}}\n"))
     rendered = {"cp-01": tuple(patches)}
     findings = list(patch_findings(stack, rendered))
-    return {finding.check for finding in (*findings, *final_findings(stack, rendered, findings))}
+    checks = {finding.check for finding in (*findings, *final_findings(stack, rendered, findings))}
+    return checks - {"release-defect"}  # about the patch release that `topology` picks, not about the case
 
 
 def _subnets(stack: Topology) -> Iterator[str]:
