@@ -24,11 +24,11 @@ def document(kind: str, body: str = "") -> str:
     return f"---\napiVersion: v1alpha1\nkind: {kind}\n{body}\n"
 
 
-def findings_of(folder: Path, patch: str, **changes: Any) -> list[str]:
+def findings_of(folder: Path, patch: str, layer: str = "controlplane", **changes: Any) -> list[str]:
     """Return the findings for one control plane node with one patch. Talos's deprecation warnings are left out."""
     changes = {"nodes": raw()["nodes"][:1], "allowSchedulingOnControlPlanes": True, **changes}
     try:
-        plan = make_plan(raw(**changes), patches=write(folder, {"controlplane/70-x.yaml.j2": patch} if patch else {}))
+        plan = make_plan(raw(**changes), patches=write(folder, {f"{layer}/70-x.yaml.j2": patch} if patch else {}))
     except PlanError as error:
         return [f"error: {line}" for line in error.lines]
     return [f"warning: {line}" for line in plan.warnings if not line.endswith("[talos-warns]")]

@@ -53,6 +53,7 @@ def test_node_without_a_source_for_its_address_is_rejected(tmp_path, patch, chan
     [
         (interface("interface: eth0, mtu: 9000"), {}),
         (VLAN + document("DHCPv4Config", "name: eth0.7"), {}),
+        (document("BridgeConfig", "name: br0\nlinks: [eth0]") + document("DHCPv4Config", "name: eth0"), {}),
         ("", {"node": {"otherLinks": {"eth0": {"vlans": [{"id": 7, "dhcp": True}]}}}}),
         ("", {"versions": IN_DOCUMENTS, "node": {"otherLinks": {"eth1": {"dhcp": True}}}}),
         (DUMMY, {"platform": raw()["platform"], "nodes": [raw()["nodes"][0] | {"customLinks": True}]}),

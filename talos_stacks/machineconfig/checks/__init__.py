@@ -156,6 +156,7 @@ PATCH_CHECKS: tuple[Check[NodePatches], ...] = (
 
 WARNING_CHECKS: tuple[Check[NodePatches], ...] = (
     Check("secret-in-clear", secrets.check_plaintext_secrets, per_patch=True),
+    Check("overwritten", managed_fields.check_overwritten_fields),
 )
 """Checks of rendered patches that only warn."""
 

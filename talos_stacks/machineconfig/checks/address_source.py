@@ -103,7 +103,9 @@ def _may_be_primary(final: FinalConfig, link: LinkSettings, links: Sequence[Link
 
 
 def _is_secondary(final: FinalConfig, link: LinkSettings, links: Sequence[LinkSettings]) -> bool:
-    """Return whether a link looks like an addition: one of otherLinks, or a VLAN of a node that has no customLinks."""
+    """Return whether a link is a port of a bond or bridge, or without customLinks a VLAN or one of otherLinks."""
+    if any(link.reference in other.members for other in links):
+        return True
     if final.node.custom_links:
         return False
     is_vlan = link.vlan or any(other.vlan and other.created_name == link.name for other in links)

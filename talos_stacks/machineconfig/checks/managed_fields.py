@@ -7,9 +7,11 @@ from typing import Any
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
 from talos_stacks.machineconfig.checks.expected_settings import IMAGES, SETTINGS, Exact, Form
+from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
+from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery.values import get
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.versions import ImageRef
@@ -33,6 +35,21 @@ def check_managed_fields(final: FinalConfig) -> Iterator[Finding]:
     for setting in settings:
         if setting.forms[0].document != MAIN:
             yield from _document_findings(final, setting.key, setting.forms[0])
+
+
+def check_overwritten_fields(patches: NodePatches) -> Iterator[Finding]:
+    """Warn when a patch in all/ sets a value of the stack file, and a built-in patch for control planes undoes that."""
+    if not patches.node.is_controlplane:
+        return
+    for setting in SETTINGS[MANAGED_FIELD](NodeFacts(patches.topology, patches.node)):
+        form = setting.forms[0]
+        entries = [*patches.fields(*map(str, form.path))] if setting.exact and form.document == MAIN else []
+        if not entries or not (last := entries[-1][0]).patch.is_built_in:
+            continue
+        for part, entry in entries:
+            if not part.patch.is_built_in and entry.text and entry.text.lower() != _text(form.value).lower():
+                message = f"has no effect, because {last.patch.file} (built in) sets it to {_text(form.value)} later"
+                yield patches.finding(part, entry, message, f"remove it, and set {setting.key} in the stack file")
 
 
 def _field_findings(final: FinalConfig, key: str, form: Form, exact: Exact) -> Iterator[Finding]:

@@ -5,10 +5,9 @@ import re
 from talos_stacks.versions import Contract
 
 _NOTE = "{# `talos-stacks raise-contract` removes the second form once no stack needs it. #}\n"
-_BOTH = re.compile(
-    re.escape(_NOTE) + r"\{% if cluster\.versions\.contract\.minor >= (\d+) %\}\n(.*)^\{% else %\}\n.*^\{% endif %\}\n",
-    re.DOTALL | re.MULTILINE,
-)
+_START = re.compile(re.escape(_NOTE) + r"\{% if cluster\.versions\.contract\.minor >= (\d+) %\}\n")
+_ELSE, _END = "{% else %}\n", "{% endif %}\n"
+_BLOCK_TAG = re.compile(r"\{%[-+]?\s*(if|for|elif|else|endif|endfor)\b")
 _DELIMITER = re.compile(r"\{[{%#]")
 _ESCAPED = re.compile(r'\{\{ "(\{[{%#])" \}\}')
 
@@ -20,13 +19,40 @@ def condition(contract: Contract) -> str:
 
 def both_forms(old: str, new: str, contract: Contract) -> str:
     """Return a template that renders the template ``new`` from a contract on, and ``old`` before it."""
-    return f"{_NOTE}{condition(contract)}\n{new}{{% else %}}\n{old}{{% endif %}}\n"
+    return f"{_NOTE}{condition(contract)}\n{new}{_ELSE}{old}{_END}"
 
 
 def without_unused_form(template: str, oldest: Contract) -> str:
-    """Reduce the result of ``both_forms`` to its new form if even ``oldest`` renders that. Other text is kept."""
-    match = _BOTH.fullmatch(template)
-    return match[2] if match and oldest.minor >= int(match[1]) else template
+    """Remove the forms that ``both_forms`` wrote and that not even ``oldest`` renders. Other text is kept."""
+    if not (forms := _split(template)):
+        return template
+    contract, new, old = forms
+    return new if oldest >= contract else both_forms(without_unused_form(old, oldest), new, contract)
+
+
+def form_for(template: str, contract: Contract) -> str:
+    """Return the form that a result of ``both_forms`` renders for a contract, or any other template unchanged."""
+    if not (forms := _split(template)):
+        return template
+    first, new, old = forms
+    return new if contract >= first else form_for(old, contract)
+
+
+def _split(template: str) -> tuple[Contract, str, str] | None:
+    """Return the contract, the new form and the old form, unless the user has changed the outer ``if``."""
+    if not (start := _START.match(template)) or not template.endswith(_END):
+        return None
+    body, depth, own_tags = template[start.end() : -len(_END)], 0, []
+    for tag in _BLOCK_TAG.finditer(body):
+        if tag[1] in ("if", "for"):
+            depth += 1
+        elif not depth:
+            own_tags.append(tag.start())
+        elif tag[1].startswith("end"):
+            depth -= 1
+    if len(own_tags) != 1 or not body.startswith(_ELSE, own_tags[0]):
+        return None
+    return Contract(1, int(start[1])), body[: own_tags[0]], body[own_tags[0] + len(_ELSE) :]
 
 
 def as_template(text: str) -> str:

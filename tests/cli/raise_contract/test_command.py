@@ -6,8 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.machineconfig.contracts.both_forms import both_forms, without_unused_form
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 from talos_stacks.machineconfig.impact import FORMAT, Impact, effects_of_texts
+from talos_stacks.versions import Contract
 from tests.cli.raise_contract.support import (
     MANY_FIELDS,
     MORE_KEYS,
@@ -107,6 +109,24 @@ def test_shared_patch_has_both_forms_until_the_last_stack_is_raised(tmp_path: Pa
         "all/70-pods.yaml": KUBELET_DOCUMENT.replace("large", "{{ large }}").encode()
     }
     assert texts_of(tmp_path) == main
+
+
+def test_shared_patch_gets_a_third_form_and_loses_both_old_ones(tmp_path: Path, raise_: Raise) -> None:
+    patch = "- { op: add, path: /machine/kubelet/extraConfig, value: { maxPods: 200 } }\n"
+    stacks = {name: stack_text("v1.11", name=name) for name in ("main", "other")}
+    make_project(tmp_path, stacks, {"all/70-pods.yaml": patch})
+    for stack, untouched in (("main", "other"), ("other", "main")):
+        before = texts_of(tmp_path, untouched)
+        for options in ((), (), (*UNAVOIDABLE, "--accept", "uki-cmdline")):
+            code, output = raise_(*options, stack=stack)
+            assert code == 0, output
+        assert texts_of(tmp_path, untouched) == before
+    assert list(read_files(tmp_path / "patches")) == ["all/70-pods.yaml"]
+
+
+def test_forms_that_the_user_has_restructured_are_kept() -> None:
+    edited = both_forms("old\n", "new\n{% elif true %}\nbetween\n", Contract(1, 14))
+    assert without_unused_form(edited, Contract(1, 14)) == edited
 
 
 @pytest.mark.parametrize("other", [stack_text("v1.14", name="other"), "config: ["], ids=["newer", "invalid"])

@@ -1,4 +1,4 @@
-# network.interface: eth0 conflicts with platform.link or a node's link; remove it, and set link on each node that differs
+# network.interface: eth0 conflicts with platform.link or a node's link; remove it, and set link on each node that differs from platform.link
 # nodes[3].interface: eno1 conflicts with the link bond0, which holds the address of worker-01; remove it, or set link: { name: eno1 }
 config:
   talos-stacks:cluster:

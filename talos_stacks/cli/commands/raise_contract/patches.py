@@ -10,7 +10,13 @@ from talos_stacks.cli.commands.raise_contract.other_stacks import OtherStack
 from talos_stacks.cli.commands.update.changes import is_linked
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.contracts.both_forms import as_plain, as_template, both_forms, without_unused_form
+from talos_stacks.machineconfig.contracts.both_forms import (
+    as_plain,
+    as_template,
+    both_forms,
+    form_for,
+    without_unused_form,
+)
 from talos_stacks.machineconfig.contracts.meaning import Meaning
 from talos_stacks.machineconfig.contracts.patch_rewrite import Rewrite, RewriteOptions, rewrite_patch, suggest_template
 from talos_stacks.machineconfig.layers import layer_folders
@@ -97,7 +103,8 @@ class PatchPlanner:
         self, source: str, template: str, options: RewriteOptions, obstacle: str, *, is_imported: bool
     ) -> tuple[str | None, list[Task]]:
         """Return a file's new form if the command may write one, and what is left to the user."""
-        plain = as_plain(template)
+        current = form_for(template, options.contract)
+        plain = as_plain(current)
         if plain is None or obstacle:
             tasks = self._tasks_of_renderings(source, template, options, obstacle)
             form = suggest_template(template, options) if is_imported and not obstacle else None
@@ -106,7 +113,9 @@ class PatchPlanner:
             rewrite = rewrite_patch(plain, options)
         except ConfigError:  # an alias refers to another document, and the checks name the fields
             return None, []
-        return rewrite.template if rewrite.is_changed else None, _manual_tasks(Patch(source, plain), rewrite)
+        first_line = template[: template.index(current)].count("\n") + 1
+        patch = Patch(source, plain, lines=tuple(range(first_line, first_line + plain.count("\n") + 1)))
+        return rewrite.template if rewrite.is_changed else None, _manual_tasks(patch, rewrite)
 
     def _obstacle(self, name: str, newer_stacks: Sequence[str]) -> str:
         """Return why a file cannot be rewritten even without template logic, or an empty string."""

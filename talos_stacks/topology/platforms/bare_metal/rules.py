@@ -28,7 +28,7 @@ def check_interface_with_link(topology: Topology) -> Iterator[Finding]:
     """Reject an interface name where a link already defines the node's connection."""
     linked = [topology.platform.link_of(node) for node in topology.nodes]
     if topology.network.interface is not None and any(linked):
-        hint = "remove it, and set link on each node that differs"
+        hint = "remove it, and set link on each node that differs from platform.link"
         message = "conflicts with platform.link or a node's link"
         yield Finding.at(("network", "interface"), topology.network.interface, message, hint)
     for index, (node, link) in enumerate(zip(topology.nodes, linked, strict=True)):
