@@ -194,7 +194,7 @@ FINDINGS = [
     ('machine:\n  env: {A: {{ secret("a") }}}\n  time: {bootTimeout: soon}\n', "not soon"),
     ('machine:\n  env: {A: {{ secret("a") }}, A: 1}\n', "duplicate key machine.env.A"),
     ('machine:\n  env: {A: {{ secret("a") }}}\n  a: [\n', "is not valid YAML: "),
-    ('machine:\n  env: {A: {{ secret("a") }}}\n  network: {hostname: other}\n', "network.hostname is not allowed"),
+    ('machine:\n  env: {A: {{ secret("a") }}}\n  network: {hostname: other}\n', "sets the hostname other"),
 ]
 
 
