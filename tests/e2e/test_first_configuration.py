@@ -30,6 +30,7 @@ def test_second_update_corrects_a_bad_first_configuration(rehearsal: Rehearsal) 
     assert rehearsal.journal("violation") == []
 
 
+@pytest.mark.exhaustive
 def test_first_update_stops_at_each_broken_machine_and_resumes(rehearsal: Rehearsal) -> None:
     first, worker = "lab-controlplane-01", rehearsal.node("lab-worker-01")
     rehearsal.topology["nodes"].remove(rehearsal.node("lab-worker-02"))

@@ -71,6 +71,7 @@ def assert_upgraded(rehearsal: Rehearsal, kubernetes: str) -> None:
     assert rehearsal.journal("violation") == []
 
 
+@pytest.mark.exhaustive
 def test_rejected_change_fails_and_upgrade_without_cni_passes(rehearsal: Rehearsal) -> None:
     topology = rehearsal.topology
     topology["nodes"] = topology["nodes"][:1]

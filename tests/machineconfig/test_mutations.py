@@ -35,7 +35,7 @@ TESTED_ELSEWHERE = {
     *("delete-misses", "extension-waits", "talos-warns", "talosctl-refuses", "kms-only", "bus-path", "node-fault"),
     *("unknown-argument", "unverified-argument", "etcd-image", "runtime-value", "resource-quantity"),
     *(f"talos-access-{name}" for name in ("admin", "audit", "disabled", "identity", "namespaces", "secret")),
-    *("no-address", "no-address-guess", "release-defect", "argument-conflict", "overridden-argument"),
+    *("no-address", "no-address-guess", "release-defect", "argument-conflict", "overridden-argument", "overwritten"),
     *("file-syntax", "file-syntax-guess", "audit-policy", "first-match", "health-probe"),
     "machine-certificate",
     *UNAPPLIED_CHECKS,
