@@ -8,7 +8,7 @@ from typing import Any, Self
 
 from talos_stacks.findings import Finding, Path
 from talos_stacks.topology.stackfile.reading import parse_root, yaml_errors
-from talos_stacks.topology.stackfile.values import Reader
+from talos_stacks.topology.stackfile.values import Reader, short_key
 
 _NOT_ASCII = re.compile(r"[^ -~]")
 
@@ -29,6 +29,11 @@ class StackDocument:
         with yaml_errors(file):
             values = reader.value(parse_root(file, content)[0])
         return cls(file, values, reader.lines, tuple(reader.misread))
+
+    @property
+    def cluster_path(self) -> tuple[str, str]:
+        """The path of the cluster as the file spells it. The file must have one."""
+        return "config", next(key for key in self.values["config"] if short_key(key) == "cluster")
 
     def canonical(self) -> bytes:
         """Return the values as ASCII flow YAML with every string quoted. Values keep their lines, for messages."""

@@ -16,7 +16,7 @@ from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.misplaced_keys import CONFIG, WRONG_DEPTH, describe_section, find_misplaced, wrong_depth
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.platforms.scaleway.foundation.loader import FoundationRoot
-from talos_stacks.topology.stackfile.values import KEYS, PARTS, Reader
+from talos_stacks.topology.stackfile.values import KEYS, PARTS, Reader, short_key
 
 _KEY = re.compile(r" *(?:- +)*[\w\"'][^#]*?:(?: |$)| *- ")
 _MAX_CHILDREN = 24
@@ -42,7 +42,7 @@ def keys_outside_parts(file: str, root: Entry, is_read: Callable[[str], bool]) -
 
 
 def _name(entry: Entry) -> str:
-    return str(entry.path[-1]).replace(":config:", ":").removeprefix(f"{PROJECT}:")
+    return short_key(entry.path[-1])
 
 
 def _at_line(finding: Finding, file: str, line: int) -> Finding:

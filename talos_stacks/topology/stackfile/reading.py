@@ -18,7 +18,7 @@ from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
 from talos_stacks.project import PROJECT, stack_names
 from talos_stacks.topology.stackfile.placement import keys_outside_parts, misindented_key
-from talos_stacks.topology.stackfile.values import PARTS, Reader, keys_of
+from talos_stacks.topology.stackfile.values import PARTS, Reader, keys_of, short_key
 
 CLUSTER = f"{PROJECT}:cluster"
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")
@@ -162,7 +162,7 @@ def _config_entries(path: Path, top: Mapping[str, Entry]) -> dict[str, Entry]:
         raise StackFileError(path.name, config.line, "config must be a map of keys and values")
     entries: dict[str, Entry] = {}
     for child in config.keys if config else ():
-        key = str(child.path[-1]).replace(":config:", ":").removeprefix(f"{PROJECT}:")
+        key = short_key(child.path[-1])
         if key in entries:
             raise ConfigError(ConfigProblem(f"duplicate key {PROJECT}:{key}", line=child.line))
         entries[key] = child

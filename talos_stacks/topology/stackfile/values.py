@@ -16,6 +16,7 @@ from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, ScalarNode, SequenceNode, scalar_value
+from talos_stacks.project import PROJECT
 
 PARTS: Mapping[str, Path] = {"cluster": (), "foundation": ("foundation",)}
 """The project's top-level config keys, each with the prefix of the finding paths inside it."""
@@ -114,6 +115,11 @@ def keys_of(entry: Entry, node: MappingNode) -> dict[str, tuple[Entry, ScalarNod
             raise ConfigError(ConfigProblem(f"duplicate key {_format_key(name)}", line=child.line))
         entries[name] = child, key
     return entries
+
+
+def short_key(key: object) -> str:
+    """Return a key of ``config`` without the project's namespace, which Pulumi accepts in three spellings."""
+    return str(key).replace(":config:", ":").removeprefix(f"{PROJECT}:")
 
 
 def _format_key(key: str) -> str:

@@ -3,8 +3,6 @@
 from pathlib import Path
 from typing import Any
 
-import yaml
-
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
@@ -112,7 +110,7 @@ def make_project(folder: Path, stacks: dict[str, str], patches: dict[str, str]) 
 
 
 def versions_of(project: Path, stack: str = "main") -> Any:
-    return yaml.safe_load((project / f"Pulumi.{stack}.yaml").read_text())["config"]["talos-stacks:cluster"]["versions"]
+    return read(stack, project).cluster["versions"]
 
 
 def configs_of(project: Path, stack: str = "main") -> dict[str, FinalConfig]:

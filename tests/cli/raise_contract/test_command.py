@@ -41,8 +41,9 @@ def raise_(run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Raise:
     return command
 
 
-def test_stack_file_keeps_its_comments_and_layout(tmp_path: Path, raise_: Raise) -> None:
-    before = stack_text("v1.11", "v1.13.9")
+@pytest.mark.parametrize("key", ["talos-stacks:cluster", "cluster", "talos-stacks:config:cluster"])
+def test_stack_file_keeps_its_comments_and_layout(tmp_path: Path, raise_: Raise, key: str) -> None:
+    before = stack_text("v1.11", "v1.13.9").replace("talos-stacks:cluster", key)
     make_project(tmp_path, {"main": before}, {})
     code, output = raise_()
     added = f"      contractProof: {versions_of(tmp_path)['contractProof']}\n      withoutDefaults: [uki-cmdline]\n"

@@ -45,8 +45,8 @@ def write_cluster(stack: StackFile, cluster: Mapping[str, Any]) -> bool:
     if not changes:
         return False
     content = path.read_bytes().decode()
-    text, before = content.removeprefix(_BYTE_ORDER_MARK), StackDocument.parse(path.name, content.encode()).values
-    key = next(key for key, value in before["config"].items() if _is_cluster_key(key))
+    text, document = content.removeprefix(_BYTE_ORDER_MARK), StackDocument.parse(path.name, content.encode())
+    before, (_, key) = document.values, document.cluster_path
     try:
         for location, value in changes:
             text = set_value(text, ("config", key, *location), value)
@@ -64,10 +64,6 @@ def write_cluster(stack: StackFile, cluster: Mapping[str, Any]) -> bool:
     shutil.copymode(path, temporary)
     temporary.replace(path)
     return True
-
-
-def _is_cluster_key(key: str) -> bool:
-    return key in ("cluster", "talos-stacks:cluster", "talos-stacks:config:cluster")
 
 
 def _differences(old: Any, new: Any, path: findings.Path) -> Iterator[tuple[findings.Path, Any]]:

@@ -10,23 +10,26 @@ from talos_stacks.machinery.yaml.editing import remove_value, set_value
 from talos_stacks.talos_features import uses_documents
 from talos_stacks.topology import Topology
 from talos_stacks.topology.contract_raise import proven_since, raise_record
-from talos_stacks.topology.schema import CLUSTER_KEY
+from talos_stacks.topology.stackfile.document import StackDocument
 from talos_stacks.trees import walk
 from talos_stacks.versions import Contract
 
-_CLUSTER: Path = ("config", CLUSTER_KEY)
+
+def _cluster_path(text: str) -> Path:
+    return StackDocument.parse("the stack file", text.encode()).cluster_path
 
 
 def with_contract(text: str, raw_cluster: Any, topology: Topology, contract: Contract) -> str:
     """Set the contract and the record of the raise, which also covers earlier raises that may not be deployed yet."""
+    cluster = _cluster_path(text)
     since = proven_since(topology.versions.contract_proof, topology.name, topology.versions.contract)
-    text = set_value(text, (*_CLUSTER, "versions", "contract"), str(contract))
-    text = set_value(text, (*_CLUSTER, "versions", "contractProof"), raise_record(topology.name, since, contract))
+    text = set_value(text, (*cluster, "versions", "contract"), str(contract))
+    text = set_value(text, (*cluster, "versions", "contractProof"), raise_record(topology.name, since, contract))
     for path, disk in walk(raw_cluster) if uses_documents(contract) else ():
         if path[-1:] == ("installDisk",) and isinstance(disk, dict) and disk.get("ambiguous") and "path" not in disk:
             # A bare condition, such as a size, would also match loop devices.
             selector = {key: value for key, value in disk.items() if key != "ambiguous"}
-            text = _replace_selector(text, (*_CLUSTER, *path), selector)
+            text = _replace_selector(text, (*cluster, *path), selector)
     return text
 
 
@@ -40,13 +43,13 @@ def _replace_selector(text: str, path: Path, selector: dict[str, str]) -> str:
 
 def with_declined_defaults(text: str, names: Sequence[str]) -> str:
     """Set ``versions.withoutDefaults``."""
-    path = (*_CLUSTER, "versions", "withoutDefaults")
+    path = (*_cluster_path(text), "versions", "withoutDefaults")
     return set_value(text, path, [*names]) if names else remove_value(text, path)
 
 
 def with_moved_waivers(text: str, topology: Topology, findings: Iterable[Finding]) -> str:
     """Point each waiver that no longer matches at the new path of its finding, or remove it if there is none."""
-    open_findings = [*findings]
+    cluster, open_findings = _cluster_path(text), [*findings]
     paths = (finding.location.path for finding in open_findings if finding.location.is_in_stack_file)
     for index in sorted({int(path[1]) for path in paths if path[::2] == ("waivers", "check")}, reverse=True):
         waiver = topology.waivers[index]
@@ -58,9 +61,9 @@ def with_moved_waivers(text: str, topology: Topology, findings: Iterable[Finding
             and waiver.value in (None, finding.value)
         ]
         if not (moved and waiver.path):
-            text = remove_value(text, (*_CLUSTER, "waivers", index))
+            text = remove_value(text, (*cluster, "waivers", index))
             continue
         key = waiver.path.rpartition(".")[2]
         finding = max(reversed(moved), key=lambda finding: waiver_path(finding).endswith(key))
-        text = set_value(text, (*_CLUSTER, "waivers", index, "path"), waiver_path(finding))
+        text = set_value(text, (*cluster, "waivers", index, "path"), waiver_path(finding))
     return text
