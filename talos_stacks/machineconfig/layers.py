@@ -17,6 +17,8 @@ from talos_stacks.topology.topology import DEFAULT_IMAGE
 
 MANIFESTS = "manifests"
 _TOP_FOLDERS = ("all", "controlplane", "worker", "role", "zone", "platform", "node", MANIFESTS)
+ANY_ROLE_FOLDERS = ("all", "zone", "platform")
+"""The layers that reach a worker, if not today then as soon as there is one."""
 _LAYERS = "all/, controlplane/, worker/, role/<role>/, zone/<zone>/, platform/<kind>/ or node/<name>/"
 _PATCH_NAME = re.compile(r"[0-9]{2}-[a-z0-9]+(?:-[a-z0-9]+)*\.yaml(?:\.j2)?")
 _PATCH_NAME_HINT = "name it NN-name.yaml or NN-name.yaml.j2, such as 20-network.yaml"

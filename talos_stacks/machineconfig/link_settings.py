@@ -12,8 +12,15 @@ INTERFACES = ("machine", "network", "interfaces")
 _ADDRESSED_KINDS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "DummyLinkConfig", "WireguardConfig")
 LINK_KINDS = (*_ADDRESSED_KINDS, "LinkAliasConfig", "DHCPv4Config", "DHCPv6Config", "Layer2VIPConfig", "VRFConfig")
 """The documents that replace machine.network.interfaces."""
+KIND_BY_INTERFACE_KEY = {
+    "bond": "BondConfig",
+    "bridge": "BridgeConfig",
+    "wireguard": "WireguardConfig",
+    "dummy": "DummyLinkConfig",
+}
+"""The document for an entry of machine.network.interfaces that has one of these keys."""
 _DEFAULT_DESTINATIONS = ("0.0.0.0/0", "::/0", "", None)
-_DEFAULT_METRIC = 1024
+DEFAULT_METRIC = 1024
 LinkReference = str | Mapping[str, Any]
 """A link's name or alias, or a device selector."""
 
@@ -80,7 +87,7 @@ def link_settings(config: Configuration) -> Iterator[LinkSettings]:
 
 def _interface_settings(device: Mapping[str, Any]) -> Iterator[LinkSettings]:
     name, selector = device.get("interface", ""), device.get("deviceSelector")
-    is_logical = any(map(device.get, ("bond", "bridge", "dummy", "wireguard")))
+    is_logical = any(map(device.get, KIND_BY_INTERFACE_KEY))
     for part in filter(None, (device, *(device.get("vlans") or ()))):
         vlan, group = part.get("vlanId", 0), part.get("bond") or part.get("bridge") or {}
         yield LinkSettings(
@@ -125,4 +132,4 @@ def _gateways(link: Mapping[str, Any], destination: str) -> tuple[str, ...]:
         for route in link.get("routes") or ()
         if route and route.get("gateway") and route.get(destination) in _DEFAULT_DESTINATIONS
     ]
-    return tuple(route["gateway"] for route in sorted(routes, key=lambda route: route.get("metric") or _DEFAULT_METRIC))
+    return tuple(route["gateway"] for route in sorted(routes, key=lambda route: route.get("metric") or DEFAULT_METRIC))

@@ -15,6 +15,7 @@ from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPar
 from talos_stacks.machineconfig.deletes import PATCH, deletes_document
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, FieldMapping, Path
@@ -90,7 +91,7 @@ def _conflicts(node_patches: NodePatches, field: Path) -> bool:
 
 def _with_layer(hint: str, part: PatchPart) -> str:
     """Add where to put a document that workers reject, if the patch may also apply to them."""
-    is_shared = part.layer.partition("/")[0] in ("all", "zone", "platform")
+    is_shared = part.layer.partition("/")[0] in ANY_ROLE_FOLDERS
     is_restricted = any(kind in hint for kind in CONTROL_PLANE_KINDS)
     return f"{hint} (in a patch in controlplane/)" if is_shared and is_restricted else hint
 

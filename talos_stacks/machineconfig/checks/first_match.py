@@ -7,10 +7,10 @@ from typing import Any
 
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.checks.audit_rules import covers, is_catch_all
-from talos_stacks.machineconfig.checks.links import DEFAULT_METRIC, routes_of
+from talos_stacks.machineconfig.checks.links import routes_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import NetworkRule, RuleSet, Span
-from talos_stacks.machineconfig.link_settings import link_settings
+from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC, link_settings
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.go_formats import matches_glob

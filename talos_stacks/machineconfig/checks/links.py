@@ -5,13 +5,13 @@ from typing import Any
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC
 from talos_stacks.machineconfig.paths import Path, all_at
 from talos_stacks.topology.link import DEFAULT_MTU, MAX_LINK_NAME_LENGTH
 
 _LOGICAL_LINK_KINDS = ("VLANConfig", "BondConfig", "BridgeConfig", "DummyLinkConfig", "WireguardConfig", "VRFConfig")
 """Documents that create a link with the document's name."""
 _DEVICES = ("machine", "network", "interfaces", "*")
-DEFAULT_METRIC = 1024
 """The metric of a route that sets none."""
 _Mtu = tuple[int, str, Path]
 """An MTU in bytes, with the document title and path that set it."""

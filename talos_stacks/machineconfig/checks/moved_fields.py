@@ -7,6 +7,7 @@ from talos_stacks.findings import format_path, join_names
 from talos_stacks.machineconfig.checks.components import COMPONENTS
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.documents import Entry
+from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, Path, v1alpha1_field_of
@@ -67,14 +68,6 @@ def _api_server_arguments(arguments: Entry) -> str:
     return _arguments("KubeAPIServerConfig", exceptions | {"authorization-": "a KubeAuthorizerConfig"}, arguments)
 
 
-_LINK_KINDS = {
-    "bond": "BondConfig",
-    "bridge": "BridgeConfig",
-    "dummy": "DummyLinkConfig",
-    "wireguard": "WireguardConfig",
-}
-
-
 def _interfaces(interfaces: Entry) -> str:
     kinds = dict.fromkeys(kind for interface in interfaces.items for kind in _documents_of(interface))
     return f"use {join_names([f'a {kind}' for kind in kinds or ('LinkConfig',)])}"
@@ -84,7 +77,7 @@ def _documents_of(interface: Entry) -> Iterator[str]:
     """Yield the kinds of the documents that together replace one entry of machine.network.interfaces."""
     if interface.get("deviceSelector") or interface.get("bond", "deviceSelectors"):
         yield "LinkAliasConfig"
-    yield next((kind for key, kind in _LINK_KINDS.items() if _is_on(interface.get(key))), "LinkConfig")
+    yield next((kind for key, kind in KIND_BY_INTERFACE_KEY.items() if _is_on(interface.get(key))), "LinkConfig")
     for link in (interface, *interface.items_at("vlans")):
         if link is not interface:
             yield "VLANConfig"

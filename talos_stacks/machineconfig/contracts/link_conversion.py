@@ -16,12 +16,12 @@ from talos_stacks.machineconfig.contracts.moves import (
     is_true,
 )
 from talos_stacks.machineconfig.disk_settings import cel_comparison
+from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.topology.link import vlan_name
 
 ALIAS_KIND = "LinkAliasConfig"
 DEFAULT_DESTINATIONS = ("0.0.0.0/0", "::/0")
 _COMMON = "addresses cidr routes mtu dhcp dhcpOptions vip"
-_KINDS = {"bond": "BondConfig", "bridge": "BridgeConfig", "wireguard": "WireguardConfig", "dummy": "DummyLinkConfig"}
 _BOND = """interfaces=links mode=bondMode miimon updelay downdelay useCarrier xmitHashPolicy arpInterval arpValidate
     arpAllTargets lacpRate failOverMac adSelect adActorSysPrio adUserPortKey primaryReselect resendIgmp=resendIGMP
     minLinks lpInterval packetsPerSlave numPeerNotif tlbDynamicLb=tlbLogicalLb allSlavesActive
@@ -37,12 +37,12 @@ _ATTRIBUTES = {
 
 def convert_interface(value: Any, _: Path) -> Iterator[Put]:
     """Yield the documents for one interface, with its ports, VLANs, DHCP client and VIP."""
-    device = as_map(value, f"interface deviceSelector vlans {' '.join(_KINDS)} {_COMMON}")
+    device = as_map(value, f"interface deviceSelector vlans {' '.join(KIND_BY_INTERFACE_KEY)} {_COMMON}")
     if "deviceSelector" in device:
         alias = _alias(device["deviceSelector"])
         yield alias
     name = alias.name if "deviceSelector" in device else as_text(device.get("interface"))
-    kind = next((kind for key, kind in _KINDS.items() if device.get(key)), "LinkConfig")
+    kind = next((kind for key, kind in KIND_BY_INTERFACE_KEY.items() if device.get(key)), "LinkConfig")
     yield Put(kind, (), {}, name)
     if bond := device.get("bond"):
         yield from _bond(bond, name)

@@ -19,15 +19,14 @@ from talos_stacks.machineconfig.contracts.both_forms import (
 )
 from talos_stacks.machineconfig.contracts.meaning import Meaning
 from talos_stacks.machineconfig.contracts.patch_rewrite import Rewrite, RewriteOptions, rewrite_patch, suggest_template
-from talos_stacks.machineconfig.layers import layer_folders
+from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS, layer_folders
+from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
 from talos_stacks.versions import Contract
 
-_LOGICAL_LINKS = ("BondConfig", "BridgeConfig", "VLANConfig", "DummyLinkConfig", "WireguardConfig")
-_ANY_ROLE = ("all", "zone", "platform")
-"""The layers that reach a worker, if not today then as soon as there is one."""
+_LOGICAL_LINKS = (*KIND_BY_INTERFACE_KEY.values(), "VLANConfig")
 
 
 @dataclass(frozen=True)
@@ -73,7 +72,7 @@ class PatchPlanner:
             titles = (title.partition("/") for name in nodes for title in self.meanings[name])
             options = RewriteOptions(
                 topology.versions.contract,
-                reaches_workers=folder.startswith(_ANY_ROLE) or not workers.isdisjoint(nodes),
+                reaches_workers=folder.startswith(ANY_ROLE_FOLDERS) or not workers.isdisjoint(nodes),
                 link_kinds={name: kind for kind, _, name in titles if kind in _LOGICAL_LINKS},
                 keeps_deprecated=keeps_deprecated,
             )
