@@ -19,7 +19,7 @@ class Patch:
     """For each line of the text, the line of the file that it came from."""
     deprecations: tuple[Finding, ...] = field(default=(), repr=False, compare=False)
     """A warning for each deprecated template variable that the file used."""
-    is_built_in: bool = field(default=False, compare=False)
+    is_built_in: bool = False
     """Whether the file is in the package rather than in the project."""
     is_withheld: bool = False
     """Whether no node gets the patch, because its Secrets are written through the Kubernetes API."""

@@ -1,6 +1,7 @@
 """Built-in patches: which apply to a project, and how it overrides or disables them."""
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -35,7 +36,8 @@ def errors(root: Path, **changes: object) -> tuple[str, ...]:
 
 def test_project_without_patches_renders_like_the_checkout(tmp_path: Path) -> None:
     plan = make_plan(raw(), patches=tmp_path / "patches")
-    assert plan.patches == make_plan(raw(), patches=PATCHES).patches
+    own = {name: tuple(replace(patch, is_built_in=False) for patch in found) for name, found in plan.patches.items()}
+    assert own == make_plan(raw(), patches=PATCHES).patches
     assert all(patch.is_built_in for patch in plan.patches["cp1"]) and plan.warned == ()
 
 
