@@ -29,6 +29,7 @@ from talos_stacks.project import PROJECT as NAMESPACE
 from talos_stacks.topology import Node, Topology, stackfile
 from talos_stacks.topology.misplaced_keys import WRONG_DEPTH
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
+from talos_stacks.topology.platforms import platform_secrets
 from talos_stacks.validation import validate_stack
 
 from .changes.analysis import ERRORS, WARNINGS, analyze, describe
@@ -128,8 +129,8 @@ def prepare(
         list[Finding | str]((*other_errors, *validation.errors, *check_lifecycle_plugin())),
     )
     if rendered is not None:
-        platform_secrets, variables = _platform_requirements(rendered.topology, opts)
-        errors += missing_secrets(config, {**rendered.secrets, **platform_secrets})
+        credentials, variables = _platform_requirements(rendered.topology, opts)
+        errors += missing_secrets(config, {**rendered.secrets, **credentials})
         errors += check_port_forwards(rendered.topology)
         errors += check_environment(variables, os.environ)
     if rendered is None or errors:
@@ -180,7 +181,7 @@ def _platform_requirements(
     module, needed_by = PLATFORMS[kind](), f"platform {kind}"
     if opts and (provider := KINDS[kind].provider) and has_provider(opts, provider.package):
         return dict.fromkeys(module.lifecycle_secrets(topology), needed_by), {}
-    return dict.fromkeys(KINDS[kind].secrets, needed_by), module.environment(topology)
+    return dict.fromkeys(platform_secrets(topology), needed_by), module.environment(topology)
 
 
 @renamed(beside="other_errors")

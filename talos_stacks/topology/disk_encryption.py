@@ -5,10 +5,7 @@ from typing import Annotated, Self
 from pydantic import Field, model_validator
 
 from talos_stacks.topology.model import Model, reject
-from talos_stacks.topology.types import Flag, Https, matching, typed
-
-_KEY = r"[A-Za-z][A-Za-z0-9_-]*"
-_KEY_NAME = matching(_KEY, "a valid secret name", "start with a letter, and use only letters, digits, - and _")
+from talos_stacks.topology.types import Flag, Https, secret_name
 
 
 class DiskEncryption(Model):
@@ -20,7 +17,7 @@ class DiskEncryption(Model):
     """The URL of a Talos KMS server that seals a key. Without another key, the node boots only while it is up."""
     node_id: Flag = Field(default=False, alias="nodeID")
     """Use a key derived from the machine's UUID. This protects only a disk that is removed from its machine."""
-    passphrase: Annotated[str, *typed(_KEY_NAME, "diskPassphrase", _KEY)] | None = None
+    passphrase: Annotated[str, *secret_name("diskPassphrase")] | None = None
     """The name of a stack secret that holds a recovery passphrase. It does not unlock the STATE partition, because
     Talos would store it there in plaintext."""
 

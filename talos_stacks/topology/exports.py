@@ -8,6 +8,7 @@ from talos_stacks.topology.loader import TopologyError, load
 from talos_stacks.topology.migration import Migration
 from talos_stacks.topology.network import ClusterNetwork
 from talos_stacks.topology.node import Node, Platform
+from talos_stacks.topology.platforms.bare_metal.bmc import Bmc
 from talos_stacks.topology.platforms.bare_metal.node import BareMetalNode
 from talos_stacks.topology.platforms.bare_metal.settings import BareMetalSettings
 from talos_stacks.topology.platforms.openstack.node import OpenStackNode

@@ -93,6 +93,8 @@ class BareMetalNodeArgs(_NodeArgs):
     install_disk: str | DiskArgs | None = field(default=None, metadata={"key": "installDisk"})
     """The disk that Talos erases and installs to: a name from `disks`, a path under /dev/disk, or a disk
     selector."""
+    bmc: BmcArgs | None = None
+    """The server's Redfish BMC. With it, `up` boots a new node from the ISO itself."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -117,6 +119,30 @@ class BlockVolumeArgs:
     """The volume's I/O operations per second."""
     adopt: str | None = None
     """The ID of an existing volume to import into the stack, with its data. Remove this key after the import."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class BmcArgs:
+    """A Redfish BMC. TLS is always verified: by `fingerprint`, by `ca`, or else by the system's CAs."""
+
+    url: str
+    """The BMC's URL. If it manages several systems, add the path of this one, such as /redfish/v1/Systems/1."""
+    username_secret: str | None = field(default=None, metadata={"key": "usernameSecret"})
+    """The name of the stack secret that holds the user name."""
+    password_secret: str | None = field(default=None, metadata={"key": "passwordSecret"})
+    """The name of the stack secret that holds the password."""
+    fingerprint: str | None = None
+    """The SHA-256 fingerprint of the BMC's certificate, with or without colons. No other certificate is accepted."""
+    ca: str | None = None
+    """The PEM certificate of the CA that signed the BMC's certificate, which must name the host in `url`."""
+    dhcp: bool | None = None
+    """Whether DHCP gives the server its address while it runs the ISO. If not, the ISO has the address."""
+    boot_interface: str | None = field(default=None, metadata={"key": "bootInterface"})
+    """Without DHCP, the port that has the address while the server runs the ISO. Defaults to the node's
+    interface."""
+    power_off: bool | None = field(default=None, metadata={"key": "powerOff"})
+    """Power the server off when its node is removed, instead of leaving it in maintenance mode. Without DHCP, it is
+    always powered off, because it loses its address."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -264,6 +264,15 @@ CountOrPercentage = Annotated[
     WithJsonSchema({"anyOf": [{"type": "integer", "minimum": 1}, {"type": "string", "pattern": f"^{_PERCENTAGE}$"}]}),
 ]
 Name = Annotated[str, *typed(matching(LABEL, "a valid name", _NAME_HINT), "", LABEL)]
+_SECRET_NAME = r"[A-Za-z][A-Za-z0-9_-]*"  # noqa: S105
+_SECRET_NAME_HINT = "start with a letter, and use only letters, digits, - and _"  # noqa: S105
+
+
+def secret_name(example: str) -> Any:
+    """Return the annotations for the name of a stack secret."""
+    return typed(matching(_SECRET_NAME, "a valid secret name", _SECRET_NAME_HINT), example, _SECRET_NAME)
+
+
 Domain = Annotated[str, *typed(matching(DOMAIN, "a DNS name", "use a name such as cluster.local"), "cluster.local")]
 Interface = Annotated[
     str, *typed(matching(r"[^\s/:]{1,15}", "a valid interface name", _INTERFACE_HINT), "eth0", r"[^\s/:]{1,15}")

@@ -8,7 +8,7 @@ from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.machineconfig import Plan
 from talos_stacks.migration.secrets_source import BOOTSTRAP_TOKEN_KEY, MACHINE_SECRETS_KEY
 from talos_stacks.project import PROJECT
-from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.platforms import PLATFORMS, platform_secrets
 from talos_stacks.topology.platforms.scaleway.foundation import SECRETS
 from talos_stacks.topology.stackfile import KEYS, PARTS
 
@@ -49,7 +49,7 @@ def _unused_keys(file: StackFile, plan: Plan | None) -> Iterator[tuple[str, str]
     """Yield each unused key, with the known key that it may be a typo of."""
     known = {*PARTS, *(SECRETS if "foundation" in file.config else ())}
     if plan:
-        known |= {IDENTITY, *plan.secrets, *PLATFORMS[plan.topology.platform.kind].secrets}
+        known |= {IDENTITY, *plan.secrets, *platform_secrets(plan.topology)}
         known |= {MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY} if plan.topology.secrets.import_from is not None else set()
     for key in file.config if plan is None or plan.is_complete else ():
         if key not in known and ":" not in key:

@@ -13,7 +13,7 @@ from talos_stacks.clients.talos import decode, tls
 from talos_stacks.clients.talos.connection import Connection, Request, Response
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, TalosError
-from talos_stacks.clients.talos.gen import common_pb2, cosi_pb2, image_pb2, lifecycle_pb2, machine_pb2
+from talos_stacks.clients.talos.gen import common_pb2, cosi_pb2, image_pb2, lifecycle_pb2, machine_pb2, storage_pb2
 from talos_stacks.clients.talos.gen.cosi_grpc import StateStub
 from talos_stacks.clients.talos.gen.image_grpc import ImageServiceStub
 from talos_stacks.clients.talos.gen.lifecycle_grpc import LifecycleServiceStub
@@ -146,6 +146,13 @@ class Client:
         method = StorageServiceStub(self._connection.channel).Disks
         response = await self._query(method, Empty())
         return tuple(decode.disk(disk) for disk in self._connection.single(response.messages).disks)
+
+    async def wipe_disk(self, path: str, *, timeout: float = 300.0) -> None:
+        """Wipe a disk's signatures, even if it has volumes. Maintenance mode allows this from Talos 1.11 on."""
+        request = storage_pb2.BlockDeviceWipeRequest()
+        request.devices.add(device=path.removeprefix("/dev/"), skip_volume_check=True)
+        method = StorageServiceStub(self._connection.channel).BlockDeviceWipe
+        await self._connection.call(method, [request], timeout)
 
     async def machine_status(self) -> MachineStatus:
         """Return the machine stage, such as running or rebooting, and its readiness."""

@@ -1,7 +1,9 @@
 """The supported platforms. To add one, create a package here and list it in ``PLATFORMS``."""
 
 from talos_stacks.topology.platforms import bare_metal, openstack, proxmox, scaleway
+from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 from talos_stacks.topology.platforms.base import PlatformKind
+from talos_stacks.topology.topology import Topology
 
 PLATFORMS: dict[str, PlatformKind] = {
     platform.kind: platform
@@ -14,3 +16,10 @@ PLATFORMS: dict[str, PlatformKind] = {
 }
 PROVIDERS = {kind: platform.provider for kind, platform in PLATFORMS.items() if platform.provider}
 """The Pulumi provider of each platform that creates machines."""
+
+
+def platform_secrets(topology: Topology) -> tuple[str, ...]:
+    """Return the names of the stack secrets for the platform's API and for the nodes' BMCs."""
+    bmcs = filter(None, map(bmc_of, (*topology.nodes, *topology.retiring)))
+    of_bmcs = dict.fromkeys(name for bmc in bmcs for name in (bmc.username_secret, bmc.password_secret))
+    return (*PLATFORMS[topology.platform.kind].secrets, *of_bmcs)

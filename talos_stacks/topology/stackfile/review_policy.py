@@ -45,7 +45,7 @@ _NODE = _keys(
     "name role address zone image interface customLinks retire replaces data count from"
     " cores memory diskSize vmId bios cpu mac tpm flavor availabilityZone type",
     reuse="host",
-    review="adopt port",
+    review="adopt port bmc",
     otherLinks={ANY_NAME: _OTHER_LINK},
     diskEncryption=_keys("tpm kms nodeID passphrase"),
     link=_LINK,

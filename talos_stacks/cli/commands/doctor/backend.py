@@ -10,7 +10,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import plural
 from talos_stacks.pulumi_cli.stack import project_name
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
-from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.platforms import platform_secrets
 
 
 def check_backend(subject: CheckTarget) -> Iterator[Diagnosis]:
@@ -53,7 +53,7 @@ def _check_stack(subject: CheckTarget, name: str) -> Diagnosis:
 def _check_secrets(subject: CheckTarget, stack: StackFile, *, can_be_read: bool) -> Iterator[Diagnosis]:
     """Check that the platform's secrets are set, and that all secrets can be decrypted."""
     kind = subject.topology.platform.kind if subject.topology else ""
-    required = PLATFORMS[kind].secrets if kind else ()
+    required = platform_secrets(subject.topology) if subject.topology else ()
     missing = [name for name in required if stack.is_missing(name)]
     for name in missing:
         message = f"{name} is missing, and the platform {kind} needs it"

@@ -14,3 +14,4 @@ class StorageServiceBase(Servicer):
 class StorageServiceStub(Stub):
     service = SERVICE
     Disks: grpclib.client.UnaryUnaryMethod[empty_pb2.Empty, storage_pb2.DisksResponse]
+    BlockDeviceWipe: grpclib.client.UnaryUnaryMethod[storage_pb2.BlockDeviceWipeRequest, storage_pb2.BlockDeviceWipeResponse]

@@ -6,6 +6,7 @@ from talos_stacks.topology.platforms.bare_metal.settings import BareMetalSetting
 from talos_stacks.topology.platforms.base import PlatformKind
 from talos_stacks.topology.rules.rule import Rule
 
+_BOOT_KEYS = ("bmc", "interface", "link")
 PLATFORM = PlatformKind(
     kind="bare-metal",
     settings=BareMetalSettings,
@@ -19,6 +20,11 @@ PLATFORM = PlatformKind(
         Rule(rules.check_ambiguous_install_disks, warning=True),
         Rule(rules.check_shared_wwids, warning=True),
         Rule(rules.check_volume_disks, reads=(("platform", "volumes"), ("nodes", "*", "disks"))),
+        Rule(rules.check_shared_bmcs, reads=(("nodes", "*", "bmc"),)),
+        Rule(
+            rules.check_boot_addresses,
+            reads=(("network", "interface"), ("platform", "link"), *(("nodes", "*", key) for key in _BOOT_KEYS)),
+        ),
     ),
     image_formats={"iso": "iso", "raw": "raw", "raw.zst": "raw", "raw.xz": "raw", "qcow2": "qcow2"},
 )

@@ -1,4 +1,4 @@
-"""A bare-metal node: an existing machine that waits in maintenance mode at its own address."""
+"""A bare-metal node: an existing machine that waits in maintenance mode at its own address, or has a BMC."""
 
 from pydantic import Field, ValidationInfo, field_validator
 
@@ -7,6 +7,7 @@ from talos_stacks.topology.disk import Disk, DiskValue
 from talos_stacks.topology.link import Link
 from talos_stacks.topology.model import reject, skip
 from talos_stacks.topology.node import Node
+from talos_stacks.topology.platforms.bare_metal.bmc import Bmc
 from talos_stacks.topology.types import Name
 
 
@@ -19,6 +20,8 @@ class BareMetalNode(Node):
     """The node's disks, under names of your choice, for use in `installDisk`, volumes and templates."""
     install_disk: DiskValue = Field(examples=[{"busPath": "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"}])
     """The disk that Talos erases and installs to: a name from `disks`, a path under /dev/disk, or a disk selector."""
+    bmc: Bmc | None = None
+    """The server's Redfish BMC. With it, `up` boots a new node from the ISO itself."""
 
     @property
     def has_tpm(self) -> bool:
@@ -47,3 +50,8 @@ class BareMetalNode(Node):
             hint = f"add it to disks{did_you_mean(raw, disks)}, or use a disk selector"
             reject("is not in this node's disks", hint, also=("disks", raw))
         return disks[raw]
+
+
+def bmc_of(node: Node) -> Bmc | None:
+    """Return the BMC of a node on any platform."""
+    return node.bmc if isinstance(node, BareMetalNode) else None

@@ -5,7 +5,8 @@ from collections.abc import Iterator
 from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
 from talos_stacks.talos_features import uses_documents
 from talos_stacks.topology.disk import Disk, is_same_disk
-from talos_stacks.topology.platforms.bare_metal.node import BareMetalNode
+from talos_stacks.topology.node import Node
+from talos_stacks.topology.platforms.bare_metal.node import BareMetalNode, bmc_of
 from talos_stacks.topology.platforms.bare_metal.settings import BareMetalSettings
 from talos_stacks.topology.topology import Topology
 
@@ -113,3 +114,38 @@ def check_volume_disks(topology: Topology) -> Iterator[Finding]:
             elif is_same_disk(disk, node.install_disk):
                 message = f"is both the install disk of {node.name} and the disk of volume {name}"
                 yield Finding.at(("nodes", index, "disks", volume.disk), disk.identity, message, "use another disk")
+
+
+def check_shared_bmcs(topology: Topology) -> Iterator[Finding]:
+    """Reject two nodes with the same Redfish system, because one of them would control the other's server."""
+    owners: dict[tuple[str, str | None], str] = {}
+    for index, node in enumerate(topology.nodes):
+        if (bmc := bmc_of(node)) and (owner := owners.setdefault((bmc.origin, bmc.system), node.name)) != node.name:
+            hint = f"use the URL of the BMC of {node.name}"
+            yield Finding.at(("nodes", index, "bmc", "url"), bmc.url, f"is also the BMC of {owner}", hint)
+
+
+def check_boot_addresses(topology: Topology) -> Iterator[Finding]:
+    """Require what an ISO with a static address needs: the name of a port, and a schematic that can be extended."""
+    for index, node in enumerate(topology.nodes):
+        if (bmc := bmc_of(node)) is None:
+            continue
+        if bmc.dhcp:
+            if bmc.boot_interface:
+                path, hint = ("nodes", index, "bmc", "bootInterface"), "remove it, or set dhcp: false"
+                yield Finding.at(path, bmc.boot_interface, "has no effect with DHCP", hint)
+            continue
+        if boot_port(topology, node) is None:
+            message = f"is needed, because the ISO of {node.name} has a static address and needs the name of a port"
+            hint = "set it to the port's kernel name, such as eno1; for a bond, use one of its members"
+            yield Finding.at(("nodes", index, "bmc", "bootInterface"), NOTHING, message, hint)
+        if (image := topology.images.get(node.image)) and image.schematic_id:
+            message = f"needs an ISO with the address of {node.name}, but the image {node.image} has only a schematicId"
+            hint = "list the image's extensions and kernel arguments instead, or use DHCP"
+            yield Finding.at(("nodes", index, "bmc", "dhcp"), False, message, hint)
+
+
+def boot_port(topology: Topology, node: Node) -> str | None:
+    """Return the port that has a node's static address while its server runs the ISO, if the stack file names it."""
+    bmc, link = bmc_of(node), topology.link_of(node)
+    return (bmc and bmc.boot_interface) or (None if link and link.bond else topology.interface_of(node))
