@@ -124,9 +124,10 @@ class _Children:
         trust = NodeTrust(topology, deployed)
         relay = Relay(topology, args.credentials, args.authority, trust, args.recovery)
         self._endpoints = endpoints = RelayEndpoints(relay, trust, deployed)
-        self._import_hooks = self._import_gate()
+        self._servers = args.rollout.server_gate(trust, args.plan.config)
+        self._arrival_hooks = _merge_hooks(self._import_gate(), self._servers.announce())
         self._apply_hooks = _merge_hooks(
-            _merge_hooks(self._import_hooks, endpoints.apply_hooks), args.rollout.configuration_gates(reporter.hook)
+            _merge_hooks(self._arrival_hooks, endpoints.apply_hooks), args.rollout.configuration_gates(reporter.hook)
         )
         self._membership_hooks = _merge_hooks(
             endpoints.replacement_hooks, replacement_hooks(topology, deployed.memberships)
@@ -227,7 +228,7 @@ class _Children:
             replace_with=[membership],
             depends_on=self._order.release_dependencies(node, *provisioned.dependencies, membership),
             hooks=_merge_hooks(
-                _merge_hooks(self._import_hooks, self._endpoints.replacement_hooks), args.rollout.release_gates
+                _merge_hooks(self._arrival_hooks, self._endpoints.replacement_hooks), args.rollout.release_gates
             ),
         )
         release = Release(args.topology, provisioned, args.schematics[node.name], control_planes, options)
@@ -335,11 +336,9 @@ class _Children:
             opts=self._talos_options(
                 # Pulumi destroys nothing that a protected resource depends on (ADR 22). A component in this
                 # list stands only for its children, so each one is also listed by its URN.
-                depends_on=[
-                    *after,
-                    *components,
-                    *(component.urn.apply(DependencyResource) for component in components),
-                ],
+                depends_on=self._servers.after_cleanup(
+                    [*after, *components, *(component.urn.apply(DependencyResource) for component in components)]
+                ),
                 protect=True,
                 hooks=_merge_hooks(
                     self._endpoints.kubeconfig_hooks, self._args.rollout.cluster_gate(self._wait_for_manifests)

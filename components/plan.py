@@ -10,6 +10,7 @@ import pulumi
 
 from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, FindingsError, plural
+from talos_stacks.lifecycle.servers.spec import check_redfish_extra
 from talos_stacks.machineconfig import PlanError, make_plan, plan
 from talos_stacks.machineconfig.checks.secret_values import check_secret_values
 from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_objects
@@ -132,6 +133,7 @@ def prepare(
         credentials, variables = _platform_requirements(rendered.topology, opts)
         errors += missing_secrets(config, {**rendered.secrets, **credentials})
         errors += check_port_forwards(rendered.topology)
+        errors += check_redfish_extra(rendered.topology)
         errors += check_environment(variables, os.environ)
     if rendered is None or errors:
         raise validation_error(errors)

@@ -5,6 +5,7 @@ from collections.abc import Collection
 import pulumi
 
 from talos_stacks.health.quorum import majority
+from talos_stacks.lifecycle.servers.spec import describe_boot
 from talos_stacks.topology import Topology
 
 
@@ -25,6 +26,7 @@ def describe_replacement(topology: Topology, name: str) -> str:
     """Describe what happens before a new machine takes over a node's name and address."""
     node = topology.node(name)
     steps = describe_removal_steps(topology, voters=len(topology.controlplanes) - 1 if node.is_controlplane else None)
+    steps = "; then ".join(filter(None, (steps, describe_boot(node))))
     return f"{name} ({node.address}) is removed, and rejoins as a new machine: {steps}"
 
 

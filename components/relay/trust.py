@@ -32,14 +32,20 @@ class NodeTrust:
         self._is_recovering = is_first_update and topology.bootstrap_given is not None
         self._is_importing = is_importing(topology, state)
 
+    def is_unconfigured(self, node: Node) -> bool:
+        """Return whether the state and the user give no reason to expect a configured machine at the node's address."""
+        if node.name in self.replaced or is_confirmed(node.name):
+            return True
+        # During an import, the state does not know yet which machines run the cluster.
+        is_imported = self._is_importing and node.name not in blank_machines(self._topology, ())
+        return str(node.address) not in self._configured and not is_imported
+
     async def allows_unverified(self, node: Node, credentials: Credentials) -> bool | None:
         """Return whether the node may get its config without verification, or None if that is not known yet."""
         if node.name in self.replaced or is_confirmed(node.name):
             return True
-        if str(node.address) in self._configured:
+        if not self.is_unconfigured(node):
             return False
-        if self._is_importing and node.name not in blank_machines(self._topology, ()):
-            return False  # The state does not know yet which machines run the imported cluster.
         # An interrupted update may have configured the node without recording it. A snapshot has old Nodes.
         if node.name in self._state.memberships and self._state.is_bootstrapped and not self._is_recovering:
             return await self._is_unregistered(node, credentials)

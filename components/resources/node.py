@@ -17,6 +17,7 @@ from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.schematic import installed_release
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import KubeadmNode, Node, Topology
+from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 
 from ..nodes.base import ProvisionedNode
 from ..providers import PACKAGE, deferred
@@ -110,11 +111,16 @@ class Membership(pulumi.CustomResource):
         inputs = MembershipInputs(
             **task_fields(topology, node, control_planes) | {"machine": machine_input(machine)},
             labels=tuple(reset.system_labels_to_wipe),
-            reboot=reset.reboot,
+            reboot=reset.reboot and not _powers_off(node),
             is_new_machine=machine.succeeds_lost_machine,
             retiring=tuple(by_zone(topology, topology.retiring)) if node.is_controlplane else (),
+            powered_off=tuple(old.name for old in topology.retiring if node.is_controlplane and _powers_off(old)),
         )
         super().__init__(tokens.MEMBERSHIP, node.name, inputs.properties(), opts)
+
+
+def _powers_off(node: Node) -> bool:
+    return (bmc := bmc_of(node)) is not None and bmc.powers_off
 
 
 class KubeadmRemoval(pulumi.CustomResource):

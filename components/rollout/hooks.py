@@ -29,6 +29,7 @@ from talos_stacks.once import Once
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..changes.config_impact import config_in
+from ..relay.trust import NodeTrust
 from ..state.deployed import DeployedState
 from .config_apply import ConfigApplySteps
 from .context import RolloutContext
@@ -38,6 +39,7 @@ from .hardware_gate import HardwareGate
 from .machine_change import MachineChangeSteps, PowerBehavior, describe_stopped_machine
 from .migration_gates import MigrationGates
 from .registry import NodeRegistry, wait_for_steps
+from .server_gate import ServerGate
 from .upgrade_config import prepare_upgrade
 from .upgrade_preflight import UpgradePreflight
 from .workload_gate import WorkloadGate
@@ -111,6 +113,7 @@ class Rollout:
         self._preflight = UpgradePreflight(context)
         self._migration = MigrationGates(context)
         self._hardware = HardwareGate(context)
+        self._servers: ServerGate | None = None
         self.workload = WorkloadGate(context, self.probe)
         self._retiring = next((node for node in leaving if isinstance(node, Node)), None)
         self._etcd_exists = Once(self.probe.etcd_exists)
@@ -166,6 +169,11 @@ class Rollout:
             after_update=[after],
             on_error=[pulumi.ErrorHook("an upgrade failed", self._on_error)],
         )
+
+    def server_gate(self, trust: NodeTrust, config: pulumi.Config) -> ServerGate:
+        """Return the gate that boots servers through their BMCs, and add its last step to the gate before a join."""
+        self._servers = ServerGate(self._context, self.probe, trust, config)
+        return self._servers
 
     def kubeadm_removal_gate(self) -> pulumi.ResourceHookBinding:
         """Return the gate before a kubeadm node is removed, which is the first step if its address is reused."""
@@ -272,6 +280,8 @@ class Rollout:
     async def _before_join(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
         await self._hardware.check_all(node, is_new=True)
+        if self._servers:
+            await self._servers.prepare_installation(node, partial(self._hardware.check, node, is_new=True))
         if await self.etcd_exists():
             await self._cluster_prepared()
             await self._scheduler.acquire(node, partial(self._prepare_join, args), is_joining=True)

@@ -31,6 +31,7 @@ def hardware_for_node(
     """
     name = str(node["name"])
     digest = uuid.uuid5(uuid.NAMESPACE_DNS, name)
+    bmc = mapping(node.get("bmc"))
     return {
         "uuid": str(digest),
         "name": name,
@@ -39,6 +40,7 @@ def hardware_for_node(
         "mac": "02:" + ":".join(digest.hex[index : index + 2] for index in range(0, 10, 2)),
         "listed_disks": _disks(node),
         "ports": [{"bus_path": member} for member in _bond_members(node, platform)],
+        **({"boot_media": False, "dhcp": bmc.get("dhcp") is not False} if bmc else {}),
         **({"talos_version": talos} if talos else {}),
         **({"architecture": architecture} if architecture else {}),
     }

@@ -53,7 +53,7 @@ def list_machines(*, at: Path | str | None = None) -> list[dict[str, Any]]:
 
 
 def create_machine(hardware: Mapping[str, Any], *, power: bool = True, at: Path | str | None = None) -> dict[str, Any]:
-    """Create a machine and start booting it. Return its description without waiting for the boot."""
+    """Create a machine and start booting it, unless it waits for its BMC. Return its description at once."""
     result: dict[str, Any] = call("create", hardware=dict(hardware), power=power, at=at)
     return result
 
@@ -72,6 +72,12 @@ def set_power(name: str, state: str, *, at: Path | str | None = None) -> dict[st
 def set_disks(name: str, disks: list[dict[str, Any]], *, at: Path | str | None = None) -> None:
     """Replace the disks of a machine, if it exists. The first is the system disk."""
     call("disks", machine=name, disks=disks, at=at)
+
+
+def start_bmcs(*, at: Path | str | None = None) -> dict[str, str]:
+    """Start the Redfish emulator, unless it runs. Return its url, fingerprint, username and password."""
+    result: dict[str, str] = call("bmcs", at=at)
+    return result
 
 
 def join(name: str, *, at: Path | str | None = None) -> dict[str, Any]:

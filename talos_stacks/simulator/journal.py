@@ -21,6 +21,8 @@ class JournalEvent(StrEnum):
     ADDRESS_LOST = "address-lost"
     APISERVER_RESTART = "apiserver-restart"
     APISERVER_UP = "apiserver-up"
+    BMC_ACTION = "bmc-action"
+    BMC_REQUEST = "bmc-request"
     BOOT = "boot"
     CALL = "call"
     CLOUD_CONTROLLER_FAILED = "cloud-controller-failed"

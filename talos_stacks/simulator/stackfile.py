@@ -135,6 +135,13 @@ class StackFile:
         return {str(node["mac"]).lower(): str(node["address"]) for node in self.nodes if node.get("mac")}
 
     @property
+    def bmcs(self) -> dict[str, Mapping[str, Any]]:
+        """The raw BMCs by node name, also those of nodes that are otherwise invalid."""
+        nodes = self.cluster.get("nodes")
+        entries = map(mapping, nodes if isinstance(nodes, list) else ())
+        return {str(entry.get("name")): bmc for entry in entries if (bmc := mapping(entry.get("bmc")))}
+
+    @property
     def passphrases(self) -> list[str]:
         """The names of the secrets that hold disk encryption passphrases."""
         names = (mapping(node.get("diskEncryption")).get("passphrase") for node in self.nodes)

@@ -41,7 +41,7 @@ class System:
 async def read_system(client: Client) -> System:
     """Read the system. Raises TalosError."""
     version = await client.version()
-    board = await _read_single(client, "hardware", "SystemInformations.hardware", specs.SystemInformationSpec)
+    board = await _read_board(client)
     sockets = (await read_specs(client, "hardware", "Processors.hardware", specs.ProcessorSpec)).values()
     security = await _read_single(client, "runtime", "SecurityStates", specs.SecurityStateSpec)
     has_efi = security.secure_boot or security.booted_with_uki or await _has_entry(client, "/sys/firmware", "efi")
@@ -60,6 +60,16 @@ async def read_system(client: Client) -> System:
         secure_boot=security.secure_boot,
         tpm=await _has_entry(client, "/dev", "tpmrm0"),
     )
+
+
+async def read_identity(client: Client) -> tuple[str, str]:
+    """Return the UUID and the serial number, either of which may be empty. Raises TalosError."""
+    board = await _read_board(client)
+    return board.uuid, board.serial_number.strip()
+
+
+async def _read_board(client: Client) -> specs.SystemInformationSpec:
+    return await _read_single(client, "hardware", "SystemInformations.hardware", specs.SystemInformationSpec)
 
 
 async def _read_single(client: Client, namespace: str, kind: str, spec: type[M]) -> M:

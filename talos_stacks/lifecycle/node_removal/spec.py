@@ -22,7 +22,8 @@ class Membership(Task):
     ``labels`` are the system partitions to wipe; without any, the whole system disk is wiped. With ``reboot`` the
     machine reboots after the reset, and otherwise it powers off. ``is_new_machine`` is true only in the update that
     creates a machine in place of one that was deleted. ``retiring`` names the nodes that leave permanently, in order.
-    The provider learns them from the control planes that stay, because the state of a retiring node is older.
+    ``powered_off`` names those that do not reboot. The provider learns both from the control planes that stay, because
+    the state of a retiring node is older.
     """
 
     labels: tuple[str, ...] = field(metadata=wire("systemLabelsToWipe", list, decode=tuple, encode=list))
@@ -30,6 +31,9 @@ class Membership(Task):
     is_new_machine: bool = field(default=False, metadata=wire(_NEW_MACHINE, bool, optional=True))
     retiring: tuple[str, ...] = field(
         default=(), metadata=wire("retiring", list, decode=tuple, encode=list, optional=True)
+    )
+    powered_off: tuple[str, ...] = field(
+        default=(), metadata=wire("poweredOff", list, decode=tuple, encode=list, optional=True)
     )
 
 

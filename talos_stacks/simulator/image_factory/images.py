@@ -52,22 +52,23 @@ FORMATS: Mapping[str, Callable[[], bytes]] = {
 def build_image(name: str, schematic: str = "", version: str = "") -> bytes | None:
     """Return the image with a file name such as nocloud-amd64.raw.xz, or None if the factory has no such file.
 
-    A qcow2 image has a label after its header, so that a cloud can identify it without the factory's URL.
+    A qcow2 image or an ISO has a label after its header, so that a cloud or a BMC can identify it without its URL.
     """
     match = NAME.fullmatch(name)
     if not match or match["platform"] not in PLATFORMS or match["format"] not in FORMATS:
         return None
     content = FORMATS[match["format"]]()
-    if match["format"] != "qcow2":
+    if match["format"] not in ("qcow2", "iso"):
         return content
     label = {"schematic": schematic, "version": version, "platform": match["platform"]}
     return content.ljust(SECTOR, b"\0") + json.dumps(label).encode()
 
 
-def read_label(content: bytes) -> dict[str, str]:
-    """Return the schematic, version and platform of a fake qcow2 image, or {} for any other file."""
+def read_label(content: bytes, image_format: str = "qcow2") -> dict[str, str]:
+    """Return the schematic, version and platform of a fake image in a format, or {} for any other file."""
+    header = FORMATS[image_format]().ljust(SECTOR, b"\0")
     try:
-        fields: dict[str, str] = json.loads(content[SECTOR:]) if content.startswith(b"QFI\xfb") else {}
+        fields: dict[str, str] = json.loads(content[len(header) :]) if content.startswith(header) else {}
     except ValueError:
         return {}
     return fields

@@ -19,6 +19,7 @@ from talos_stacks.simulator import control
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.kubeadm.reading import KUBEADM_VARIABLE, read_cluster_configuration, runs_older_etcd
 from talos_stacks.simulator.lab import plugins, project
+from talos_stacks.simulator.lab.bmcs import check_bmcs
 from talos_stacks.simulator.networking import namespace, network
 from talos_stacks.simulator.run import FORMAT, Run
 from talos_stacks.simulator.settings import HOME, is_enabled, speed
@@ -92,6 +93,8 @@ def _create(run: Run, stack: StackFile, log: Log, snapshot: str, upcoming: Stack
     isolated = network.should_isolate(stack, log)
     if upcoming and not isolated:
         network.should_isolate(upcoming, lambda _: None)  # raises if only that version needs an isolated network
+    for version in (stack, upcoming or stack):
+        check_bmcs(version, is_isolated=isolated)
     pulumi, etcd, etcdutl = (ensure_tool(tool, log) for tool in (PULUMI, ETCD, ETCDUTL))
     kubeadm_config = read_cluster_configuration() if stack.kubeadm else {}
     kubernetes = _ensure_kubernetes(stack, log) if stack.kubeadm or is_enabled("LAB_KUBERNETES") else None
@@ -123,7 +126,7 @@ def _create(run: Run, stack: StackFile, log: Log, snapshot: str, upcoming: Stack
     _launch_simulator(run, _KUBEADM_START_TIMEOUT if stack.kubeadm else _START_TIMEOUT)
     if stack.kubeadm:
         _prepare_migration(run, stack, log)
-    if run.settings().get("proxmox"):
+    if run.settings().get("proxmox") or stack.bmcs:
         project.write(stack, run, stack.path.parent)  # with the port that the simulator has chosen
     where = "in an isolated network namespace" if isolated else "on loopback addresses"
     log(f"==> {run} is running {where}" + (f", with {plural(machines, 'machine')}" if machines else ""))

@@ -26,6 +26,7 @@ from talos_stacks.simulator import control
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab import plugins
+from talos_stacks.simulator.lab.bmcs import redirect_bmcs
 from talos_stacks.simulator.lab.health_checks import fit_checks
 from talos_stacks.simulator.lab.passphrase import Passphrase
 from talos_stacks.simulator.run import Run
@@ -80,6 +81,7 @@ def _copy(stack: StackFile, run: Run, root: Path) -> None:
     drop_machine_imports(config)
     import_kubeadm(config, run, passphrase)
     redirect_proxmox(config, str(run.settings().get("proxmox") or ""))
+    redirect_bmcs(stack, config, run, passphrase)
     set_etcd_source(config, str(run.settings().get("snapshot") or ""))
     fit_checks(config.get(f"{PROJECT}:cluster"), run.settings())
     for name, pattern in required.items():
@@ -221,12 +223,12 @@ def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
 
 
 def add_machines(stack: StackFile, run: Run) -> list[str]:
-    """Create and power on the machines that are new in the stack file, and return their names."""
+    """Create the machines that are new in the stack file, and return their names."""
     # Match by address, because a renamed node is still the same machine.
     machines = control.list_machines(at=run.socket)
     addresses = {machine["address"] for machine in machines}
     # A machine that may be configured does not move to another address. The program rejects that change.
-    in_use = {machine["name"] for machine in machines if machine["role"] or machine["stage"] == "off"}
+    in_use = {it["name"] for it in machines if it["role"] or (it["stage"] == "off" and it.get("installed", True))}
     new = [entry for entry in stack.hardware() if entry["address"] not in addresses and entry["name"] not in in_use]
     for hardware in new:
         control.delete_machine(hardware["name"], at=run.socket)  # an unused one at the node's previous address

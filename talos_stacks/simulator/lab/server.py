@@ -46,6 +46,7 @@ class Simulator:
         self.kubeadm: KubeadmCluster | None = None
         self._replacements: dict[str, dict[str, Any]] = {}
         self._named_schematics: set[str] = set()
+        self._bmcs: dict[str, str] = {}
         self._simulation = Simulation(
             clock, self.journal, self.faults, etcd, run.folder / "machines", self.registry, etcdutl, kubernetes
         )
@@ -67,7 +68,7 @@ class Simulator:
             await self.create(hardware)
 
     async def create(self, hardware: dict[str, Any], power: bool = True) -> dict[str, Any]:
-        """Create a machine and start booting it. A machine without an address gets one from DHCP."""
+        """Create a machine, and boot it if it has something to boot. One without an address gets one from DHCP."""
         if hardware.get("mac") and not hardware.get("address"):
             hardware = {**hardware, "address": self._dhcp_address(hardware["mac"])}
         if kubeadm_machine := self._kubeadm_machine_at(str(hardware.get("address"))):
@@ -75,9 +76,16 @@ class Simulator:
                 f"address {hardware['address']} is in use by machine {kubeadm_machine.name}; power it off first"
             )
         machine = Machine(read_hardware(hardware), self._simulation)
-        if power:
+        if power and (machine.hardware.preinstalled or machine.hardware.boot_media):
             await machine.power_on()
         return machine.describe()
+
+    async def start_bmcs(self) -> dict[str, str]:
+        """Start the Redfish emulator, unless it runs, and return how to access it."""
+        from talos_stacks.simulator.cloud import redfish
+
+        self._bmcs = self._bmcs or redfish.serve(self.run, self._simulation)
+        return self._bmcs
 
     def _dhcp_address(self, mac: str) -> str:
         """Return the DHCP reservation for a MAC address, from the current stack file."""
@@ -221,6 +229,7 @@ async def listen(simulator: Simulator, path: Path) -> asyncio.Server:
         "delete": simulator.delete,
         "power": simulator.power,
         "disks": simulator.set_disks,
+        "bmcs": simulator.start_bmcs,
         "join": simulator.join,
         "fault": simulator.fault,
         "clear": simulator.clear,

@@ -19,7 +19,7 @@ async def boot(session: BootSession) -> None:
     if (image := disk.staged) and not any(session.settings.kind(UNATTENDED)):
         disk.staged = ""
         return await _install_staged(session, image)
-    if not disk.installed:
+    if not session.found_installation:
         return await installation.install(session)
     await session.enter_stage(status.BOOTING)
     if error := parse_error(session.text or "", session.entry.version):

@@ -59,6 +59,7 @@ class BootSession:
         self.clock = machine.simulation.clock
         self.boot_id = str(uuid.uuid4())
         self.entry = machine.next_entry
+        self.found_installation = bool(machine.partitions.system_disk)  # Talos looks for META once, whatever booted it
         self.text = machine.disk.configuration
         self.settings = parse_config(self.text) if self.text else Settings(())
         self.stage = status.BOOTING

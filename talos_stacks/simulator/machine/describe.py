@@ -22,6 +22,7 @@ def describe(machine: MachineState, session: BootSession | None) -> dict[str, An
         "role": settings.role if settings.complete else "",
         "hostname": session.hostname if session else "",
         "cluster": settings.cluster_name if settings.complete else "",
+        "installed": machine.disk.installed,
         "talos": entry.version,
         "schematic": entry.schematic,
         "etcd": {"state": etcd.state, "healthy": etcd.healthy, "member": f"{machine.member:016x}"} if etcd else None,

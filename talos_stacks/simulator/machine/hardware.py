@@ -32,6 +32,7 @@ class Hardware:
         tpm: Whether the machine lists a TPM 2.0 device. Nothing is sealed with it.
         boot_media: Whether the machine can boot Talos from an ISO or the network when its disk is empty. On any
             platform but ``metal``, the disk comes from an image: Talos is preinstalled, and nothing boots after a wipe.
+        dhcp: Whether the machine gets its address in maintenance mode without an ``ip=`` kernel argument.
     """
 
     uuid: str
@@ -48,6 +49,7 @@ class Hardware:
     memory: int = 4096
     architecture: str = "amd64"
     boot_media: bool = True
+    dhcp: bool = True
     uefi: bool = False
     tpm: bool = False
     model: str = "Simulated machine"

@@ -1,9 +1,12 @@
 """The kernel of a simulated machine: its command line, and whether it can use kexec. Sources are of Talos v1.13.9."""
 
+import re
 from collections.abc import Sequence
+from ipaddress import ip_address
 
 from talos_stacks.simulator.machine.documents import section
-from talos_stacks.simulator.machine.hardware import Hardware
+from talos_stacks.simulator.machine.hardware import PORTS, Hardware
+from talos_stacks.simulator.machine.links import vlan_name
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.system_disk import BootEntry
 
@@ -17,11 +20,16 @@ _PRESERVED = (
 )
 """The arguments that Talos passes from the running kernel to the installer (internal/pkg/install/install.go)."""
 _NO_KEXEC = "kernel.kexec_load_disabled"
+_FIELD = r"(?:\[[^]]*\]|[^:]*)"
+_STATIC_ADDRESS = re.compile(rf"ip=(?P<address>{_FIELD})(?::{_FIELD}){{4}}:(?P<device>[^:]+)(?::.*)?")
+_VLAN = re.compile(r"vlan=(?:vlan|[^.:]*\.)(?P<id>\d+):(?P<parent>.+)")
+HALT_IF_INSTALLED = "talos.halt_if_installed=1"
 
 
-def command_line(hardware: Hardware, extra: Sequence[str]) -> tuple[str, ...]:
+def command_line(hardware: Hardware, extra: Sequence[str], *, is_iso: bool = False) -> tuple[str, ...]:
     """Return the default arguments with the ``extra`` ones, where ``-key`` removes a key (pkg/imager/imager.go)."""
-    defaults = (f"talos.platform={hardware.platform}", *(_CLOUD if hardware.preinstalled else _METAL), *_DEFAULTS)
+    platform = (f"talos.platform={hardware.platform}", *(_CLOUD if hardware.preinstalled else _METAL))
+    defaults = (*platform, *([HALT_IF_INSTALLED] if is_iso else []), *_DEFAULTS)
     added = " ".join(extra).split()
     line = [argument for argument in defaults if _key(argument) not in _OVERWRITTEN.intersection(map(_key, added))]
     for argument in added:
@@ -43,6 +51,19 @@ def grub_arguments(settings: Settings, running: BootEntry, *, with_lifecycle_ser
     configured = () if with_lifecycle_service else install.get("extraKernelArgs") or ()
     first = {_key(argument): argument for argument in reversed(running.cmdline)}
     return [*configured, *(first[key] for key in _PRESERVED if key in first)]
+
+
+def assigns_address(hardware: Hardware, cmdline: Sequence[str]) -> bool:
+    """Return whether an ``ip=`` argument puts the machine's address on a port or its VLAN (network/cmdline.go)."""
+    vlan = next(filter(None, map(_VLAN.fullmatch, cmdline)), None)
+    parents = {vlan_name(vlan["parent"], int(vlan["id"])): vlan["parent"]} if vlan else {}
+    ports = {name for port in hardware.ports for name in (port.name, *port.alt_names)}
+    for match in filter(None, map(_STATIC_ADDRESS.fullmatch, cmdline)):
+        port = parents.get(match["device"], match["device"])
+        is_assumed = PORTS in hardware.assumes and "." not in port
+        if match["address"].strip("[]") == str(ip_address(hardware.address)) and (port in ports or is_assumed):
+            return True
+    return False
 
 
 def is_secure_boot(image: str) -> bool:

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import boot, durations
+from talos_stacks.simulator.machine import boot, durations, kernel
 from talos_stacks.simulator.machine.api.dispatch import serve
 from talos_stacks.simulator.machine.api.handlers import HANDLERS
 from talos_stacks.simulator.machine.boot_session import BootSession
@@ -79,12 +79,15 @@ class Machine(MachineState):
         return self.entry.version
 
     async def _boot_loop(self) -> None:
+        outcome = POWER_CYCLE
         while True:
+            self.booted_cd = self.cd if self.prefers_cd and outcome != REBOOT else None  # kexec skips the firmware
             await self._boot()
-            if not self.disk.installed and not self.hardware.boot_media:
+            if not (self.booted_cd or self.disk.installed or self.hardware.boot_media):
                 self.stage = "nothing to boot from"
                 return self.record(JournalEvent.NOTHING_TO_BOOT)
-            if self.partitions.system_disk and not self.disk.installed:
+            halts = kernel.HALT_IF_INSTALLED in self.booted_cd.cmdline if self.booted_cd else not self.disk.installed
+            if halts and self.partitions.system_disk:
                 await self._halt()
             outcome = await self._run_session()
             if outcome == SHUTDOWN:
@@ -103,10 +106,10 @@ class Machine(MachineState):
         self.record(JournalEvent.BOOT, version=self.version)
 
     async def _halt(self) -> None:
-        """Halt as an ISO with ``talos.halt_if_installed`` does. Clearing the fault stands for wiping the disk."""
+        """Halt as an ISO with ``talos.halt_if_installed`` does. Without a BMC, clearing the fault wipes the disk."""
         self.stage = "halted"
         self.record(JournalEvent.FATAL, why="Talos is already installed to disk but booted from another media")
-        while self.fault("half-installed"):
+        while self.booted_cd or self.fault("half-installed"):
             self._fault_cleared.clear()
             await self._fault_cleared.wait()
         self.wipe()

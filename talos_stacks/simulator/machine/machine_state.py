@@ -1,6 +1,7 @@
 """The state of a Talos machine that survives a reboot: hardware, system disk, images and etcd data."""
 
 import shutil
+from collections.abc import Collection
 from pathlib import Path
 
 from talos_stacks.simulator.image_factory.schematic import kernel_arguments_in
@@ -33,6 +34,9 @@ class MachineState(PoweredMachine):
         self.restored = False  # etcd has just been restored from a snapshot
         self.images: set[tuple[int, str]] = set()  # pulled images, as containerd namespace and name
         self.wiring: Wiring | None = None  # of the last permanent configuration with which the machine was reachable
+        self.cd: BootEntry | None = None  # the ISO in the virtual CD drive
+        self.prefers_cd = False  # the boot override
+        self.booted_cd: BootEntry | None = None  # the ISO that the firmware has chosen for this boot
 
     @property
     def directory(self) -> Path:
@@ -46,13 +50,18 @@ class MachineState(PoweredMachine):
 
     @property
     def next_entry(self) -> BootEntry:
-        """The entry that the next boot uses: from the disk, or from the boot media if Talos is not installed."""
+        """The entry that the next session runs: from the virtual CD, else the disk, else the boot media."""
         version, schematic = self.hardware.talos_version, self.hardware.schematic
-        return self.disk.default or BootEntry("", version, schematic, cmdline=self._image_cmdline(schematic))
+        chosen = self.booted_cd or self.disk.default
+        return chosen or BootEntry("", version, schematic, cmdline=self._image_cmdline(schematic))
 
-    def _image_cmdline(self, schematic: str) -> tuple[str, ...]:
+    def iso_entry(self, version: str, schematic: str) -> BootEntry:
+        """Return the entry of an ISO from the Image Factory."""
+        return BootEntry("", version, schematic, cmdline=self._image_cmdline(schematic, is_iso=True))
+
+    def _image_cmdline(self, schematic: str, *, is_iso: bool = False) -> tuple[str, ...]:
         arguments = kernel_arguments_in(self.simulation.registry.schematics.get(schematic, ""))
-        return kernel.command_line(self.hardware, arguments)
+        return kernel.command_line(self.hardware, arguments, is_iso=is_iso)
 
     def track_config(self, settings: Settings) -> None:
         """Remember the configuration's cluster and role, and have the journal redact its secrets."""
@@ -84,10 +93,10 @@ class MachineState(PoweredMachine):
         """Return why an image cannot be pulled, or an empty string."""
         return f"{image}: not found" if self.fault("image-missing") else self.simulation.registry.pull_error(image)
 
-    def wipe(self) -> None:
-        """Wipe every disk that has a system volume (``GetSystemDiskPaths`` in Talos's resources/block)."""
+    def wipe(self, disks: Collection[str] = ()) -> None:
+        """Erase Talos from ``disks``, or else from every disk with a system volume (Talos's ``GetSystemDiskPaths``)."""
         self.partitions.wipe_disks(
-            {partition.disk for partition in self.partitions if partition.label in SYSTEM_VOLUMES}
+            disks or {partition.disk for partition in self.partitions if partition.label in SYSTEM_VOLUMES}
         )
         self.disk = SystemDisk()
         self.cluster = self.role = ""

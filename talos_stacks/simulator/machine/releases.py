@@ -6,6 +6,8 @@ ONE_API = 13
 """First minor version whose ordinary API serves maintenance mode too."""
 UNIFORM_WORKER_ERRORS = 13
 """First minor version whose workers reject Bootstrap and EtcdAlarmDisarm like other calls (worker-healthy.json)."""
+MAINTENANCE_WIPE = 11
+"""First minor version that serves BlockDeviceWipe in maintenance mode without SideroLink."""
 PRESERVE = 12
 """First minor version that skips the etcd checks for an upgrade with ``preserve``."""
 APPLY_ONCE = 12

@@ -16,12 +16,14 @@ from talos_stacks.simulator.machine.api.lifecycle import LIFECYCLE
 from talos_stacks.simulator.machine.api.lifecycle_service import LIFECYCLE_SERVICE
 from talos_stacks.simulator.machine.api.reset import RESET
 from talos_stacks.simulator.machine.api.upgrade import UPGRADE_CALLS
+from talos_stacks.simulator.machine.api.wipe import WIPE
 
 HANDLERS: Mapping[str, RpcHandler] = {
     **INSPECT,
     **CONTAINERS,
     **LIFECYCLE,
     **RESET,
+    **WIPE,
     **ETCD,
     **IMAGES,
     **UPGRADE_CALLS,

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from grpclib.const import Handler
 
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine import durations, kernel
 from talos_stacks.simulator.machine.apid.identity import Identity, configured_identity, maintenance_identity
 from talos_stacks.simulator.machine.apid.listener import Listener
 from talos_stacks.simulator.machine.apid.relay import Proxy
@@ -49,8 +49,12 @@ class ApiPort:
                 self._idle.set()
 
     async def open_maintenance(self) -> None:
-        """Serve the API in maintenance mode."""
-        await self._serve(maintenance_identity(self._session))
+        """Serve the API in maintenance mode, if the machine has an address."""
+        session = self._session
+        if session.hardware.dhcp or kernel.assigns_address(session.hardware, session.entry.cmdline):
+            await self._serve(maintenance_identity(session))
+        else:
+            session.record(JournalEvent.ADDRESS_LOST, why="neither DHCP nor a kernel argument gives it its address")
 
     async def open(self) -> None:
         """Serve the API of a configured machine, as soon as it has a certificate."""

@@ -25,6 +25,7 @@ _RULES: Mapping[str, frozenset[str]] = {
     "/machine.ImageService/Pull": _OPERATE,
     "/machine.ImageService/List": _READ,
     "/storage.StorageService/Disks": _READ,
+    "/storage.StorageService/BlockDeviceWipe": frozenset({ADMIN, READER}),  # readers only in maintenance mode
     "/cluster.ClusterService/HealthCheck": _READ,
     **dict.fromkeys(("/cosi.resource.State/Get", "/cosi.resource.State/List", "/cosi.resource.State/Watch"), _READ),
 }

@@ -1,0 +1,142 @@
+"""The gate that boots the servers of new nodes through their BMCs, and ejects the ISOs after the installation."""
+
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
+
+import pulumi
+
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.health.polling import label
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.servers.spec import describe_boot
+from talos_stacks.once import Once
+from talos_stacks.topology import Node
+from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+
+from ..relay.trust import NodeTrust
+from .context import RolloutContext, RolloutPart
+
+if TYPE_CHECKING:
+    from talos_stacks.lifecycle.servers.run import ServerControl  # needs sushy, and no preview contacts a BMC
+
+T = TypeVar("T")
+
+
+class ServerGate(RolloutPart):
+    """Boots all new servers together before the first of them is configured, and a replaced one after its removal.
+
+    Only a node that may get a config in maintenance mode is ever booted. The BMC of a running node is not contacted.
+    """
+
+    def __init__(self, context: RolloutContext, probe: HealthProbe, trust: NodeTrust, config: pulumi.Config) -> None:
+        """``config`` has the credentials of the BMCs."""
+        super().__init__(context)
+        self._probe, self._trust, self._config = probe, trust, config
+        self._nodes = [node for node in self._topology.nodes if bmc_of(node)]
+        new = [node for node in self._nodes if node.name not in self._state.configured]
+        self._announced = [node for node in new if trust.is_unconfigured(node)]
+        together = [] if self._topology.migration else new  # a server may still run kubeadm
+        self._boot_together = Once(partial(self._boot, together))
+        self._boots = {node.name: Once(partial(self._boot, [node])) for node in self._nodes if node not in together}
+        self._joining: set[str] = set()
+        self._reported: set[str] = set()
+
+    def announce(self) -> pulumi.ResourceHookBinding:
+        """Name each server that the update erases. Return the hook for a node's Release and its first config."""
+        for node in self._announced:
+            pulumi.log.warn(f"{label(node)}: {describe_boot(node)}")
+        for node in self._retired():
+            pulumi.log.info(f"{label(node)}: its server is powered off if it is in maintenance mode")
+        hooks = [pulumi.ResourceHook("boot servers", self._before_create)] if self._nodes else []
+        return pulumi.ResourceHookBinding(before_create=hooks)
+
+    async def prepare_installation(self, node: Node, check_hardware: Callable[[], Awaitable[None]]) -> None:
+        """Prepare a booted server for its first config. Raises RunError."""
+        if bmc_of(node):
+            self._joining.add(node.name)
+            try:
+                await (await self._control(node)).prepare_installation(check_hardware)
+            except OperationError as error:
+                raise pulumi.RunError(str(error)) from None
+
+    def after_cleanup(self, resources: Sequence[pulumi.Input[pulumi.Resource]]) -> pulumi.Input[Sequence[pulumi.Input[pulumi.Resource]]]:
+        """Return the kubeconfig's dependencies, once the ISOs are ejected and the retired servers are off.
+
+        An update that was interrupted before then has not added its new nodes to these dependencies in the state.
+        """
+        if pulumi.runtime.is_dry_run() or not (self._nodes or self._retired()):
+            return resources
+
+        async def resolve() -> Sequence[pulumi.Input[pulumi.Resource]]:
+            _, errors = await _gather([*map(self._eject, self._nodes), *map(self._power_off, self._retired())])
+            for error in errors:
+                pulumi.log.warn(error)
+            return resources
+
+        return pulumi.Output.from_input(resolve())
+
+    async def _before_create(self, args: pulumi.ResourceHookArgs) -> None:
+        errors = await self._boot_together() or (await self._boots[args.name]() if args.name in self._boots else "")
+        if errors in self._reported:
+            raise pulumi.RunError(f"{args.name} was not changed because a server could not be booted")
+        if errors:
+            self._reported.add(errors)
+            raise pulumi.RunError(errors)
+
+    async def _boot(self, nodes: Sequence[Node]) -> str:
+        """Check every server, and then boot those that need it. Return all errors."""
+
+        async def plan(node: Node) -> Callable[[], Awaitable[None]] | None:
+            control = await self._control(node)
+            may_boot = await self._trust.allows_unverified(node, await self._credentials())
+            step = await control.plan(may_boot=bool(may_boot))
+            return partial(control.boot, step) if step else None
+
+        boots, errors = await _gather(map(plan, nodes))
+        if errors:
+            return "\n".join(["no server was booted:", *errors])
+        _, errors = await _gather(boot() for boot in boots if boot)
+        return "\n".join(errors)
+
+    async def _eject(self, node: Node) -> None:
+        urn, kubeconfig = await self._registry.applies[node.name].urn.future(), self._state.kubeconfig_resource
+        if node.name in self._joining or kubeconfig is None or urn not in kubeconfig.dependencies:
+            with contextlib.suppress(NotReady):  # the health gate reports it
+                await self._probe.wait_until_installed(node)
+                await (await self._control(node)).eject()
+
+    async def _power_off(self, node: Node) -> None:
+        await (await self._control(node)).power_off_retired()
+
+    def _retired(self) -> list[Node]:
+        """Return the nodes that have left the cluster earlier, and whose servers are to be off."""
+        left = (node for node in self._topology.retiring if node.name not in self._state.memberships)
+        in_use = {bmc.url for bmc in map(bmc_of, self._nodes) if bmc}
+        return [node for node in left if (bmc := bmc_of(node)) and bmc.powers_off and bmc.url not in in_use]
+
+    async def _control(self, node: Node) -> "ServerControl":
+        from talos_stacks.lifecycle.servers.run import ServerControl, connect
+
+        bmc = bmc_of(node)
+        assert bmc is not None  # noqa: S101 - only nodes with a BMC get here
+        names = (bmc.username_secret, bmc.password_secret)
+        secrets = {name: await self._config.require_secret(name).future() or "" for name in names}
+        credentials = await self._credentials()
+        return ServerControl(self._topology, node, connect(bmc, secrets), credentials, self._wait_options)
+
+
+async def _gather(operations: Iterable[Awaitable[T]]) -> tuple[list[T], list[str]]:
+    """Run all operations to their end. Return the results, and the messages of those that raised OperationError."""
+    results, errors = list[T](), list[str]()
+    for outcome in await asyncio.gather(*operations, return_exceptions=True):
+        if isinstance(outcome, OperationError):
+            errors.append(str(outcome))
+        elif isinstance(outcome, BaseException):
+            raise outcome
+        else:
+            results.append(outcome)
+    return results, errors

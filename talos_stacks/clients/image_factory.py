@@ -1,0 +1,32 @@
+"""A client for the Image Factory, for images that no Pulumi resource describes."""
+
+from collections.abc import Mapping
+from typing import Any
+
+import httpx
+
+from talos_stacks.clients.json_api import JsonClient, provider_verification
+
+
+class FactoryError(Exception):
+    """A failed request to the Image Factory."""
+
+
+class ImageFactory(JsonClient):
+    """An async context manager. Every method raises FactoryError."""
+
+    def __init__(self, url: str, *, timeout: float) -> None:
+        """``timeout`` is in seconds, and must allow for building an image."""
+        verify, limits = provider_verification(insecure=False), httpx.Timeout(timeout, connect=min(timeout, 30))
+        super().__init__(httpx.AsyncClient(base_url=url, verify=verify, timeout=limits, follow_redirects=True))
+
+    async def register(self, schematic: str) -> str:
+        """Register a schematic's YAML, and return its ID."""
+        return str((await self._request_json("POST", "/schematics", content=schematic)).get("id"))
+
+    async def build(self, url: str) -> None:
+        """Wait until an image can be downloaded. The Image Factory builds it on the first request."""
+        await self._request("HEAD", url)
+
+    def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> Exception:
+        return FactoryError(message)

@@ -1,0 +1,211 @@
+"""A blocking Redfish client for one system. sushy, which knows the vendors' differences, makes the requests."""
+
+import contextlib
+import hashlib
+import ssl
+from collections.abc import Iterator
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Any
+from urllib.parse import urlsplit
+
+import requests
+import sushy
+from requests.adapters import HTTPAdapter
+from sushy import exceptions
+from sushy.auth import BasicAuth
+from sushy.connector import Connector
+
+_CONNECT_TIMEOUT = 10
+_READ_TIMEOUT = 180
+"""Seconds. Some BMCs download the whole image before they answer the request to insert it."""
+_OPTICAL = frozenset((sushy.VirtualMediaType.CD, sushy.VirtualMediaType.DVD))
+_MAX_MESSAGE = 400
+
+
+class RedfishError(Exception):
+    """A failed request. Neither the message nor the hint contains the password."""
+
+    def __init__(self, message: str, hint: str) -> None:
+        super().__init__(f"{message}; {hint}")
+        self.message, self.hint = message, hint
+
+
+@dataclass(frozen=True)
+class Server:
+    """A system as its BMC reports it. A value that the BMC omits is an empty string."""
+
+    model: str
+    uuid: str
+    serials: tuple[str, ...]
+    """The serial number and the SKU, which on Dell servers is the serial number that the firmware reports."""
+    is_off: bool
+    """False while the power state changes."""
+    boots_from_cd: bool
+
+    def __str__(self) -> str:
+        parts = (self.model, self.serials and f"serial number {self.serials[0]}", self.uuid and f"UUID {self.uuid}")
+        return ", ".join(part for part in parts if part) or "a server without a serial number or UUID"
+
+
+class Redfish:
+    """Controls one system. Every method raises RedfishError.
+
+    It connects directly, never through a proxy, and uses basic authentication, which leaves no session on the BMC.
+    """
+
+    def __init__(
+        self, origin: str, system: str | None, username: str, password: str, *, ca: str | None, fingerprint: str | None
+    ) -> None:
+        """``system`` is a path, or None for the only system. Without ``ca`` or ``fingerprint``, use the local CAs."""
+        self._origin, self._path, self._username, self._password = origin, system, username, password
+        self._ca, self._fingerprint = ca, fingerprint
+        self._root: Any = None
+
+    def read(self) -> Server:
+        """Return the identity, the power state and the boot override."""
+        with self._system() as system:
+            if system.power_state is None:
+                raise RedfishError(f"{self._origin} reports no power state", "check the BMC, or restart it")
+            boot = system.boot
+            is_overridden = boot is not None and boot.enabled is not sushy.BootSourceOverrideEnabled.DISABLED
+            return Server(
+                " ".join(filter(None, (system.manufacturer, system.model))),
+                system.uuid or "",
+                tuple(serial.strip() for serial in (system.serial_number, system.sku) if serial and serial.strip()),
+                is_off=system.power_state is sushy.PowerState.OFF,
+                boots_from_cd=is_overridden and boot.target in (sushy.BootSource.CD, sushy.BootSource.USB_CD),
+            )
+
+    def inserted_images(self) -> list[str]:
+        """Return the URL of each image in a virtual CD drive. It is empty if the BMC does not report it."""
+        with self._system() as system:
+            return [drive.image or "" for drive in self._drives(system) if drive.inserted]
+
+    def insert(self, url: str) -> None:
+        """Empty the virtual CD drives, and insert an image into the first one that accepts it."""
+        self.eject()
+        with self._system() as system:
+            *first, last = self._drives(system)
+            for drive in first:
+                # Some drives are only for the BMC's own console.
+                with contextlib.suppress(exceptions.MissingActionError, exceptions.HTTPError):
+                    return drive.insert_media(url)  # type: ignore[no-any-return]
+            last.insert_media(url)
+            return None
+
+    def eject(self, containing: str = "") -> None:
+        """Eject the virtual CDs whose URL contains a text or is not reported."""
+        with self._system() as system:
+            for drive in self._drives(system):
+                if drive.inserted and containing in (drive.image or containing):
+                    drive.eject_media()
+
+    def boot_once(self, *, from_cd: bool) -> None:
+        """Select the virtual CD or the disk for the next boot only."""
+        with self._system() as system:
+            target, once = sushy.BootSource.CD if from_cd else sushy.BootSource.HDD, sushy.BOOT_SOURCE_ENABLED_ONCE
+            try:
+                system.set_system_boot_options(target, enabled=once)
+            except exceptions.BadRequestError:
+                if not (system.boot and system.boot.mode):
+                    raise
+                system.set_system_boot_options(target, enabled=once, mode=system.boot.mode)  # AMI firmware needs it
+
+    def set_power(self, *, on: bool) -> None:
+        """Request power on, or cut the power without a shutdown. The BMC applies it some seconds later."""
+        with self._system() as system:
+            system.reset_system(sushy.ResetType.ON if on else sushy.ResetType.FORCE_OFF)
+
+    def _drives(self, system: Any) -> list[Any]:
+        """Return the virtual CD drives. Newer BMCs list them below the system, and older ones below its managers."""
+        owners = [system] if "VirtualMedia" in system.json else system.managers
+        drives = (drive for it in owners if "VirtualMedia" in it.json for drive in it.virtual_media.get_members())
+        if optical := [drive for drive in drives if _OPTICAL.intersection(drive.media_types)]:
+            return optical
+        raise RedfishError(f"{self._origin} has no virtual CD drive", "enable virtual media, which may need a license")
+
+    @contextlib.contextmanager
+    def _system(self) -> Iterator[Any]:
+        """Yield the system as it is now, and translate the errors of the block."""
+        try:
+            self._root = self._root or self._connect()
+            system = self._root.get_system(self._path)
+            self._path = system.path
+            yield system
+        except exceptions.SushyError as error:
+            raise self._explain(error) from None
+        except ValueError:  # the response is not JSON
+            raise RedfishError(f"{self._origin} does not serve Redfish", "check bmc.url") from None
+
+    def _connect(self) -> Any:
+        connector = Connector(
+            self._origin,
+            server_side_retries=2,
+            server_side_retries_delay=2,
+            default_request_timeout=_READ_TIMEOUT,
+            connect_timeout=_CONNECT_TIMEOUT,
+        )
+        # sushy can neither pin a certificate nor take a CA from memory.
+        session: requests.Session = connector._session
+        session.trust_env = False
+        session.adapters.clear()  # so that no link or redirect leads to plain HTTP
+        session.mount("https://", _VerifyingAdapter(self._tls_options()))
+        auth = BasicAuth(self._username.encode(), self._password.encode())
+        return sushy.Sushy(self._origin, auth=auth, connector=connector)
+
+    def _tls_options(self) -> dict[str, Any]:
+        if self._fingerprint:
+            return {"cert_reqs": "CERT_NONE", "assert_fingerprint": self._fingerprint}
+        try:
+            context = ssl.create_default_context(cadata=self._ca)
+        except ssl.SSLError:
+            raise RedfishError("bmc.ca is not a valid certificate", "paste the CA's PEM certificate again") from None
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the certificates of many BMCs lack the required extensions
+        return {"cert_reqs": "CERT_REQUIRED", "ssl_context": context}
+
+    def _explain(self, error: Exception) -> RedfishError:
+        if isinstance(error.__context__, requests.exceptions.SSLError):
+            return self._explain_tls_failure()
+        if isinstance(error, exceptions.ConnectionError):
+            return RedfishError(f"{self._origin} does not respond", "check bmc.url and the network path to the BMC")
+        if isinstance(error, exceptions.UnknownDefaultError):
+            hint = f"add the path of the system to bmc.url; {self._origin}/redfish/v1/Systems lists them"
+            return RedfishError(f"{self._origin} does not manage exactly one system", hint)
+        if isinstance(error, exceptions.ResourceNotFoundError):
+            return RedfishError(self._printable(error), "check bmc.url")
+        if getattr(error, "status_code", None) == HTTPStatus.UNAUTHORIZED:
+            return RedfishError(f"{self._origin} rejects the credentials", "check the user name and password secrets")
+        detail = self._printable(getattr(error, "detail", None) or error)
+        hint = "check the BMC's log, the user's privileges, and that the BMC can reach the Image Factory"
+        return RedfishError(f"{self._origin} reports: {detail}", hint)
+
+    def _explain_tls_failure(self) -> RedfishError:
+        """Fetch the certificate, without sending a request, to show its fingerprint."""
+        url = urlsplit(self._origin)
+        try:
+            certificate = ssl.get_server_certificate((url.hostname or "", url.port or 443), timeout=_CONNECT_TIMEOUT)
+        except OSError:
+            return RedfishError(f"the TLS handshake with {self._origin} failed", "enable TLS 1.2 or newer on the BMC")
+        fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(certificate)).hexdigest()
+        problem = "does not match bmc.fingerprint" if self._fingerprint else "is not valid for that host and CA"
+        hint = f"if the BMC's own settings page shows the SHA-256 fingerprint {fingerprint}, set it as bmc.fingerprint"
+        return RedfishError(f"the certificate of {self._origin} {problem}", hint)
+
+    def _printable(self, value: object) -> str:
+        text = str(value).replace(self._password, "[secret]") if self._password else str(value)
+        return "".join(filter(str.isprintable, " ".join(text.split())))[:_MAX_MESSAGE]
+
+
+class _VerifyingAdapter(HTTPAdapter):
+    """Verifies each connection with the given options of urllib3, and never with the CA bundle of requests."""
+
+    def __init__(self, options: dict[str, Any]) -> None:
+        super().__init__()
+        self._options = options
+
+    def build_connection_pool_key_attributes(self, request: Any, verify: Any, cert: Any = None) -> Any:
+        return super().build_connection_pool_key_attributes(request, verify, cert)[0], self._options
+
+    def cert_verify(self, conn: Any, url: Any, verify: Any, cert: Any) -> None:
+        pass

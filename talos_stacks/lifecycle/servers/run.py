@@ -1,0 +1,265 @@
+"""Bring the server of a new node into maintenance mode, eject its ISO afterward, and power off a retired server."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import ParamSpec, TypeVar
+
+from talos_stacks.clients.image_factory import FactoryError, ImageFactory
+from talos_stacks.clients.redfish import Redfish, RedfishError, Server
+from talos_stacks.clients.talos import Client, Credentials, NotReady, TalosError
+from talos_stacks.clients.talos.errors import ignore_lost_connection
+from talos_stacks.clients.talos.hardware import read_system_disk
+from talos_stacks.clients.talos.models import WipeMode
+from talos_stacks.clients.talos.system import read_identity
+from talos_stacks.health.conditions import API_RESPONDS, Unmet, in_maintenance
+from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.servers.spec import GUIDE, BootIso, is_power_cycle_confirmed
+from talos_stacks.lifecycle.servers.steps import Answer, BootStep, SilentServer, identifiers, next_step
+from talos_stacks.topology import Bmc, Node, Topology
+
+P = ParamSpec("P")
+T = TypeVar("T")
+_THREADS = ThreadPoolExecutor(32, "redfish")
+"""Separate from the default executor, in which slow BMCs would hold up the calls to Pulumi."""
+_QUICK_PROBE = WaitOptions(timeout=10)
+
+
+def connect(bmc: Bmc, secrets: Mapping[str, str]) -> Redfish:
+    """Return the client for a BMC. It connects on its first call."""
+    username, password = secrets[bmc.username_secret], secrets[bmc.password_secret]
+    return Redfish(bmc.origin, bmc.system, username, password, ca=bmc.ca, fingerprint=bmc.fingerprint)
+
+
+async def in_thread(call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    """Run a blocking call to a BMC."""
+    return await asyncio.get_running_loop().run_in_executor(_THREADS, partial(call, *args, **kwargs))
+
+
+async def identity_mismatch(server: Server, client: Client) -> str:
+    """Return why the server may not be the machine that the client reaches, or an empty string. Raises TalosError."""
+    uuid, serial = await read_identity(client)
+    if identifiers(server.uuid, server.serials) & identifiers(uuid, [serial]):
+        return ""
+    reported = Server("", uuid, (serial,) if serial else (), is_off=False, boots_from_cd=False)
+    return f"its BMC manages {server}, but Talos at its address reports {reported}"
+
+
+class ServerControl:
+    """The server of one node. Every public method raises OperationError."""
+
+    def __init__(
+        self, topology: Topology, node: Node, redfish: Redfish, credentials: Credentials, wait_options: WaitOptions
+    ) -> None:
+        self._topology, self._node, self._redfish = topology, node, redfish
+        self._credentials, self._wait_options = credentials, wait_options
+        self._iso = BootIso.of(topology, node)
+        self._confirmation = f"`talos-stacks up --power-cycle {node.name}`"
+
+    async def plan(self, *, may_boot: bool) -> BootStep | None:
+        """Return the step that brings the server into maintenance mode, if it needs one. Changes no machine."""
+        async with self._errors():
+            answer = await self._answer(self._node)
+            if answer is Answer.MAINTENANCE:
+                await self._verify_identity(answer)
+            if answer is not Answer.NOTHING or not may_boot:
+                return None
+            server = await in_thread(self._redfish.read)
+            step = next_step(
+                SilentServer(server.is_off, await self._has_iso(), is_power_cycle_confirmed(self._node.name))
+            )
+            if step is BootStep.REJECT:
+                raise OperationError(
+                    f"its server is powered on, but is not in maintenance mode at this address, so it was left alone;"
+                    f" the BMC manages {server}; if that is the right server, power it off, or run {self._confirmation}"
+                )
+            if step is BootStep.POWER_CYCLE:
+                await self._reject_running_node(server)
+            if step is not BootStep.WAIT:
+                await self._build_iso()
+            return step
+
+    async def boot(self, step: BootStep) -> None:
+        """Take a step from `plan`, and wait until this server responds at the node's address."""
+        async with self._errors():
+            if step is BootStep.POWER_CYCLE:
+                await self._power_off()
+            if step is not BootStep.WAIT:
+                await self._start_iso()
+            # After an interruption, the config may be the new one.
+            if await self._wait_for_talos() is Answer.CONFIGURED and step is not BootStep.WAIT:
+                await self._drop_old_config()
+
+    async def prepare_installation(self, check_hardware: Callable[[], Awaitable[None]]) -> None:
+        """Make a server that runs its ISO install Talos, and boot from its disk afterward.
+
+        Talos never installs over an earlier installation, so that is wiped once ``check_hardware`` has passed.
+        """
+        async with self._errors():
+            if await self._answer(self._node) is not Answer.MAINTENANCE or not await self._has_iso():
+                return
+            async with self._client(self._node, Answer.MAINTENANCE) as client:
+                disk = await read_system_disk(client)
+            if disk:
+                await check_hardware()
+                await self._wipe(disk)
+            if (await in_thread(self._redfish.read)).boots_from_cd:  # some BMCs keep a one-time override
+                await in_thread(self._redfish.boot_once, from_cd=False)
+
+    async def eject(self) -> None:
+        """Eject the node's ISO, if it is inserted."""
+        async with self._errors():
+            if await self._has_iso():
+                await in_thread(self._redfish.eject, self._iso.schematic.id)
+                await self._wait_for_bmc("the ISO to be ejected", self._is_ejected)
+                self._report("ejected the ISO")
+
+    async def power_off_retired(self) -> None:
+        """Power off a server that has left the cluster. Only in maintenance mode can it prove which server it is."""
+        async with self._errors():
+            if await self._is_off():
+                return
+            if await self._answer(self._node) is not Answer.MAINTENANCE:
+                raise OperationError("its server is powered on, but not in maintenance mode; power it off yourself")
+            await self._verify_identity(Answer.MAINTENANCE)
+            await self._power_off()
+
+    async def _start_iso(self) -> None:
+        self._report("booting its server from the ISO")
+        await in_thread(self._redfish.insert, self._iso.url)
+        await self._wait_for_bmc("the ISO to be inserted", self._has_iso)
+        await in_thread(self._redfish.boot_once, from_cd=True)
+        await in_thread(self._redfish.set_power, on=True)
+        await self._wait_for_bmc("the server to power on", self._is_on)
+
+    async def _power_off(self) -> None:
+        self._report("powering its server off")
+        await in_thread(self._redfish.set_power, on=False)
+        await self._wait_for_bmc("the server to power off", self._is_off)
+
+    async def _drop_old_config(self) -> None:
+        """Wipe the system disk of a server that was removed while it was dead. The ISO has loaded its old config."""
+        self._report("its disk has an old machine config; wiping the system disk")
+        async with self._client(self._node, Answer.CONFIGURED) as client:
+            with ignore_lost_connection():
+                await client.reset(graceful=False, reboot=False, mode=WipeMode.SYSTEM_DISK)
+        await self._wait_for_bmc("the reset to power the server off", self._is_off)
+        await self._start_blank()
+
+    async def _wipe(self, disk: str) -> None:
+        self._report(f"wiping the earlier installation on {disk}")
+        await self._build_iso()
+        await self._verify_identity(Answer.MAINTENANCE)
+        async with self._client(self._node, Answer.MAINTENANCE) as client:
+            try:
+                await client.wipe_disk(disk)
+            except TalosError as error:
+                raise OperationError(
+                    f"{disk} has an earlier installation, which Talos did not wipe: {error.message}; wipe it yourself"
+                ) from None
+        await self._power_off()  # Talos keeps the volumes that it found at boot
+        await self._start_blank()
+
+    async def _start_blank(self) -> None:
+        await self._start_iso()
+        if await self._wait_for_talos() is Answer.MAINTENANCE:
+            async with self._client(self._node, Answer.MAINTENANCE) as client:
+                if not await read_system_disk(client):
+                    return
+        raise OperationError("Talos is still installed after the wipe; wipe the server's system disk yourself")
+
+    async def _build_iso(self) -> None:
+        """Have the ISO built first, because a BMC would give up on the download."""
+        schematic = self._iso.schematic
+        async with ImageFactory(self._topology.image_factory, timeout=self._wait_options.timeout) as factory:
+            if not schematic.existing_id and (answer := await factory.register(schematic.yaml)) != schematic.id:
+                raise FactoryError(f"it returned the ID {answer} for the schematic")
+            await factory.build(self._iso.url)
+
+    async def _wait_for_talos(self) -> Answer:
+        hint = (
+            f"check its console ({GUIDE}#if-a-server-does-not-boot); run `up` again to keep waiting, or"
+            f" {self._confirmation} to boot it again"
+        )
+
+        async def probe() -> Answer | Unmet:
+            answer = await self._answer(self._node)
+            if answer is Answer.NOTHING:
+                return Unmet("no response", hint, "the server to boot the ISO")
+            try:
+                await self._verify_identity(answer)
+            except (TalosError, OperationError) as error:  # Talos reads the serial number while its API starts
+                return Unmet(str(error), "nothing was installed", "Talos to identify the server", final_after=10)
+            return answer
+
+        return await poll_until(self._node, probe, self._wait_options)
+
+    async def _wait_for_bmc(self, what: str, is_done: Callable[[], Awaitable[bool]]) -> None:
+        async def probe() -> Unmet | None:
+            try:
+                return None if await is_done() else Unmet("the BMC reports no change", "check the BMC's log", what)
+            except RedfishError as error:
+                return Unmet(error.message, error.hint, what)
+
+        await poll_until(self._node, probe, self._wait_options)
+
+    async def _verify_identity(self, answer: Answer) -> None:
+        server = await in_thread(self._redfish.read)
+        async with self._client(self._node, answer) as client:
+            if mismatch := await identity_mismatch(server, client):
+                raise OperationError(f"{mismatch}; correct its address or bmc.url")
+
+    async def _reject_running_node(self, server: Server) -> None:
+        """A confirmation covers one node. It must not cut the power of another one, whose BMC was named by mistake."""
+
+        async def check(node: Node) -> None:
+            with contextlib.suppress(TalosError):
+                async with self._client(node, Answer.CONFIGURED) as client:
+                    if not await identity_mismatch(server, client):
+                        raise OperationError(f"its BMC manages the server of the node {node.name}; correct bmc.url")
+
+        await asyncio.gather(*map(check, (*self._topology.nodes, *self._topology.retiring)))
+
+    async def _answer(self, node: Node) -> Answer:
+        async with _QUICK_PROBE.client_pool(self._credentials) as client_pool:
+            if await in_maintenance(client_pool, node):
+                return Answer.MAINTENANCE
+            return Answer.NOTHING if await API_RESPONDS.unmet(client_pool, node) else Answer.CONFIGURED
+
+    async def _has_iso(self) -> bool:
+        images = await in_thread(self._redfish.inserted_images)
+        return any(not image or self._iso.schematic.id in image for image in images)
+
+    async def _is_ejected(self) -> bool:
+        return not await self._has_iso()
+
+    async def _is_off(self) -> bool:
+        return (await in_thread(self._redfish.read)).is_off
+
+    async def _is_on(self) -> bool:
+        return not await self._is_off()
+
+    @contextlib.asynccontextmanager
+    async def _client(self, node: Node, answer: Answer) -> AsyncIterator[Client]:
+        async with self._wait_options.client_pool(self._credentials) as client_pool:
+            yield await (client_pool.client(node) if answer is Answer.CONFIGURED else client_pool.anonymous(node))
+
+    def _report(self, message: str) -> None:
+        self._wait_options.report(f"{label(self._node)}: {message}")
+
+    @contextlib.asynccontextmanager
+    async def _errors(self) -> AsyncIterator[None]:
+        """Raise every error as an OperationError that names the node."""
+        try:
+            yield
+        except (OperationError, RedfishError) as error:
+            raise OperationError(f"{label(self._node)}: {error}") from None
+        except FactoryError as error:
+            raise OperationError(
+                f"{label(self._node)}: the Image Factory does not serve {self._iso.url}: {error}; check imageFactory"
+            ) from None
+        except (NotReady, TalosError) as error:
+            raise OperationError(str(error)) from None

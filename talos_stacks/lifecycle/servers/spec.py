@@ -1,0 +1,85 @@
+"""What an update needs to know about servers with a BMC before it contacts one."""
+
+import os
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from importlib.util import find_spec
+from ipaddress import IPv4Address, IPv6Address
+from typing import Self
+
+from talos_stacks.machineconfig.schematic import Schematic, disk_image, installed_release
+from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.link import vlan_name
+from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+from talos_stacks.topology.platforms.bare_metal.rules import boot_port
+
+POWER_CYCLE = "TALOS_STACKS_POWER_CYCLE"
+"""The environment variable that names, separated by commas, the new nodes whose running servers may be powered off."""
+GUIDE = "docs/how-to/redfish.md"
+
+
+def is_power_cycle_confirmed(name: str) -> bool:
+    """Return whether the user has confirmed that a node's server may lose power, whatever it runs."""
+    return name in os.environ.get(POWER_CYCLE, "").replace(",", " ").split()
+
+
+def check_redfish_extra(topology: Topology) -> Iterator[str]:
+    """Yield an error if a node has a BMC, but sushy is not installed."""
+    if any(map(bmc_of, (*topology.nodes, *topology.retiring))) and find_spec("sushy") is None:
+        yield f"bmc: needs the optional Redfish support, which is not installed; install it as in {GUIDE}#requirements"
+
+
+def describe_boot(node: Node) -> str:
+    """Describe what an update does to the server of a new node. It is empty for a node without a BMC."""
+    if (bmc := bmc_of(node)) is None:
+        return ""
+    condition = "whatever it runs now" if is_power_cycle_confirmed(node.name) else "if it is powered off"
+    return f"the server at {bmc.url} is booted from the ISO {condition}, and its install disk is erased"
+
+
+@dataclass(frozen=True)
+class BootIso:
+    """The ISO that boots a node's server into maintenance mode."""
+
+    schematic: Schematic
+    url: str
+
+    @classmethod
+    def of(cls, topology: Topology, node: Node) -> Self:
+        """Extend the node's schematic with kernel arguments. The installed system has the node's own schematic.
+
+        A stock ISO halts if Talos is on a disk, which would rule out reinstalling a server.
+        """
+        image = topology.image_of(node)
+        schematic = Schematic.of(image)
+        if not schematic.existing_id:
+            added = ("-talos.halt_if_installed", *_address_arguments(topology, node))
+            schematic = replace(schematic, extra_kernel_args=(*schematic.extra_kernel_args, *added))
+        iso = disk_image(
+            topology.image_factory,
+            topology.platform.image_platform,
+            schematic.id,
+            installed_release(topology, node),
+            image_format="iso",
+            architecture=topology.architecture_of(node),
+            secure_boot=image.secure_boot,
+        )
+        return cls(schematic, iso.url)
+
+
+def _address_arguments(topology: Topology, node: Node) -> Iterator[str]:
+    """Yield the kernel arguments for a static address. Source: Talos v1.13.9, controllers/network/cmdline.go."""
+    bmc, link, device = bmc_of(node), topology.link_of(node), boot_port(topology, node)
+    if bmc is None or bmc.dhcp or device is None:
+        return
+    if link and link.vlan:
+        yield f"vlan={device}.{link.vlan.id}:{device}"
+        device = vlan_name(device, link.vlan.id)
+    site, prefix = topology.site_of(node), topology.with_prefix(node.address).rpartition("/")[2]
+    gateway = next((_field(gateway) for gateway in site.gateways if gateway.version == node.address.version), "")
+    fields = (_field(node.address), "", gateway, prefix, "", device, "off", *map(_field, site.nameservers[:2]))
+    yield f"ip={':'.join(fields)}"
+
+
+def _field(address: IPv4Address | IPv6Address) -> str:
+    return f"[{address}]" if isinstance(address, IPv6Address) else str(address)
