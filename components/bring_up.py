@@ -14,7 +14,6 @@ from talos_stacks.clients.talos import Credentials, address_map
 from talos_stacks.deprecated import renamed
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
-from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machinery import KeyPair, talosconfig
 from talos_stacks.ports import TALOS_API_PORT
@@ -25,6 +24,7 @@ from .changes.config_impact import ConfigImpactReporter
 from .changes.manifests import manifest_hooks
 from .changes.node_removal import replacement_hooks
 from .nodes.base import ProvisionedNode, SecretInputs
+from .plan import Plan
 from .recovery import Recovery
 from .relay.endpoints import RelayEndpoints
 from .relay.server import Relay

@@ -51,8 +51,9 @@ class ServerGate(RolloutPart):
             pulumi.log.warn(f"{label(node)}: {describe_boot(node)}")
         for node in self._retired():
             pulumi.log.info(f"{label(node)}: its server is powered off if it is in maintenance mode")
-        hooks = [pulumi.ResourceHook("boot servers", self._before_create)] if self._nodes else []
-        return pulumi.ResourceHookBinding(before_create=hooks)
+        if not self._nodes:
+            return pulumi.ResourceHookBinding()
+        return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("boot servers", self._before_create)])
 
     async def prepare_installation(self, node: Node, check_hardware: Callable[[], Awaitable[None]]) -> None:
         """Prepare a booted server for its first config. Raises RunError."""
@@ -63,7 +64,9 @@ class ServerGate(RolloutPart):
             except OperationError as error:
                 raise pulumi.RunError(str(error)) from None
 
-    def after_cleanup(self, resources: Sequence[pulumi.Input[pulumi.Resource]]) -> pulumi.Input[Sequence[pulumi.Input[pulumi.Resource]]]:
+    def after_cleanup(
+        self, resources: Sequence[pulumi.Input[pulumi.Resource]]
+    ) -> pulumi.Input[Sequence[pulumi.Input[pulumi.Resource]]]:
         """Return the kubeconfig's dependencies, once the ISOs are ejected and the retired servers are off.
 
         An update that was interrupted before then has not added its new nodes to these dependencies in the state.

@@ -338,6 +338,14 @@ elsewhere:
   kubeadm.waivers.*.object: as above
   kubeadm.waivers.*.reason: as above
   nodes.*.replaces: as above
+  nodes.*.bmc.url: a BMC changes nothing on a running node; see tests/e2e/test_redfish.py
+  nodes.*.bmc.bootInterface: as above
+  nodes.*.bmc.ca: as above
+  nodes.*.bmc.dhcp: as above
+  nodes.*.bmc.fingerprint: as above
+  nodes.*.bmc.passwordSecret: as above
+  nodes.*.bmc.powerOff: as above
+  nodes.*.bmc.usernameSecret: as above
   platform.loadBalancerPool: as above
   platform.vipPort: as above
   platform.network.ipv6Subnet: the other machines are IPv4-only; see test_openstack.py

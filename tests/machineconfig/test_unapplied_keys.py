@@ -41,7 +41,7 @@ NOT_IN_MACHINE_CONFIG = (
         "waivers.*",
         "zones.*.storage",
     ),
-    *("nodes.*.replaces", "nodes.*.retire"),
+    *("nodes.*.bmc.*", "nodes.*.replaces", "nodes.*.retire"),
     # Expanded into other keys of the nodes.
     *("nodes.*.count", "nodes.*.from", "roles.*.nodes", "zones.*.nodes"),
     # For the user's templates: find_unused_data reports what none of them reads.

@@ -3,6 +3,7 @@
 import argparse
 
 from talos_stacks.cli.deployed import backend, pulumi
+from talos_stacks.cli.deployed.power_cycle import power_cycle_environment
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option
@@ -15,8 +16,8 @@ node keeps its name and address.
 The old machine leaves the cluster first: it is drained, leaves etcd if it is a control plane and the
 others keep quorum, and is reset. Its Kubernetes Node is deleted. A dead machine is removed through
 the other nodes. A VM is then deleted and recreated. On bare metal, the same or another machine must
-wait in maintenance mode at the node's address, and is then configured. A VM whose creation
-failed is only deleted and recreated.
+wait in maintenance mode at the node's address, or be powered off and have a `bmc`. It is then
+configured. A VM whose creation failed is only deleted and recreated.
 
 After an interruption, run the same command again to resume."""
 _EPILOG = """examples:
@@ -30,6 +31,9 @@ def add(parsers: Parsers) -> None:
     parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
     add_stack_option(parser, SINGLE_STACK)
     add_yes_option(parser)
+    parser.add_argument(
+        "--power-cycle", action="store_true", help="let the node's BMC cut the power of a server that hangs"
+    )
 
 
 def run(options: argparse.Namespace) -> int:
@@ -45,6 +49,7 @@ def run(options: argparse.Namespace) -> int:
             else f"run `talos-stacks up --stack {stack.name}` first"
         )
         raise CliError(f"node {options.node} is not in the state of {stack.name}; {hint}")
+    environment = power_cycle_environment(stack, [options.node] * options.power_cycle)
     replace_flags = [word for urn in urns[options.node] for word in ("--replace", urn)]
     flags = ["--refresh"] if state.needs_refresh else []  # which the program demands in that case
     if flags and options.yes:
@@ -57,7 +62,7 @@ def run(options: argparse.Namespace) -> int:
     if options.yes:
         # Only a preview can tell that the platform would reject the new VM while the old one still exists.
         flags += ["--yes", "--non-interactive", *([] if state.machines else ["--skip-preview"])]
-    environment = {} if deployed.is_bootstrapped else _before_bootstrap(stack, deployed)
+    environment |= {} if deployed.is_bootstrapped else _before_bootstrap(stack, deployed)
     pulumi.run(stack, "up", *replace_flags, *flags, environment=environment)
     return 0
 

@@ -119,6 +119,7 @@ UNCHECKED = (
         " platform.{sharedDatastores,talosApi.*,user.*,vipPort,vlan,vpc,zone}",
         "They configure the platform, and a refresh verifies them.",
     ),
+    Effect("BMC", "nodes.bmc.*", "They apply only when a server is booted or removed. `doctor` checks the BMC."),
     Effect(
         "program settings",
         "name versions.{contract,contractProof,withoutDefaults} rollout.* backup.* waivers.* data"

@@ -230,8 +230,7 @@ class ServerControl:
             return Answer.NOTHING if await API_RESPONDS.unmet(client_pool, node) else Answer.CONFIGURED
 
     async def _has_iso(self) -> bool:
-        images = await in_thread(self._redfish.inserted_images)
-        return any(not image or self._iso.schematic.id in image for image in images)
+        return self._iso.is_among(await in_thread(self._redfish.inserted_images))
 
     async def _is_ejected(self) -> bool:
         return not await self._has_iso()

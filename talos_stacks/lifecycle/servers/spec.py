@@ -1,7 +1,7 @@
 """What an update needs to know about servers with a BMC before it contacts one."""
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from importlib.util import find_spec
 from ipaddress import IPv4Address, IPv6Address
@@ -65,6 +65,10 @@ class BootIso:
             secure_boot=image.secure_boot,
         )
         return cls(schematic, iso.url)
+
+    def is_among(self, images: Iterable[str]) -> bool:
+        """Return whether one of a BMC's inserted images may be this ISO. Some BMCs shorten the URL, or omit it."""
+        return any(not image or self.schematic.id in image for image in images)
 
 
 def _address_arguments(topology: Topology, node: Node) -> Iterator[str]:

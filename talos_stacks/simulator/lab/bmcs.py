@@ -49,12 +49,15 @@ def redirect_bmcs(stack: StackFile, config: dict[str, Any], run: Run, passphrase
     for name, bmc in stack.bmcs.items():
         if name not in own:
             entries.append(own.setdefault(name, {"name": name}))
-        own[name]["bmc"] = access and {
+        if access is None:
+            own[name]["bmc"] = None
+            continue
+        own[name]["bmc"] = {
             **{key: value for key, value in bmc.items() if key != "ca"},
             "url": f"{access['url']}/redfish/v1/Systems/{addresses.get(name, name)}",  # a renamed node keeps its server
             "fingerprint": access["fingerprint"],
         }
-        for key, default, credential in _SECRETS if access else ():
+        for key, default, credential in _SECRETS:
             config[f"{PROJECT}:{bmc.get(key, default)}"] = {"secure": access[credential]}
 
 

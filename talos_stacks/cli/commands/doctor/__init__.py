@@ -7,6 +7,7 @@ from dataclasses import asdict
 from itertools import chain
 
 from talos_stacks.cli.commands.doctor.backend import check_backend
+from talos_stacks.cli.commands.doctor.bmcs import check_bmcs
 from talos_stacks.cli.commands.doctor.hardware import check_hardware
 from talos_stacks.cli.commands.doctor.machine import (
     check_language_host,
@@ -36,6 +37,7 @@ _CHECKS = (
     check_proxy,
     check_factory_and_clock,
     check_nodes,
+    check_bmcs,
     check_hardware,
     check_platform,
     check_workload,
@@ -46,7 +48,8 @@ virtual environment, the state backend, secrets, proxy variables, the Image Fact
 connectivity to bare-metal nodes. Nothing is changed. Use `check` to validate the stack file itself.
 
 On bare metal, it compares the config of each machine in maintenance mode with its disks and links, as `up` does
-before it erases a disk. The dry run of that config has none of the stack's secrets.
+before it erases a disk. The dry run of that config has none of the stack's secrets. It logs in to each BMC, and checks
+its certificate, the server's power state and identity, and its virtual CD drive.
 
 On Proxmox VE, OpenStack and Scaleway, it logs in with the stack's secrets and checks privileges, storage,
 networks, machine sizes and quota for the resources that the stack does not have yet.

@@ -24,13 +24,13 @@ def check_hardware(subject: CheckTarget) -> Iterator[Diagnosis]:
     prepared = subject.prepared
     if prepared is None or prepared.plan.topology.platform.kind != "bare-metal":
         return
-    results = asyncio.run(_check_all(prepared, _new_nodes(prepared)))
+    results = asyncio.run(_check_all(prepared, new_nodes(prepared)))
     yield from (diagnosis for result in results for diagnosis in result)
     if good := results.count([]):
         yield Diagnosis("hardware", "good", f"the disks and links of {plural(good, 'new machine')} fit")
 
 
-async def _check_all(prepared: PreparedStack, new_nodes: set[str]) -> list[list[Diagnosis]]:
+async def _check_all(prepared: PreparedStack, new: set[str]) -> list[list[Diagnosis]]:
     topology, slots = prepared.plan.topology, asyncio.Semaphore(_CONCURRENCY)
 
     async def check(node: Node) -> list[Diagnosis] | None:
@@ -43,7 +43,7 @@ async def _check_all(prepared: PreparedStack, new_nodes: set[str]) -> list[list[
             if config is None:
                 return [Diagnosis("hardware", "notice", f"{node.name}: only `up` can check it, with its secrets")]
             try:
-                fit = await check_fit(client, topology, node, config, dry_run=node.name in new_nodes)
+                fit = await check_fit(client, topology, node, config, dry_run=node.name in new)
                 return list(_diagnose(node, fit, config))
             except TalosError as error:
                 return [Diagnosis("hardware", "notice", f"not checked: {error}")]
@@ -52,7 +52,7 @@ async def _check_all(prepared: PreparedStack, new_nodes: set[str]) -> list[list[
     return [result for result in results if result is not None]
 
 
-def _new_nodes(prepared: PreparedStack) -> set[str]:
+def new_nodes(prepared: PreparedStack) -> set[str]:
     """Return the nodes that are known never to have been configured. At any other address, an impostor may answer."""
     topology = prepared.plan.topology
     if topology.secrets.import_from or find_tool(PULUMI) is None:

@@ -12,6 +12,7 @@ from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
 from talos_stacks.findings import join_names
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import IMAGE_FACTORY, Node
+from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 
 _TIMEOUT_SECONDS = 5.0
 _MAX_SKEW_SECONDS = 60.0
@@ -45,25 +46,24 @@ def check_factory_and_clock(subject: CheckTarget) -> Iterator[Diagnosis]:
 
 
 def check_nodes(subject: CheckTarget) -> Iterator[Diagnosis]:
-    """Check that bare-metal nodes accept connections on the Talos API port."""
+    """Check that bare-metal nodes accept connections on the Talos API port. One with a BMC may be powered off."""
     topology = subject.topology
     if topology is None or topology.platform.kind != "bare-metal":
         return
+    nodes = [node for node in topology.nodes if not bmc_of(node)]
     with ThreadPoolExecutor(64) as executor:
-        unreachable = [
-            node.name
-            for node, is_reachable in zip(topology.nodes, executor.map(_is_reachable, topology.nodes), strict=True)
-            if not is_reachable
-        ]
+        unreachable = [node.name for node, ok in zip(nodes, executor.map(is_reachable, nodes), strict=True) if not ok]
     if unreachable:
         names = join_names(unreachable, limit=5)
-        message = f"{len(unreachable)} of {len(topology.nodes)} are unreachable on port {TALOS_API_PORT}: {names}"
+        message = f"{len(unreachable)} of {len(nodes)} are unreachable on port {TALOS_API_PORT}: {names}"
         yield Diagnosis("machines", "bad", message, "boot them from a Talos image, and check the network path to them")
-    else:
-        yield Diagnosis("machines", "good", f"all {len(topology.nodes)} are reachable")
+    elif nodes:
+        which = "" if len(nodes) == len(topology.nodes) else " without a BMC"
+        yield Diagnosis("machines", "good", f"all {len(nodes)}{which} are reachable")
 
 
-def _is_reachable(node: Node) -> bool:
+def is_reachable(node: Node) -> bool:
+    """Return whether a node accepts connections on the Talos API port."""
     try:
         with socket.create_connection((str(node.address), TALOS_API_PORT), timeout=_TIMEOUT_SECONDS):
             return True

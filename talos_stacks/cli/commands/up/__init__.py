@@ -13,6 +13,7 @@ from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.commands.up.confirmation import confirm_change
 from talos_stacks.cli.commands.up.preparation import prepare, recover_dead_update
 from talos_stacks.cli.deployed.backend import pulumi_executable
+from talos_stacks.cli.deployed.power_cycle import power_cycle_environment
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, run_update
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
@@ -59,6 +60,13 @@ def add(parsers: Parsers) -> None:
     add_yes_option(parser)
     parser.add_argument("--refresh", action="store_true", help="query the nodes and the platform, and revert drift")
     parser.add_argument("--verbose", action="store_true", help="show Pulumi's output instead of the nodes' steps")
+    parser.add_argument(
+        "--power-cycle",
+        metavar="NODE",
+        action="append",
+        default=[],
+        help="let the BMC of this new node cut its server's power, whatever it runs; repeatable",
+    )
     parser.set_defaults(pulumi_options=[])
 
 
@@ -66,7 +74,9 @@ def run(options: argparse.Namespace) -> int:
     """Prepare the stack, show and confirm the change, and apply it."""
     stack = selected_stack(options)
     target = PulumiStack(pulumi_executable(), stack.name, stack.folder)
-    os.environ |= with_language_host(os.environ, target.executable)
+    os.environ |= with_language_host(os.environ, target.executable) | power_cycle_environment(
+        stack, options.power_cycle
+    )
     try:
         return _update(stack, target, options)
     except PulumiError as error:

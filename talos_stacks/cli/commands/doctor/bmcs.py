@@ -1,0 +1,73 @@
+"""Check each node's BMC, its virtual media, and that it manages the machine at the node's address. Changes nothing."""
+
+import asyncio
+from collections.abc import Collection, Iterator, Mapping
+from typing import Literal
+
+from talos_stacks.cli.commands.doctor.hardware import new_nodes
+from talos_stacks.cli.commands.doctor.network import is_reachable
+from talos_stacks.cli.commands.doctor.platforms import read_access
+from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.errors import CliError
+from talos_stacks.clients.talos import Client, TalosError
+from talos_stacks.lifecycle.servers.spec import BootIso, check_redfish_extra
+from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.topology import Bmc, Node, Topology
+from talos_stacks.topology.platforms import platform_secrets
+from talos_stacks.topology.platforms.bare_metal.node import bmc_of
+
+_TIMEOUT_SECONDS = 5.0
+
+
+def check_bmcs(subject: CheckTarget) -> Iterator[Diagnosis]:
+    """Yield one result for each BMC. They are contacted only if the stack has their credentials."""
+    if subject.prepared is None or not any(map(bmc_of, subject.prepared.plan.topology.nodes)):
+        return
+    topology = subject.prepared.plan.topology
+    if problem := next(check_redfish_extra(topology), None):
+        yield Diagnosis("bmc", "bad", problem.removeprefix("bmc: "))
+        return
+    try:
+        secrets = read_access(subject.prepared.file, platform_secrets(topology)).secrets
+    except CliError as error:
+        yield Diagnosis("bmc", "notice", f"not checked: {error}")
+        return
+    yield from asyncio.run(diagnose_bmcs(topology, secrets, new_nodes(subject.prepared)))
+
+
+async def diagnose_bmcs(topology: Topology, secrets: Mapping[str, str], new: Collection[str]) -> list[Diagnosis]:
+    """Check the BMCs concurrently. ``new`` names the nodes that were never configured."""
+    bmcs = [(node, bmc) for node in topology.nodes if (bmc := bmc_of(node))]
+    return await asyncio.gather(*(_diagnose(topology, *it, secrets, is_new=it[0].name in new) for it in bmcs))
+
+
+async def _diagnose(topology: Topology, node: Node, bmc: Bmc, secrets: Mapping[str, str], *, is_new: bool) -> Diagnosis:
+    from talos_stacks.clients.redfish import RedfishError  # these need sushy
+    from talos_stacks.lifecycle.servers.run import connect, identity_mismatch, in_thread
+
+    def result(state: Literal["good", "notice", "bad"], message: str, hint: str = "") -> Diagnosis:
+        return Diagnosis("bmc", state, f"{node.name}: {message}", hint)
+
+    redfish, responds = connect(bmc, secrets), await in_thread(is_reachable, node)
+    try:
+        server, images = await in_thread(redfish.read), await in_thread(redfish.inserted_images)
+    except RedfishError as error:  # no update needs the BMC of a running node
+        return result("notice" if responds and not is_new else "bad", error.message, error.hint)
+    if responds:
+        async with Client(str(node.address), None, name=node.name, timeout=_TIMEOUT_SECONDS) as client:
+            try:
+                mismatch = await identity_mismatch(server, client)
+            except TalosError:  # it is not in maintenance mode
+                mismatch = "its server is powered off, but another machine has its address" if server.is_off else ""
+        if mismatch:
+            return result("bad", mismatch, "correct its address or bmc.url")
+        return result("good", f"{server}; powered on, with a virtual CD drive")
+    if not is_new:
+        state = "powered off" if server.is_off else f"powered on, but unreachable on port {TALOS_API_PORT}"
+        return result("bad", f"{server} is {state}", f"repair it, or run `talos-stacks replace {node.name}`")
+    if server.is_off:
+        return result("good", f"{server}; powered off, with a virtual CD drive; `up` boots it")
+    if BootIso.of(topology, node).is_among(images):
+        return result("notice", f"{server} has the node's ISO, but does not respond yet", "check its console")
+    hint = f"if that is the right server, power it off, or run `talos-stacks up --power-cycle {node.name}`"
+    return result("bad", f"{server} is powered on, but is not in maintenance mode at {node.address}", hint)
