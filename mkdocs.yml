@@ -36,6 +36,7 @@ nav:
       - how-to/install.md
       - how-to/update.md
       - how-to/bare-metal.md
+      - how-to/redfish.md
       - how-to/proxmox.md
       - how-to/openstack.md
       - how-to/scaleway.md

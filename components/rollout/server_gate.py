@@ -2,9 +2,9 @@
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import pulumi
 
@@ -15,6 +15,7 @@ from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.servers.spec import describe_boot
 from talos_stacks.once import Once
 from talos_stacks.topology import Node
+from talos_stacks.topology.platforms import platform_secrets
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 
 from ..relay.trust import NodeTrust
@@ -22,8 +23,6 @@ from .context import RolloutContext, RolloutPart
 
 if TYPE_CHECKING:
     from talos_stacks.lifecycle.servers.run import ServerControl  # needs sushy, and no preview contacts a BMC
-
-T = TypeVar("T")
 
 
 class ServerGate(RolloutPart):
@@ -75,7 +74,9 @@ class ServerGate(RolloutPart):
             return resources
 
         async def resolve() -> Sequence[pulumi.Input[pulumi.Resource]]:
-            _, errors = await _gather([*map(self._eject, self._nodes), *map(self._power_off, self._retired())])
+            from talos_stacks.lifecycle.servers.run import run_all
+
+            _, errors = await run_all([*map(self._eject, self._nodes), *map(self._power_off, self._retired())])
             for error in errors:
                 pulumi.log.warn(error)
             return resources
@@ -91,19 +92,11 @@ class ServerGate(RolloutPart):
             raise pulumi.RunError(errors)
 
     async def _boot(self, nodes: Sequence[Node]) -> str:
-        """Check every server, and then boot those that need it. Return all errors."""
+        from talos_stacks.lifecycle.servers.run import boot_together
 
-        async def plan(node: Node) -> Callable[[], Awaitable[None]] | None:
-            control = await self._control(node)
-            may_boot = await self._trust.allows_unverified(node, await self._credentials())
-            step = await control.plan(may_boot=bool(may_boot))
-            return partial(control.boot, step) if step else None
-
-        boots, errors = await _gather(map(plan, nodes))
-        if errors:
-            return "\n".join(["no server was booted:", *errors])
-        _, errors = await _gather(boot() for boot in boots if boot)
-        return "\n".join(errors)
+        credentials = await self._credentials()
+        allowed = await asyncio.gather(*(self._trust.allows_unverified(node, credentials) for node in nodes))
+        return await boot_together({await self._control(it): bool(ok) for it, ok in zip(nodes, allowed, strict=True)})
 
     async def _eject(self, node: Node) -> None:
         urn, kubeconfig = await self._registry.applies[node.name].urn.future(), self._state.kubeconfig_resource
@@ -122,24 +115,7 @@ class ServerGate(RolloutPart):
         return [node for node in left if (bmc := bmc_of(node)) and bmc.powers_off and bmc.url not in in_use]
 
     async def _control(self, node: Node) -> "ServerControl":
-        from talos_stacks.lifecycle.servers.run import ServerControl, connect
+        from talos_stacks.lifecycle.servers.run import ServerControl
 
-        bmc = bmc_of(node)
-        assert bmc is not None  # noqa: S101 - only nodes with a BMC get here
-        names = (bmc.username_secret, bmc.password_secret)
-        secrets = {name: await self._config.require_secret(name).future() or "" for name in names}
-        credentials = await self._credentials()
-        return ServerControl(self._topology, node, connect(bmc, secrets), credentials, self._wait_options)
-
-
-async def _gather(operations: Iterable[Awaitable[T]]) -> tuple[list[T], list[str]]:
-    """Run all operations to their end. Return the results, and the messages of those that raised OperationError."""
-    results, errors = list[T](), list[str]()
-    for outcome in await asyncio.gather(*operations, return_exceptions=True):
-        if isinstance(outcome, OperationError):
-            errors.append(str(outcome))
-        elif isinstance(outcome, BaseException):
-            raise outcome
-        else:
-            results.append(outcome)
-    return results, errors
+        secrets = {it: await self._config.require_secret(it).future() or "" for it in platform_secrets(self._topology)}
+        return ServerControl(self._topology, node, secrets, await self._credentials(), self._wait_options)

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import replace
+from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding, FindingsError, Path
 from talos_stacks.topology.deprecated_keys import rename_deprecated_keys
@@ -13,9 +14,12 @@ from talos_stacks.topology.key_tree import KeyTree, key_tree
 from talos_stacks.topology.misplaced_keys import find_misplaced, with_misplaced
 from talos_stacks.topology.node_ranges import NodeList, expand_nodes
 from talos_stacks.topology.parsing import parse, run_rules
-from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.platforms import PLATFORMS, bare_metal
+from talos_stacks.topology.platforms.bare_metal.rules import check_vip_interface, check_volume_disks
 from talos_stacks.topology.rules import RULES
 from talos_stacks.topology.topology import Topology
+
+_NEED_HARDWARE = (check_vip_interface, check_volume_disks)
 
 
 class TopologyError(FindingsError):
@@ -27,16 +31,27 @@ def load(raw: object) -> Topology:
 
     Raises TopologyError with every error in the file: invalid values, unknown keys and broken rules.
     """
+    return _load(raw, is_complete=True)
+
+
+def load_for_boot(raw: object) -> Topology:
+    """Load a bare-metal cluster whose nodes may lack what `discover` fills in. It must never be deployed."""
+    return _load(raw, is_complete=False)
+
+
+def _load(raw: object, *, is_complete: bool) -> Topology:
     raw, deprecated = rename_deprecated_keys(raw)
     kind, expanded = _kind(raw), expand_nodes(raw)
-    draft = Draft(expanded.cluster)
+    draft = Draft(expanded.cluster if is_complete else _with_install_disks(expanded.cluster))
     errors, topology = parse(draft, topology_model(kind))
     if isinstance(raw, dict) and isinstance(raw.get("platform"), dict) and kind is None:
         errors.append(_unknown_kind(raw["platform"]))
     warnings: list[Finding] = []
     if topology is not None:
         platform = PLATFORMS.get(kind or "")
-        rule_errors, warnings = run_rules((*RULES, *(platform.rules if platform else ())), topology, draft)
+        rules = (*RULES, *(platform.rules if platform else ()))
+        rules = tuple(rule for rule in rules if is_complete or rule.check not in _NEED_HARDWARE)
+        rule_errors, warnings = run_rules(rules, topology, draft)
         errors += rule_errors
     misplaced = [key for key in find_misplaced(raw, cluster_keys(raw)) if not key.in_data]
     if errors or expanded.errors or misplaced or topology is None:
@@ -44,6 +59,15 @@ def load(raw: object) -> Topology:
     topology._warnings = (*deprecated, *_map_to_file(expanded, warnings))
     topology._node_paths = tuple(expanded.file_path(("nodes", index)) for index in range(len(topology.nodes)))
     return topology.without_inactive_nodes()
+
+
+def _with_install_disks(cluster: Any) -> Any:
+    """Give each bare-metal node without an install disk a selector that matches nothing."""
+    if _kind(cluster) != bare_metal.PLATFORM.kind or not isinstance(nodes := cluster.get("nodes"), list):
+        return cluster
+    placeholder = {"installDisk": {"serial": "undiscovered"}}
+    filled = [node | placeholder if isinstance(node, dict) and not node.get("installDisk") else node for node in nodes]
+    return cluster | {"nodes": filled}
 
 
 def cluster_keys(raw: object) -> KeyTree:

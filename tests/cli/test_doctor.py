@@ -64,7 +64,7 @@ def test_missing_stack_is_reported_once(
 ) -> None:
     (tmp_path / "state").mkdir()
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}/state")
-    monkeypatch.setattr("talos_stacks.cli.commands.doctor.network._is_reachable", lambda _: True)
+    monkeypatch.setattr("talos_stacks.cli.commands.doctor.network.is_reachable", lambda _: True)
     results = diagnose(run, "--stack", "lab")
     assert results["backend"]["state"] == "notice" and "is local to this machine" in results["backend"]["says"]
     assert results["stack"]["state"] == "bad" and results["stack"]["cure"].endswith(" stack init lab")

@@ -1,5 +1,6 @@
 """The life cycle of servers with a BMC, against sushy-tools' Redfish emulator."""
 
+import json
 import os
 import subprocess
 import sys
@@ -91,6 +92,27 @@ def test_servers_are_booted_replaced_and_powered_off(stack: Rehearsal) -> None:
     password = stack.command("pulumi", "config", "get", "bmcPassword").strip()
     exposed = [("the output", output.encode()), *leftover_files(stack.run.folder, stack.project)]
     assert password and leaks(dict.fromkeys(encodings(password), "the password"), exposed) == []
+
+
+def test_discover_boots_servers_and_doctor_checks_their_bmcs(stack: Rehearsal) -> None:
+    stack.start()
+    stack.power(WORKER, "on")
+    checks = json.loads(stack.cli_result("doctor", "--output", "json").stdout)
+    off, on = (check for check in checks if check["name"] == "bmc")
+    assert off["state"] == "good" and "powered off" in off["message"]
+    assert on["state"] == "bad" and f"--power-cycle {WORKER}" in on["hint"]
+
+    for node in stack.topology["nodes"]:
+        del node["installDisk"]
+    stack.write()
+    assert "it was left alone" in stack.cli("discover", "--boot", "--write", fails=True)
+    assert stack.journal("bmc-action") == []
+
+    stack.power(WORKER, "off")
+    stack.cli("discover", "--boot", "--write")
+    assert actions(stack, CONTROL_PLANE) == actions(stack, WORKER) == BOOT
+    assert stack.machines_with("wiped", 0) == stack.machines_with("configuration", 0) == []
+    stack.cli("check")
 
 
 @pytest.mark.exhaustive

@@ -3,7 +3,7 @@
 import argparse
 
 from talos_stacks.cli.deployed import backend, pulumi
-from talos_stacks.cli.deployed.power_cycle import power_cycle_environment
+from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option

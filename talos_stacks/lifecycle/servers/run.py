@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import ParamSpec, TypeVar
@@ -14,18 +14,18 @@ from talos_stacks.clients.talos.errors import ignore_lost_connection
 from talos_stacks.clients.talos.hardware import read_system_disk
 from talos_stacks.clients.talos.models import WipeMode
 from talos_stacks.clients.talos.system import read_identity
-from talos_stacks.health.conditions import API_RESPONDS, Unmet, in_maintenance
+from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.servers.spec import GUIDE, BootIso, is_power_cycle_confirmed
 from talos_stacks.lifecycle.servers.steps import Answer, BootStep, SilentServer, identifiers, next_step
 from talos_stacks.topology import Bmc, Node, Topology
+from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 
 P = ParamSpec("P")
 T = TypeVar("T")
 _THREADS = ThreadPoolExecutor(32, "redfish")
 """Separate from the default executor, in which slow BMCs would hold up the calls to Pulumi."""
-_QUICK_PROBE = WaitOptions(timeout=10)
 
 
 def connect(bmc: Bmc, secrets: Mapping[str, str]) -> Redfish:
@@ -49,15 +49,26 @@ async def identity_mismatch(server: Server, client: Client) -> str:
 
 
 class ServerControl:
-    """The server of one node. Every public method raises OperationError."""
+    """The server of one node with a BMC. Every public method raises OperationError."""
 
     def __init__(
-        self, topology: Topology, node: Node, redfish: Redfish, credentials: Credentials, wait_options: WaitOptions
+        self,
+        topology: Topology,
+        node: Node,
+        secrets: Mapping[str, str],
+        credentials: Credentials | None,
+        wait_options: WaitOptions,
     ) -> None:
-        self._topology, self._node, self._redfish = topology, node, redfish
+        """Without the cluster's ``credentials``, it recognizes no running node, and so never cuts the power."""
+        bmc = bmc_of(node)
+        assert bmc is not None  # noqa: S101 - callers select the nodes with a BMC
+        self._topology, self._node, self._redfish = topology, node, connect(bmc, secrets)
         self._credentials, self._wait_options = credentials, wait_options
         self._iso = BootIso.of(topology, node)
-        self._confirmation = f"`talos-stacks up --power-cycle {node.name}`"
+        self._is_confirmed = credentials is not None and is_power_cycle_confirmed(node.name)
+        self._how_to_restart = "power it off and run this command again" + (
+            f", or run `talos-stacks up --power-cycle {node.name}`" if credentials else ""
+        )
 
     async def plan(self, *, may_boot: bool) -> BootStep | None:
         """Return the step that brings the server into maintenance mode, if it needs one. Changes no machine."""
@@ -68,13 +79,11 @@ class ServerControl:
             if answer is not Answer.NOTHING or not may_boot:
                 return None
             server = await in_thread(self._redfish.read)
-            step = next_step(
-                SilentServer(server.is_off, await self._has_iso(), is_power_cycle_confirmed(self._node.name))
-            )
+            step = next_step(SilentServer(server.is_off, await self._has_iso(), self._is_confirmed))
             if step is BootStep.REJECT:
                 raise OperationError(
                     f"its server is powered on, but is not in maintenance mode at this address, so it was left alone;"
-                    f" the BMC manages {server}; if that is the right server, power it off, or run {self._confirmation}"
+                    f" the BMC manages {server}; if that is the right server, {self._how_to_restart}"
                 )
             if step is BootStep.POWER_CYCLE:
                 await self._reject_running_node(server)
@@ -181,8 +190,8 @@ class ServerControl:
 
     async def _wait_for_talos(self) -> Answer:
         hint = (
-            f"check its console ({GUIDE}#if-a-server-does-not-boot); run `up` again to keep waiting, or"
-            f" {self._confirmation} to boot it again"
+            f"check its console ({GUIDE}#if-a-server-does-not-boot); to keep waiting, run this command again; to boot"
+            f" it again, {self._how_to_restart}"
         )
 
         async def probe() -> Answer | Unmet:
@@ -224,10 +233,12 @@ class ServerControl:
         await asyncio.gather(*map(check, (*self._topology.nodes, *self._topology.retiring)))
 
     async def _answer(self, node: Node) -> Answer:
-        async with _QUICK_PROBE.client_pool(self._credentials) as client_pool:
-            if await in_maintenance(client_pool, node):
-                return Answer.MAINTENANCE
-            return Answer.NOTHING if await API_RESPONDS.unmet(client_pool, node) else Answer.CONFIGURED
+        for answer in (Answer.MAINTENANCE, Answer.CONFIGURED) if self._credentials else (Answer.MAINTENANCE,):
+            with contextlib.suppress(TalosError):
+                async with self._client(node, answer) as client:
+                    await client.version()
+                    return answer
+        return Answer.NOTHING
 
     async def _has_iso(self) -> bool:
         return self._iso.is_among(await in_thread(self._redfish.inserted_images))
@@ -241,10 +252,16 @@ class ServerControl:
     async def _is_on(self) -> bool:
         return not await self._is_off()
 
-    @contextlib.asynccontextmanager
-    async def _client(self, node: Node, answer: Answer) -> AsyncIterator[Client]:
-        async with self._wait_options.client_pool(self._credentials) as client_pool:
-            yield await (client_pool.client(node) if answer is Answer.CONFIGURED else client_pool.anonymous(node))
+    def _client(self, node: Node, answer: Answer) -> Client:
+        credentials, options = self._credentials if answer is Answer.CONFIGURED else None, self._wait_options
+        return Client(
+            str(node.address),
+            credentials,
+            port=options.ports.talos,
+            name=node.name,
+            timeout=options.call_timeout,
+            attempts=options.attempts,
+        )
 
     def _report(self, message: str) -> None:
         self._wait_options.report(f"{label(self._node)}: {message}")
@@ -262,3 +279,29 @@ class ServerControl:
             ) from None
         except (NotReady, TalosError) as error:
             raise OperationError(str(error)) from None
+
+
+async def boot_together(servers: Mapping[ServerControl, bool]) -> str:
+    """Check every server, and then boot those that need it and may be booted. Return all errors."""
+
+    async def plan(server: ServerControl) -> tuple[ServerControl, BootStep | None]:
+        return server, await server.plan(may_boot=servers[server])
+
+    steps, errors = await run_all(map(plan, servers))
+    if errors:
+        return "\n".join(["no server was booted:", *errors])
+    _, errors = await run_all(server.boot(step) for server, step in steps if step)
+    return "\n".join(errors)
+
+
+async def run_all(operations: Iterable[Awaitable[T]]) -> tuple[list[T], list[str]]:
+    """Run all operations to their end. Return the results, and the messages of those that raised OperationError."""
+    results, errors = list[T](), list[str]()
+    for outcome in await asyncio.gather(*operations, return_exceptions=True):
+        if isinstance(outcome, OperationError):
+            errors.append(str(outcome))
+        elif isinstance(outcome, BaseException):
+            raise outcome
+        else:
+            results.append(outcome)
+    return results, errors

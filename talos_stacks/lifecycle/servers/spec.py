@@ -1,10 +1,11 @@
 """What an update needs to know about servers with a BMC before it contacts one."""
 
+import contextlib
 import os
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from importlib.util import find_spec
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Self
 
 from talos_stacks.machineconfig.schematic import Schematic, disk_image, installed_release
@@ -81,8 +82,16 @@ def _address_arguments(topology: Topology, node: Node) -> Iterator[str]:
         device = vlan_name(device, link.vlan.id)
     site, prefix = topology.site_of(node), topology.with_prefix(node.address).rpartition("/")[2]
     gateway = next((_field(gateway) for gateway in site.gateways if gateway.version == node.address.version), "")
-    fields = (_field(node.address), "", gateway, prefix, "", device, "off", *map(_field, site.nameservers[:2]))
-    yield f"ip={':'.join(fields)}"
+    nameservers = [*map(_field, site.nameservers), "", ""][:2]
+    time_server = next(_addresses_among(site.time_servers), "")  # a name would make Talos ignore the whole argument
+    fields = (_field(node.address), "", gateway, prefix, "", device, "off", *nameservers, time_server)
+    yield f"ip={':'.join(fields).rstrip(':')}"
+
+
+def _addresses_among(hosts: Iterable[str]) -> Iterator[str]:
+    for host in hosts:
+        with contextlib.suppress(ValueError):
+            yield _field(ip_address(host))
 
 
 def _field(address: IPv4Address | IPv6Address) -> str:

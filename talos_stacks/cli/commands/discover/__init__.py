@@ -41,10 +41,14 @@ The stack's nodes are read with its credentials.
 
 --write adds the new machines to the stack file, and fills in the install disk, the volumes' disks and the interface
 where a node lacks them. It keeps your values and comments. If several disks are possible, it asks; without a terminal,
-it leaves the value empty for `check` to reject. It saves the hardware in hardware/STACK.json for rehearsals."""
+it leaves the value empty for `check` to reject. It saves the hardware in hardware/STACK.json for rehearsals.
+
+--boot first powers on the servers of the nodes that have a `bmc` but no `installDisk`, from the Talos ISO. It writes to
+no disk, and leaves a server alone that is already powered on."""
 _EPILOG = """examples:
   talos-stacks discover 192.168.1.0/24
   talos-stacks discover 192.168.1.132 192.168.1.133 --write --stack office
+  talos-stacks discover --boot --write --stack office
   talos-stacks discover --stack office --output json
 
 exit codes:
@@ -61,6 +65,7 @@ def add(parsers: Parsers) -> None:
         "targets", metavar="ADDRESS", nargs="*", help="an IP address or a subnet (default: the stack's nodes)"
     )
     parser.add_argument("--write", action="store_true", help="add or complete the nodes of a bare-metal stack")
+    parser.add_argument("--boot", action="store_true", help="first boot the nodes that have a bmc but no installDisk")
     parser.add_argument("--role", metavar="NAME", help="the role of the nodes that --write adds (default: worker)")
     add_stack_option(parser, SINGLE_STACK)
     add_talosconfig_option(parser)
@@ -76,6 +81,10 @@ def run(options: argparse.Namespace) -> int:
         _check_writable(stack, options.role or "worker")
     elif options.role:
         raise CliError("--role names the role of the nodes that --write adds; add --write")
+    if stack and options.boot:
+        from talos_stacks.cli.commands.discover.boot import boot_new_servers  # slow to import
+
+        boot_new_servers(stack)
     if not options.targets:
         first = {node["name"]: address for address, node in reversed(nodes.items())}
         targets = dict.fromkeys(reversed(first.values()), True)
@@ -96,7 +105,7 @@ def run(options: argparse.Namespace) -> int:
 def _stack(options: argparse.Namespace) -> StackFile | None:
     """Return the selected stack. Reading named addresses needs none, not even a project."""
     is_named = options.stack or options.project or os.environ.get("PULUMI_STACK")
-    if options.targets and not (is_named or options.write):
+    if options.targets and not (is_named or options.write or options.boot):
         try:
             if not selected_stack_ref(options).path.exists():
                 return None

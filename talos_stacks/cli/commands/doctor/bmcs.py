@@ -6,12 +6,14 @@ from typing import Literal
 
 from talos_stacks.cli.commands.doctor.hardware import new_nodes
 from talos_stacks.cli.commands.doctor.network import is_reachable
-from talos_stacks.cli.commands.doctor.platforms import read_access
 from talos_stacks.cli.commands.doctor.results import CheckTarget, Diagnosis
+from talos_stacks.cli.deployed.bmcs import read_secrets, stack_with_bmcs
+from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.lifecycle.servers.spec import BootIso, check_redfish_extra
 from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.topology import Bmc, Node, Topology
 from talos_stacks.topology.platforms import platform_secrets
 from talos_stacks.topology.platforms.bare_metal.node import bmc_of
@@ -23,14 +25,16 @@ def check_bmcs(subject: CheckTarget) -> Iterator[Diagnosis]:
     """Yield one result for each BMC. They are contacted only if the stack has their credentials."""
     if subject.prepared is None or not any(map(bmc_of, subject.prepared.plan.topology.nodes)):
         return
-    topology = subject.prepared.plan.topology
-    if problem := next(check_redfish_extra(topology), None):
+    if problem := next(check_redfish_extra(subject.prepared.plan.topology), None):
         yield Diagnosis("bmc", "bad", problem.removeprefix("bmc: "))
         return
     try:
-        secrets = read_access(subject.prepared.file, platform_secrets(topology)).secrets
+        if find_tool(PULUMI) is None:
+            raise CliError("pulumi is not installed yet, so the secrets cannot be decrypted")
+        topology = load_topology(stack_with_bmcs(subject.prepared.file))
+        secrets = read_secrets(subject.prepared.file, platform_secrets(topology))
     except CliError as error:
-        yield Diagnosis("bmc", "notice", f"not checked: {error}")
+        yield Diagnosis("bmc", "notice", f"not checked: {str(error).splitlines()[0]}")
         return
     yield from asyncio.run(diagnose_bmcs(topology, secrets, new_nodes(subject.prepared)))
 

@@ -13,7 +13,7 @@ from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.commands.up.confirmation import confirm_change
 from talos_stacks.cli.commands.up.preparation import prepare, recover_dead_update
 from talos_stacks.cli.deployed.backend import pulumi_executable
-from talos_stacks.cli.deployed.power_cycle import power_cycle_environment
+from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, run_update
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack

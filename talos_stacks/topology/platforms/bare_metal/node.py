@@ -41,6 +41,8 @@ class BareMetalNode(Node):
     @field_validator("install_disk", mode="before")
     @classmethod
     def _resolve_disk_name(cls, raw: object, info: ValidationInfo) -> object:
+        if raw is None:
+            reject("is empty", "select a disk, or run `talos-stacks discover --write` in a terminal", hidden=True)
         if not isinstance(raw, str) or raw.startswith("/"):
             return raw
         if "disks" not in info.data:

@@ -32,7 +32,7 @@ def check_platform(subject: CheckTarget) -> Iterator[Diagnosis]:
     if stack is None or not PLATFORMS[kind].secrets:
         return
     try:
-        access = read_access(stack, PLATFORMS[kind].secrets)
+        access = _access(stack, PLATFORMS[kind].secrets)
         check = _platform_check(stack, topology)
     except CliError as error:
         yield Diagnosis(kind, "notice", f"not checked: {error}")
@@ -55,7 +55,7 @@ def _platform_check(stack: StackFile, topology: Topology | None) -> _Check:
     return partial(import_module(f".{PLATFORMS[topology.platform.kind].module_name}", __package__).check, topology)
 
 
-def read_access(stack: StackFile, names: Iterable[str]) -> Access:
+def _access(stack: StackFile, names: Iterable[str]) -> Access:
     """Read the platform's secrets and the state. Raises CliError with the reason if that is not possible."""
     if is_inside_lab(stack):
         raise CliError("the lab only simulates the platform")

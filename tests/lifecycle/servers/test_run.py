@@ -1,0 +1,145 @@
+"""The Redfish client and the guards before a boot, against sushy-tools with its own fake systems."""
+
+import hashlib
+import ssl
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from types import SimpleNamespace
+
+import bcrypt
+import pytest
+from sushy_tools.emulator.main import app
+from werkzeug.serving import make_server
+
+from talos_stacks.cli.commands.doctor.bmcs import diagnose_bmcs
+from talos_stacks.clients.redfish import RedfishError
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.servers.run import ServerControl, connect
+from talos_stacks.lifecycle.servers.spec import POWER_CYCLE
+from talos_stacks.machinery.pki import SERVER_AUTH
+from talos_stacks.simulator.machine.pki import new_ca, server_context
+from talos_stacks.topology import load
+from tests.lifecycle.servers.support import SECRETS, cluster_with
+from tests.serving import serve_in_thread
+from tests.simulator.machine.lab import until
+
+RUNNING, OFF = "4c4c4544-0042-3510-8052-b4c04f4e3a01", "4c4c4544-0042-3510-8052-b4c04f4e3a02"
+OTHER = "4c4c4544-0042-3510-8052-b4c04f4e3a03"
+
+
+@pytest.fixture(scope="module")
+def emulator(tmp_path_factory):
+    folder, ca = tmp_path_factory.mktemp("bmc"), new_ca("site")
+    digest = bcrypt.hashpw(SECRETS["bmcPassword"].encode(), bcrypt.gensalt(4)).decode()
+    (folder / "users").write_text(f"{SECRETS['bmcUsername']}:{digest}\n")
+    systems = [{"uuid": uuid, "name": power, "power_state": power} for uuid, power in ((RUNNING, "On"), (OFF, "Off"))]
+    settings = {"FAKE_DRIVER": True, "FAKE_SYSTEMS": systems, "STATE_DIR": str(folder), "AUTH_FILE": folder / "users"}
+    app.configure(extra_config={f"SUSHY_EMULATOR_{key}": value for key, value in settings.items()})
+    pair, requests = ca.issue("bmc", [SERVER_AUTH], hosts=["127.0.0.1"]), []
+
+    def answer(request, respond):
+        requests.append(request["REQUEST_METHOD"])
+        return app(request, respond)
+
+    server = make_server("127.0.0.1", 0, answer, threaded=True, ssl_context=server_context(pair))
+    fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(pair.crt.decode())).hexdigest()
+    with serve_in_thread(server):
+        origin = f"https://127.0.0.1:{server.port}"
+        yield SimpleNamespace(origin=origin, fingerprint=fingerprint, ca=ca.crt.decode(), requests=requests)
+
+
+@pytest.fixture
+def bmc(emulator):
+    """Return the stack file's `bmc` of a system."""
+    emulator.requests.clear()
+    return lambda uuid: {"url": f"{emulator.origin}/redfish/v1/Systems/{uuid}", "fingerprint": emulator.fingerprint}
+
+
+def client(bmc, **secrets):
+    return connect(load(cluster_with(bmc)).nodes[1].bmc, SECRETS | secrets)
+
+
+def topology_in(lab, bmc):
+    cluster = cluster_with(bmc, nodes=f"{lab.network}.0/24", gateway=f"{lab.network}.1")
+    for node, octet in zip(cluster["nodes"], (11, 21), strict=True):
+        node["address"] = f"{lab.network}.{octet}"
+    return load(cluster)
+
+
+def worker_control(lab, topology):
+    return ServerControl(topology, topology.nodes[1], SECRETS, lab.credentials(), WaitOptions(timeout=30))
+
+
+def test_certificate_is_accepted_by_its_fingerprint_or_its_ca(emulator, bmc, monkeypatch):
+    monkeypatch.setenv("HTTPS_PROXY", "http://127.0.0.1:9")
+    with_colons = bytes.fromhex(emulator.fingerprint).hex(":").upper()
+    for trust in ({"fingerprint": with_colons}, {"ca": emulator.ca}):
+        server = client({"url": bmc(OFF)["url"], **trust}).read()
+        assert (server.uuid, server.is_off) == (OFF, True)
+
+
+@pytest.mark.parametrize("trust", [{}, {"fingerprint": "ab" * 32}, {"ca": new_ca("other").crt.decode()}])
+def test_unverified_bmc_gets_no_request_and_its_fingerprint_is_shown(emulator, bmc, trust):
+    with pytest.raises(RedfishError, match=emulator.fingerprint):
+        client({"url": bmc(OFF)["url"], **trust}).read()
+    assert emulator.requests == []
+
+
+def test_errors_name_the_fix_and_never_the_password(emulator, bmc):
+    with pytest.raises(RedfishError, match="rejects the credentials") as raised:
+        client(bmc(OFF), bmcPassword="wrong-password").read()
+    assert "wrong-password" not in str(raised.value)
+    with pytest.raises(RedfishError, match=r"add the path of the system to bmc\.url"):
+        client(bmc(OFF) | {"url": emulator.origin}).read()
+    with pytest.raises(RedfishError, match=r"check bmc\.url"):
+        client(bmc(OTHER)).read()
+
+
+def test_only_the_named_image_is_ejected(bmc, tmp_path, monkeypatch):
+    class Images(BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(200)
+            self.end_headers()
+            self.wfile.write(b"image")
+
+    monkeypatch.setenv("no_proxy", "*")
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    redfish = client(bmc(OFF))
+    with serve_in_thread(HTTPServer(("127.0.0.1", 0), Images)) as url:
+        redfish.insert(f"{url}/rescue.iso")
+    redfish.eject("talos")
+    assert redfish.inserted_images() == [f"{url}/rescue.iso"]
+    redfish.eject("rescue")
+    assert redfish.inserted_images() == []
+
+
+async def test_machine_at_the_address_must_be_the_server_of_the_bmc(lab, emulator, bmc):
+    await lab.in_maintenance("worker", 21, uuid=RUNNING)
+    assert await worker_control(lab, topology_in(lab, bmc(RUNNING))).plan(may_boot=True) is None
+    wrong = topology_in(lab, bmc(OFF))
+    with pytest.raises(OperationError, match=f"its BMC manages .*{OFF}, but Talos at its address reports .*{RUNNING}"):
+        await worker_control(lab, wrong).plan(may_boot=True)
+    (diagnosis,) = await diagnose_bmcs(wrong, SECRETS, ["small-worker"])
+    assert (diagnosis.state, diagnosis.hint) == ("bad", "correct its address or bmc.url")
+    assert set(emulator.requests) == {"GET"}
+
+
+async def test_confirmation_does_not_cut_the_power_of_another_node(lab, emulator, bmc, monkeypatch):
+    machine = await lab.in_maintenance("small-controlplane", 11, uuid=RUNNING)
+    await lab.apply(machine, lab.configuration("small-controlplane"))
+    await until(lambda: machine.session and machine.session.found_installation, "the installed system to boot")
+    await until(lambda: lab.is_reachable(machine), "the control plane to respond")
+    monkeypatch.setenv(POWER_CYCLE, "small-worker")
+    with pytest.raises(OperationError, match="its BMC manages the server of the node small-controlplane"):
+        await worker_control(lab, topology_in(lab, bmc(RUNNING))).plan(may_boot=True)
+    assert set(emulator.requests) == {"GET"}
+
+
+async def test_bmc_of_a_configured_node_is_not_contacted(lab, emulator, bmc):
+    assert await worker_control(lab, topology_in(lab, bmc(OFF))).plan(may_boot=False) is None
+    assert emulator.requests == []
+
+
+async def test_doctor_blocks_on_a_configured_node_that_is_off(lab, bmc):
+    (diagnosis,) = await diagnose_bmcs(topology_in(lab, bmc(OFF)), SECRETS, [])
+    assert diagnosis.state == "bad" and "replace small-worker" in diagnosis.hint
