@@ -104,7 +104,7 @@ def test_discover_boots_servers_and_doctor_checks_their_bmcs(stack: Rehearsal) -
 
     for node in stack.topology["nodes"]:
         del node["installDisk"]
-    stack.write()
+    stack.save()
     assert "it was left alone" in stack.cli("discover", "--boot", "--write", fails=True)
     assert stack.journal("bmc-action") == []
 
