@@ -113,7 +113,6 @@ class Rollout:
         self._preflight = UpgradePreflight(context)
         self._migration = MigrationGates(context)
         self._hardware = HardwareGate(context)
-        self._servers: ServerGate | None = None
         self.workload = WorkloadGate(context, self.probe)
         self._retiring = next((node for node in leaving if isinstance(node, Node)), None)
         self._etcd_exists = Once(self.probe.etcd_exists)
@@ -171,9 +170,8 @@ class Rollout:
         )
 
     def server_gate(self, trust: NodeTrust, config: pulumi.Config) -> ServerGate:
-        """Return the gate that boots servers through their BMCs, and add its last step to the gate before a join."""
-        self._servers = ServerGate(self._context, self.probe, trust, config)
-        return self._servers
+        """Return the gate that boots servers through their BMCs."""
+        return ServerGate(self._context, self.probe, self._hardware, trust, config)
 
     def kubeadm_removal_gate(self) -> pulumi.ResourceHookBinding:
         """Return the gate before a kubeadm node is removed, which is the first step if its address is reused."""
@@ -280,8 +278,6 @@ class Rollout:
     async def _before_join(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
         await self._hardware.check_all(node, is_new=True)
-        if self._servers:
-            await self._servers.prepare_installation(node, partial(self._hardware.check, node, is_new=True))
         if await self.etcd_exists():
             await self._cluster_prepared()
             await self._scheduler.acquire(node, partial(self._prepare_join, args), is_joining=True)

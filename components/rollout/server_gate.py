@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -20,6 +20,7 @@ from talos_stacks.topology.platforms.bare_metal.node import bmc_of
 
 from ..relay.trust import NodeTrust
 from .context import RolloutContext, RolloutPart
+from .hardware_gate import HardwareGate
 
 if TYPE_CHECKING:
     from talos_stacks.lifecycle.servers.run import ServerControl  # needs sushy, and no preview contacts a BMC
@@ -31,10 +32,17 @@ class ServerGate(RolloutPart):
     Only a node that may get a config in maintenance mode is ever booted. The BMC of a running node is not contacted.
     """
 
-    def __init__(self, context: RolloutContext, probe: HealthProbe, trust: NodeTrust, config: pulumi.Config) -> None:
+    def __init__(
+        self,
+        context: RolloutContext,
+        probe: HealthProbe,
+        hardware: HardwareGate,
+        trust: NodeTrust,
+        config: pulumi.Config,
+    ) -> None:
         """``config`` has the credentials of the BMCs."""
         super().__init__(context)
-        self._probe, self._trust, self._config = probe, trust, config
+        self._probe, self._hardware, self._trust, self._config = probe, hardware, trust, config
         self._nodes = [node for node in self._topology.nodes if bmc_of(node)]
         new = [node for node in self._nodes if node.name not in self._state.configured]
         self._announced = [node for node in new if trust.is_unconfigured(node)]
@@ -53,15 +61,6 @@ class ServerGate(RolloutPart):
         if not self._nodes:
             return pulumi.ResourceHookBinding()
         return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("boot servers", self._before_create)])
-
-    async def prepare_installation(self, node: Node, check_hardware: Callable[[], Awaitable[None]]) -> None:
-        """Prepare a booted server for its first config. Raises RunError."""
-        if bmc_of(node):
-            self._joining.add(node.name)
-            try:
-                await (await self._control(node)).prepare_installation(check_hardware)
-            except OperationError as error:
-                raise pulumi.RunError(str(error)) from None
 
     def after_cleanup(
         self, resources: Sequence[pulumi.Input[pulumi.Resource]]
@@ -90,6 +89,22 @@ class ServerGate(RolloutPart):
         if errors:
             self._reported.add(errors)
             raise pulumi.RunError(errors)
+        node = self._topology.node(args.name)
+        if bmc_of(node) and self._trust.is_unconfigured(node) and node.name not in self._joining:
+            self._joining.add(node.name)
+            await self._prepare_installation(node)
+
+    async def _prepare_installation(self, node: Node) -> None:
+        """This precedes the node's Release, which would otherwise report an earlier installation as its version."""
+
+        async def check_hardware() -> None:
+            await self._hardware.check_all(node, is_new=True)
+            await self._hardware.check(node, is_new=True)
+
+        try:
+            await (await self._control(node)).prepare_installation(check_hardware)
+        except OperationError as error:
+            raise pulumi.RunError(str(error)) from None
 
     async def _boot(self, nodes: Sequence[Node]) -> str:
         from talos_stacks.lifecycle.servers.run import boot_together

@@ -33,7 +33,11 @@ def to_finding(error: ErrorDetails, loc: Path, model: type[BaseModel], sibling_k
     """Convert an error at ``loc`` in the stack file. ``sibling_keys`` holds the other keys of the same mapping."""
     kind, value, context = error["type"], error["input"], error.get("ctx", {})
     is_explained = context.get("message") == "is empty"
-    if value is None and not is_explained and kind in ("refused", "unknown_choice", "bool_type", "int_type", "literal_error"):
+    if (
+        value is None
+        and not is_explained
+        and kind in ("refused", "unknown_choice", "bool_type", "int_type", "literal_error")
+    ):
         value, message, hint = _empty(loc, model)
     elif kind == "refused":
         value, message, hint = NOTHING if context["hidden"] else value, context["message"], context["hint"]

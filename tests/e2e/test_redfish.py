@@ -86,7 +86,8 @@ def test_servers_are_booted_replaced_and_powered_off(stack: Rehearsal) -> None:
 
     stack.node(WORKER)["retire"] = True
     stack.save()
-    output += stack.up()
+    output += (retired := stack.up())
+    assert "treating the machine as dead" not in retired
     eventually(lambda: stack.machines()[WORKER]["stage"] == "off", what="the retired server to power off")
 
     password = stack.command("pulumi", "config", "get", "bmcPassword").strip()
@@ -150,7 +151,8 @@ def test_bmc_of_a_running_node_is_left_alone_and_its_retired_server_rejoins(stac
     since = len(stack.journal())
     del stack.node(WORKER)["retire"]
     stack.save()
-    stack.up()
+    assert "already on its disk" not in stack.up()
+    stack.up("--expect-no-changes")
     assert actions(stack, WORKER, since) == [*BOOT, "ForceOff", "eject", *BOOT, *INSTALL]
     assert stack.machines_with("wiped", since) == stack.machines_with("installed", since) == [WORKER]
     assert_joined(stack)

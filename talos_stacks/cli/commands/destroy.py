@@ -23,7 +23,8 @@ from talos_stacks.topology.state_check import CHECK_DELETION, DELETION_PREFIX
 
 _ABOUT = """Destroy a cluster. This resets every reachable node, without draining it or checking etcd quorum. It
 then deletes the platform's resources, such as VMs, and removes the secrets from the state. Bare-metal
-nodes return to maintenance mode. Unreachable nodes are listed and left as they are.
+nodes return to maintenance mode, or power off if the stack file says so. Unreachable nodes are listed and
+left as they are.
 
 The data cannot be recovered, so save an etcd snapshot and a talosconfig first. Without --yes, you must
 type the stack's name. Plain `pulumi destroy` is rejected. After a failure or an interruption, run the

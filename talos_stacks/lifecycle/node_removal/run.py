@@ -187,10 +187,13 @@ class _Removal:
         # A control plane that failed to leave etcd reboots, even if it was told to power off.
         comes_back = bool(self._reset_boot_id) and (self._membership.reboot or member)
         longest = self._wait_options.timeout / 2 if comes_back else dead_after(self._wait_options.timeout)
+        what, outcome = "the Talos API to respond", "treating the machine as dead"
+        if comes_back:
+            what, outcome = "the node to come back from its reset", outcome if member else _MAY_HAVE_MOVED
+        elif self._reset_boot_id:
+            what, outcome = "the reset to power the machine off", "treating the machine as powered off"
         if silent < longest:
-            what = "the node to come back from its reset" if comes_back else "the Talos API to respond"
             return Unmet("no response", "check the node's console", what)
-        outcome = _MAY_HAVE_MOVED if comes_back and not member else "treating the machine as dead"
         self._wait_options.report(f"{label(self._machine)}: no response for {silent:.0f} s; {outcome}")
         return None
 
