@@ -11,6 +11,9 @@ from typing import TypeAlias
 
 from talos_stacks.deprecated import renamed
 
+WARNING_PREFIX = "warning: "
+"""Starts a progress line that is a warning."""
+
 Path: TypeAlias = tuple[str | int, ...]
 """The keys and indexes that lead to a value, such as ``("nodes", 2, "address")``."""
 

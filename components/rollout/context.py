@@ -3,6 +3,9 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+import pulumi
+
+from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
@@ -10,6 +13,14 @@ from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..state.deployed import DeployedState
 from .registry import NodeRegistry
+
+
+def log_progress(line: str) -> None:
+    """Send an operation's progress line to Pulumi, as a warning if it has that prefix."""
+    if line.startswith(WARNING_PREFIX):
+        pulumi.log.warn(line.removeprefix(WARNING_PREFIX))
+    else:
+        pulumi.log.info(line)
 
 
 @dataclass(frozen=True, repr=False)

@@ -32,7 +32,7 @@ from ..changes.config_impact import config_in
 from ..relay.trust import NodeTrust
 from ..state.deployed import DeployedState
 from .config_apply import ConfigApplySteps
-from .context import RolloutContext
+from .context import RolloutContext, log_progress
 from .dead_member import remove_dead_member
 from .firewall_access import FirewallAccess
 from .hardware_gate import HardwareGate
@@ -82,7 +82,7 @@ class Rollout:
             causes: Finds the patch or stack file key to name when a change is reverted.
         """
         self._topology, self._state, self._credentials_output = topology, state or DeployedState(), credentials
-        self._wait_options = wait_options = WaitOptions(timeout=topology.rollout.timeout, report=pulumi.log.info)
+        self._wait_options = wait_options = WaitOptions(timeout=topology.rollout.timeout, report=log_progress)
         self.registry = NodeRegistry()
         self._blank_machines = blank_machines(topology, self._state.configured)
         is_half_created = self._state.memberships and not self._state.is_bootstrapped

@@ -9,6 +9,7 @@ from typing import TypeVar
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, Ports
+from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.health.conditions import (
     API_RESPONDS,
     IN_MAINTENANCE,
@@ -180,6 +181,11 @@ async def report_heartbeats(report: Report, line: Callable[[float], str]) -> Asy
         yield
     finally:
         task.cancel()
+
+
+def warn(report: Report, message: str) -> None:
+    """Report a warning, such as a skipped precaution with its reason. Unlike progress, it stays on the screen."""
+    report(f"{WARNING_PREFIX}{message}")
 
 
 def label(machine: Addressable) -> str:

@@ -6,6 +6,8 @@ import contextlib
 import grpc
 from pulumi.runtime.proto import engine_pb2, engine_pb2_grpc
 
+from talos_stacks.findings import WARNING_PREFIX
+
 
 class EngineLog:
     """The engine's log. Messages are dropped if the engine is gone, or if its address is empty."""
@@ -16,10 +18,10 @@ class EngineLog:
         self._pending: set[asyncio.Task[None]] = set()
 
     def info(self, urn: str, message: str) -> None:
-        """Send a progress message in the background."""
-        task = asyncio.ensure_future(
-            self._send(engine_pb2.LogRequest(severity=engine_pb2.INFO, message=message, urn=urn))
-        )
+        """Send a progress message in the background, as a warning if it has that prefix."""
+        severity = engine_pb2.WARNING if message.startswith(WARNING_PREFIX) else engine_pb2.INFO
+        request = engine_pb2.LogRequest(severity=severity, message=message.removeprefix(WARNING_PREFIX), urn=urn)
+        task = asyncio.ensure_future(self._send(request))
         self._pending.add(task)
         task.add_done_callback(self._pending.discard)
 
