@@ -4,20 +4,20 @@ import base64
 import json
 from collections.abc import Callable
 from functools import cache
+from pathlib import Path
 from typing import Any
 
 from google.protobuf.struct_pb2 import Struct, Value
 
 from talos_stacks.machinery import Bundle, GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.simulator.fake_providers.talos import bundle
-from tests.shared import shared
 
 SIGNATURE, UNKNOWN = "4dabf18193072939515e22adb298388d", "04da6b54-80e4-46f7-96ec-b56ff0331ba9"
 
 
 @cache
 def recorded() -> list[dict[str, Any]]:
-    calls: list[dict[str, Any]] = json.loads(shared("golden/talos-provider.json").read_text())
+    calls: list[dict[str, Any]] = json.loads(Path(__file__).with_name("talos-provider.json").read_text())
     return calls
 
 
