@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from talos_stacks.versions import Contract, Version, parse_tag, read_version
+from talos_stacks.versions import Contract, Version, parse_tag
 
 
 @dataclass(frozen=True)
@@ -108,7 +108,7 @@ def kubernetes_upgrade_path_error(running: str, target: str) -> str:
 
     A version that cannot be parsed is accepted.
     """
-    old, new = read_version(running), read_version(target)
+    old, new = parse_tag(running), parse_tag(target)
     if old is None or new is None or old.contract == new.contract:
         return ""
     if new < old:

@@ -50,7 +50,7 @@ class Version:
 
 
 def read_version(raw: object) -> Version | None:
-    """Parse ``v1.13.9``. Return None for anything else."""
+    """Parse ``v1.13.9``, and return None for anything else. A node's or an image's tag needs `parse_tag`."""
     match = _VERSION.fullmatch(raw) if isinstance(raw, str) else None
     return Version(*map(int, match.groups())) if match else None
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.contracts.meaning import format_for, format_of
 from talos_stacks.topology.contract_raise import proven_since
-from talos_stacks.versions import Contract, image_version, read_contract, read_version
+from talos_stacks.versions import Contract, image_version, parse_tag, read_contract
 
 from ..messages import node_list
 from ..state.deployed import AppliedConfig
@@ -62,5 +62,5 @@ def _is_unfinished(change: StackChange, old: Contract, new: Contract) -> bool:
 
 def _running_talos(change: StackChange, applied: AppliedConfig, unknown: Contract) -> Contract:
     release = change.state.releases.get(applied.name)
-    version = read_version(release.version) if release else image_version(applied.images.installer)
+    version = parse_tag(release.version) if release else image_version(applied.images.installer)
     return version.contract if version else unknown

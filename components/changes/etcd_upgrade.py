@@ -17,7 +17,7 @@ from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.arguments import managed_arguments
 from talos_stacks.machinery.contract import release_of
 from talos_stacks.topology import Node, Topology
-from talos_stacks.versions import Contract, Version, image_version, read_version
+from talos_stacks.versions import Contract, Version, image_version, parse_tag
 
 from .change import StackChange
 
@@ -97,7 +97,7 @@ def _members(change: StackChange) -> list[_Member]:
     for old, node in change.existing_nodes:
         if node.is_controlplane and old.is_controlplane and (final := change.render(node)):
             installed, new_talos = change.state.releases.get(node.name), _talos_of(change.topology, node)
-            old_talos = read_version(installed.version) if installed and new_talos else None
+            old_talos = parse_tag(installed.version) if installed and new_talos else None
             members.append(_Member(old.configuration, final, old_talos, new_talos))
     has_error = any(upgrade_path_error(str(member.old_talos), str(member.new_talos)) for member in members)
     return [] if has_error else members

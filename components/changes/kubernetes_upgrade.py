@@ -8,7 +8,7 @@ from talos_stacks.findings import Finding, join_names, plural
 from talos_stacks.kubernetes_removals import removed_in
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.topology import Node
-from talos_stacks.versions import Contract, Version, image_version, read_version
+from talos_stacks.versions import Contract, Version, image_version, parse_tag
 
 from ..messages import node_list
 from ..state.deployed import kubernetes_images
@@ -21,7 +21,7 @@ def check_upgrade_path(change: StackChange) -> Iterator[Finding]:
     """Reject skipping a minor version, or going back to an earlier one."""
     desired = change.topology.versions.kubernetes
     for version, nodes in _nodes_by_other_version(change).items():
-        running = read_version(version)
+        running = parse_tag(version)
         if running is None or running.contract == desired.contract:
             continue
         if running.major == desired.major and desired.minor == running.minor + 1:
@@ -95,19 +95,20 @@ def _is_pinned_below(change: StackChange, node: Node, component: str) -> bool:
 def _running_versions(change: StackChange, node: Node) -> dict[str, Version]:
     """Return the versions of the node's Kubernetes components, by image tag. Other tags are ignored."""
     tags = map(tag, change.state.kubernetes_images_of(node.name).values())
-    return {text: version for text in tags if (version := read_version(text))}
+    return {text: version for text in tags if (version := parse_tag(text))}
 
 
 def _nodes_by_other_version(change: StackChange) -> Mapping[str, list[Node]]:
     """Group the nodes by each component version that differs from the stack file's."""
     nodes: dict[str, list[Node]] = defaultdict(list)
     for node in change.topology.nodes:
-        for version in _running_versions(change, node):
-            if version != str(change.topology.versions.kubernetes):
-                nodes[version].append(node)
+        for text, version in _running_versions(change, node).items():
+            if version != change.topology.versions.kubernetes:
+                nodes[text].append(node)
     return nodes
 
 
 def _gets_desired_version(change: StackChange, node: Node) -> bool:
     """Return False if patches give the node other images."""
-    return str(change.topology.versions.kubernetes) in map(tag, kubernetes_images(change.render_text(node)).values())
+    images = kubernetes_images(change.render_text(node)).values()
+    return change.topology.versions.kubernetes in map(image_version, images)

@@ -8,7 +8,7 @@ import pulumi
 from talos_stacks.clients.talos.manifests import objects_of
 from talos_stacks.lifecycle.manifests.spec import REMOVED, changes
 from talos_stacks.talos_features import has_manifest_inventory
-from talos_stacks.versions import read_version
+from talos_stacks.versions import parse_tag
 
 _FIRST_SYNC = (
     "the bootstrap manifests are synced to this cluster for the first time: changes that Talos never applied are"
@@ -35,7 +35,7 @@ async def _report(args: pulumi.ResourceHookArgs) -> None:
             pulumi.log.warn(_FIRST_SYNC)
         return
     # An object never enters the inventory if it is removed from the manifests before Talos starts keeping one.
-    versions = [read_version(inputs.get("talos")) for inputs in (old, new)]
+    versions = [parse_tag(inputs.get("talos") or "") for inputs in (old, new)]
     has_inventory = all(version and has_manifest_inventory(version) for version in versions)
     outcome = _PRUNED if has_inventory else _ORPHANED
     old_secrets, secrets = (set(inputs.get("secrets") or ()) for inputs in (old, new))

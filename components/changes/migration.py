@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from talos_stacks.clients.talos.kubernetes_images import tag
 from talos_stacks.findings import NOTHING, Finding, join_names
+from talos_stacks.versions import parse_tag
 
 from ..messages import node_list
 from .change import StackChange
@@ -38,7 +39,7 @@ def check_versions(change: StackChange) -> Iterator[Finding]:
     talos = {release.version for release in state.releases.values() if release.version}
     kubernetes = {tag(image) for name in state.nodes for image in state.kubernetes_images_of(name).values()}
     for key, desired, running in (("talos", versions.talos, talos), ("kubernetes", versions.kubernetes, kubernetes)):
-        if running and str(desired) not in running:
+        if running and desired not in map(parse_tag, running):
             message = f"is not the version on the migrated nodes ({', '.join(sorted(running))})"
             yield Finding.at(("versions", key), str(desired), message, "restore it until the migration is complete")
 

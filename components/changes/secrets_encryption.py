@@ -10,7 +10,7 @@ from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machinery.encryption import IDENTITY, provider_names
 from talos_stacks.talos_features import encrypts_in_steps
 from talos_stacks.topology import Node, Topology
-from talos_stacks.versions import read_version
+from talos_stacks.versions import parse_tag
 
 from ..messages import node_list
 from .change import StackChange
@@ -133,7 +133,7 @@ def _compare(change: StackChange) -> list[_Providers]:
 def _upgrade_needs_encryption(change: StackChange, keys: _Providers) -> bool:
     """Return whether the node has no encryption, and is upgraded to a Talos version that rejects such a config."""
     installed = change.state.releases.get(keys.node.name)
-    running = read_version(installed.version) if installed else None
+    running = parse_tag(installed.version) if installed else None
     runs_older = running is not None and not encrypts_in_steps(running)
     gets_newer = encrypts_in_steps(change.topology.talos_of(keys.node))
     return runs_older and gets_newer and keys.old == (IDENTITY,)

@@ -8,7 +8,7 @@ from talos_stacks.compatibility import SUPPORT, upgrade_path_error
 from talos_stacks.findings import Finding, Path
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.topology import Node
-from talos_stacks.versions import read_version
+from talos_stacks.versions import parse_tag
 
 from ..messages import api_outage_suffix, node_list
 from ..state.deployed import InstalledTalos
@@ -32,7 +32,7 @@ def check_kubernetes_support(change: StackChange) -> Iterator[Finding]:
     for node, old, new in _upgrades(change):
         support = SUPPORT.get(change.topology.talos_of(node).contract)
         kubelet_tag = tag(change.state.nodes[node.name].images.kubelet)
-        kubelet = read_version(kubelet_tag)
+        kubelet = parse_tag(kubelet_tag)
         if support is None or kubelet is None or old.version == new.version:
             continue
         if not support.can_run(kubelet):
@@ -58,7 +58,7 @@ def describe_upgrades(change: StackChange) -> Iterator[str]:
     """Describe each distinct upgrade, with the nodes that get it."""
     affected: dict[tuple[str, str], list[Node]] = defaultdict(list)
     for node, old, new in _upgrades(change):
-        running, desired = read_version(old.version), read_version(new.version)
+        running, desired = parse_tag(old.version), parse_tag(new.version)
         verb = "downgraded" if running and desired and desired < running else "upgraded"
         affected[_describe_difference(old, new), verb].append(node)
     order = f"one control plane at a time, then {RolloutOrder.of(change.topology).describe_workers('worker')}"

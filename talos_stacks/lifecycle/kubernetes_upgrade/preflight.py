@@ -17,7 +17,7 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.versions import Contract, read_version
+from talos_stacks.versions import Contract, parse_tag
 
 
 class Preflight:
@@ -51,7 +51,7 @@ class Preflight:
         machine = member.machine
         client = await self._client_pool.client(machine)
         running, texts = (await client.version()).tag, await client.machine_configurations()
-        talos, target = read_version(running), read_version(self._version)
+        talos, target = parse_tag(running), parse_tag(self._version)
         support = SUPPORT.get(talos.contract) if talos else None
         problems = []
         if support and target and not support.can_run(target):
@@ -81,7 +81,7 @@ class Preflight:
                 problems.append(f"{label(machine)}: its Node is not registered; see `kubectl get nodes`")
             elif not node.ready:
                 problems.append(f"{label(machine)}: its Node is not ready; see `kubectl describe node {node.name}`")
-        target = read_version(self._version)
+        target = parse_tag(self._version)
         if target and _changes_minor_version(target.contract, configurations):
             for lines in await asyncio.gather(*map(self._check_requested_apis, self._control_planes)):
                 problems += lines
@@ -108,7 +108,7 @@ class Preflight:
 def _changes_minor_version(target: Contract, configurations: Mapping[str, str]) -> bool:
     """Return whether any node changes its minor version."""
     tags = (tag(image) for text in configurations.values() for image in images(text).values())
-    return any(version and version.contract != target for version in map(read_version, tags))
+    return any(version and version.contract != target for version in map(parse_tag, tags))
 
 
 def _check_config(member: NodeImages, text: str) -> Iterator[str]:
@@ -118,7 +118,7 @@ def _check_config(member: NodeImages, text: str) -> Iterator[str]:
         if problem := kubernetes_upgrade_path_error(tag(current.get(name, "")), tag(image)):
             yield f"{machine}: cannot change {name} to {tag(image)}: {problem}"
     for argument in arguments(text):
-        target = read_version(tag(member.images.get(argument.component, "")))
+        target = parse_tag(tag(member.images.get(argument.component, "")))
         removed = target and removed_in(argument.component, argument.kind, argument.name, target.contract)
         if removed:
             yield (

@@ -14,7 +14,7 @@ from talos_stacks.health.polling import WaitOptions, all_of, poll_until
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.talos_features import has_manifest_inventory
-from talos_stacks.versions import read_version
+from talos_stacks.versions import parse_tag
 
 
 @dataclass(frozen=True)
@@ -93,7 +93,7 @@ async def _query(
         if absent := _missing_manifests(active.manifests.keys(), manifests.names, names):
             hint = f"see `talosctl -n {node.address} dmesg`; a manifest URL must be reachable and return YAML"
             return Unmet(f"missing {absent}", hint, "the node to list its manifests")
-        release = read_version(version.tag)
+        release = parse_tag(version.tag)
         staged = (node.name,) if declared(texts.get("persistent", "")) not in (active, declared("")) else ()
         prunes = release is not None and has_manifest_inventory(release)
         return DesiredManifests(listed, prunes, staged, shown=manifests.names | (names - active.manifests.keys()))

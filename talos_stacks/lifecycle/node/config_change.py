@@ -10,7 +10,7 @@ from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
-from talos_stacks.versions import Version, read_version
+from talos_stacks.versions import Version, parse_tag
 
 _QUICK_PROBE = WaitOptions(timeout=5)
 
@@ -72,7 +72,7 @@ class ConfigChange:
                     hint = "check its console; if it hangs, power-cycle it"
                     return Unmet("the node is shutting down", hint, "the node to finish rebooting")
                 dry_run = await client.apply(self._config, mode=ApplyMode.AUTO, dry_run=True)
-                running = read_version((await client.version()).tag) or talos
+                running = parse_tag((await client.version()).tag) or talos
                 effects = effects_of_texts(await client.machine_configuration(), self._config, running.minor)
             except TalosError as error:
                 if error.code is Code.INVALID_ARGUMENT:

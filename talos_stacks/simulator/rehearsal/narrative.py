@@ -7,7 +7,7 @@ from talos_stacks.findings import join_names, plural
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Stage
 from talos_stacks.simulator.rehearsal.replay import Gap, History, MachineHistory, State
-from talos_stacks.versions import read_version
+from talos_stacks.versions import parse_tag
 
 INTERRUPTED = "interrupted"
 """The cause of a failure after Ctrl-C."""
@@ -121,7 +121,7 @@ def _describe_effects(changed: Sequence[MachineHistory]) -> Iterator[str]:
 
 def _describe_upgrade(product: str, versions: Sequence[tuple[str, str]]) -> str:
     """Describe the old and the new version of several nodes."""
-    parsed = ((read_version(old), read_version(new)) for old, new in versions)
+    parsed = ((parse_tag(old), parse_tag(new)) for old, new in versions)
     verb = "downgraded" if all(old and new and new < old for old, new in parsed) else "upgraded"
     before, after = dict.fromkeys(old for old, _ in versions), dict.fromkeys(new for _, new in versions)
     return f"{verb} {product} from {join_names(before)} to {join_names(after)} on"

@@ -2,6 +2,7 @@
 
 import pytest
 
+from talos_stacks.compatibility import kubernetes_upgrade_path_error
 from tests.components.changes.support import change_of, errors, errors_for, lab_plan, notes, versions
 
 
@@ -74,3 +75,14 @@ def test_gate_that_the_new_version_locks_is_rejected(patches):
     deployed = lab_plan(versions(kubernetes="v1.33.4"), patches)
     (error,) = errors_for(versions(kubernetes="v1.34.3"), deployed=deployed)
     assert "the feature gate APIServerTracing of kube-apiserver, which is locked to true but has the other" in error
+
+
+@pytest.mark.parametrize("suffix", ["-slim", "-rc.1", "+custom"])
+def test_tag_with_a_suffix_counts_as_its_version(suffix):
+    change = upgrade("v1.36.1", "v1.36.1")
+    change.state.kubernetes["lab-worker-02"] = {"kubelet": f"ghcr.io/siderolabs/kubelet:v1.36.1{suffix}"}
+    assert errors(change) == notes(change) == []
+    change.state.kubernetes["lab-worker-02"] = {"kubelet": f"ghcr.io/siderolabs/kubelet:v1.34.1{suffix}"}
+    (error,) = errors(change)
+    assert f"more than one minor version above v1.34.1{suffix}" in error
+    assert "cannot skip" in kubernetes_upgrade_path_error(f"v1.34.1{suffix}", f"v1.36.1{suffix}")

@@ -102,3 +102,7 @@ def test_long_node_list_is_shortened():
 def test_changed_extensions_count_as_an_upgrade():
     (note,) = notes_for(lambda cluster: cluster["images"]["default"]["extensions"].pop())
     assert re.match(r"Talos v1\.13\.9 with other extensions or kernel arguments \(\w{8} to \w{8}\) on lab-", note)
+
+
+def test_downgrade_from_a_prerelease_gets_the_checks_of_its_release():
+    assert errors_for(unchanged, talos="v1.14.0-rc.1") == errors_for(unchanged, talos="v1.14.0") != []

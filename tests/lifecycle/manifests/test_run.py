@@ -127,6 +127,12 @@ async def test_sync_creates_and_prunes_and_is_idempotent(
     assert await cluster.sync() == {} and cluster.messages == []
 
 
+@pytest.mark.parametrize("tag", ["v1.14.0-rc.1", "v1.13.9-3-g0a1b2c3-dirty"])
+async def test_prereleases_and_custom_builds_are_pruned(cluster: Cluster, tag: str) -> None:
+    cluster.control_planes["cp1"].tag = tag
+    assert await cluster.sync() == {} and config_maps(cluster) == {"own"}
+
+
 async def test_first_sync_records_drift_instead_of_pruning(cluster: Cluster) -> None:
     left = {"ConfigMap default/old": "is no longer in any manifest and will be deleted"}
     assert await cluster.sync(prunes=False) == left and config_maps(cluster) == {"own", "old"}
