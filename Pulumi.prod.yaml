@@ -78,7 +78,7 @@ config:
     images:
       default: { extensions: [siderolabs/intel-ucode, siderolabs/intel-ice-firmware] }
     rollout:
-      workersAtOnce: 2
+      workersAtOnce: 2 # set 1 unless every Ceph pool's failureDomain is the zone; Rook drains one domain at a time
       healthChecks: [rook-ceph] # runs only around a drain, so the first `up` does not need Ceph
     platform:
       kind: bare-metal

@@ -45,7 +45,7 @@ def test_json_has_severity_location_and_hint(checkout: Path, run: Run) -> None:
     assert code == 2 and not result["clean"]
     (budget,) = [item for item in result["findings"] if item["check"] == "disruption-budget"]
     assert budget == {
-        "severity": "stop",
+        "severity": "warning",
         "about": "shop/database",
         "check": "disruption-budget",
         "file": None,
@@ -53,8 +53,8 @@ def test_json_has_severity_location_and_hint(checkout: Path, run: Run) -> None:
         "path": "PodDisruptionBudget/shop/database",
         "value": None,
         "message": "allows no eviction: healthy pods: 3, required: 3",
-        "hint": "allow one disruption, or add a replica",
-        "cure": "allow one disruption, or add a replica",
+        "hint": "unless its operator relaxes it after a cordon, allow one disruption, or add a replica",
+        "cure": "unless its operator relaxes it after a cordon, allow one disruption, or add a replica",
     }
 
 

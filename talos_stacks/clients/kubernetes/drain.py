@@ -1,12 +1,14 @@
 """Drain a Node with the Eviction API, which respects PodDisruptionBudgets."""
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+import contextlib
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
+from talos_stacks.clients.kubernetes.nodes import nodes
 from talos_stacks.findings import join_names, plural
 
 _MIRROR = "kubernetes.io/config.mirror"
@@ -15,6 +17,26 @@ _FINISHED_PHASES = frozenset({"Succeeded", "Failed"})
 _REPEAT_INTERVAL = 30.0
 """Seconds after which an unchanged progress line is repeated."""
 _POLL_INTERVAL = 1.0  # seconds
+_HINT = "free up capacity on other nodes, or relax the PodDisruptionBudget (`kubectl get pdb -A`)"
+_ONLY_NODE_HINT = "no other Node can take these pods; in a cluster of one node, set `rollout.drain.timeout: 0`"
+_ROOK_HINT = (
+    "Rook releases one failure domain at a time, once Ceph has recovered (`spec.disruptionManagement` of the"
+    " CephCluster): add rook-ceph to rollout.healthChecks, and set `rollout.workersAtOnce: 1` unless every pool's"
+    " `failureDomain` is the zone"
+)
+_OPERATOR_HINTS = {
+    ("longhorn.io/component", "instance-manager"): (
+        "Longhorn protects a node with an attached volume or a volume's last healthy replica: detach that volume, raise"
+        " its `numberOfReplicas`, or change Longhorn's setting `node-drain-policy`"
+    ),
+    ("cnpg.io/podRole", "instance"): (
+        "CloudNativePG protects a primary until it can switch over to a healthy replica on another node: raise the"
+        " Cluster's `spec.instances`, or accept the downtime with `spec.enablePDB: false`"
+    ),
+    ("app", "rook-ceph-osd"): _ROOK_HINT,
+    ("app", "rook-ceph-mon"): _ROOK_HINT,
+}
+"""By pod label. These operators own their budgets, and would revert an edit of one."""
 
 
 @dataclass(frozen=True)
@@ -24,6 +46,8 @@ class Pod:
     namespace: str
     name: str
     uid: str
+    hint: str = field(default=_HINT, compare=False)
+    """What to do if it cannot be evicted."""
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
@@ -32,11 +56,10 @@ class Pod:
 class DrainError(Exception):
     """A drain that timed out. ``held`` maps each remaining pod to the reason why it is still there."""
 
-    def __init__(self, node: str, waited: float, held: Mapping[str, str]) -> None:
+    def __init__(self, node: str, waited: float, held: Mapping[str, str], hint: str = _HINT) -> None:
         """``waited`` is in seconds."""
         self.held = held
         pods = "; ".join(f"{pod}: {reason}" for pod, reason in sorted(held.items()))
-        hint = "free up capacity on other nodes, or relax the PodDisruptionBudget (`kubectl get pdb -A`)"
         super().__init__(f"{node}: drain timed out after {waited:.0f} s: {pods}; {hint}")
 
 
@@ -57,7 +80,10 @@ class _Targets:
         selected = []
         for item in listed:
             metadata = item["metadata"]
-            pod, workload = Pod(metadata["namespace"], metadata["name"], metadata.get("uid", "")), _workload(metadata)
+            labels = (metadata.get("labels") or {}).items()
+            hint = next((_OPERATOR_HINTS[label] for label in labels if label in _OPERATOR_HINTS), _HINT)
+            pod = Pod(metadata["namespace"], metadata["name"], metadata.get("uid", ""), hint)
+            workload = _workload(metadata)
             stays = _tolerates_cordon(item) or workload in self._workloads
             if self._is_first_listing or pod in self._pods or not stays:
                 self._pods.add(pod)
@@ -65,6 +91,10 @@ class _Targets:
                 selected.append(pod)
         self._is_first_listing = False
         return selected
+
+    def hints(self, names: Collection[str]) -> list[str]:
+        """Return the distinct hints for the pods with these names."""
+        return sorted({pod.hint for pod in self._pods if str(pod) in names}) or [_HINT]
 
 
 async def drain(
@@ -93,28 +123,33 @@ async def drain(
             report(line if line != last_line else f"{line}, after {clock() - start:.0f} s")
             last_line, reported = line, clock()
         if clock() - start + pause > timeout:
-            raise DrainError(node, clock() - start, remaining)
+            waited, hints = clock() - start, targets.hints(remaining)
+            with contextlib.suppress(KubernetesError):
+                if [other.name for other in await nodes(client)] == [node]:
+                    hints.append(_ONLY_NODE_HINT)
+            raise DrainError(node, waited, remaining, "; ".join(hints))
         await asyncio.sleep(pause)
 
 
 async def has_workload_pods(client: Client, node: str) -> bool:
     """Return whether a drain would evict a pod outside kube-system. Raises KubernetesError."""
-    return any(pod["metadata"]["namespace"] != "kube-system" for pod in await _list_pods(client, node))
+    return any(pod["metadata"]["namespace"] != "kube-system" for pod in await pods_to_evict(client, node))
 
 
 async def _evict_all(client: Client, node: str, targets: _Targets) -> dict[str, str]:
     """Request all evictions once. Return the remaining pods, each with the reason why it is still there."""
     try:
-        pods = targets.select(await _list_pods(client, node))
+        pods = targets.select(await pods_to_evict(client, node))
     except KubernetesError as error:
         return {"cannot list pods": error.message}
     results = await asyncio.gather(*(_evict(client, pod) for pod in pods))
     return {str(pod): reason for pod, reason in zip(pods, results, strict=True) if reason}
 
 
-async def _list_pods(client: Client, node: str) -> list[Mapping[str, Any]]:
+async def pods_to_evict(client: Client, node: str) -> list[Mapping[str, Any]]:
+    """Return the pods that a drain of the Node would evict. Raises KubernetesError."""
     pod_list = await client.get("/api/v1/pods", fieldSelector=f"spec.nodeName={node}")
-    return [pod for pod in pod_list["items"] if _is_evictable(pod) and pod["spec"].get("nodeName") == node]
+    return [pod for pod in pod_list["items"] if is_evictable(pod) and pod["spec"].get("nodeName") == node]
 
 
 def _tolerates_cordon(pod: Mapping[str, Any]) -> bool:
@@ -133,13 +168,19 @@ def _workload(metadata: Mapping[str, Any]) -> tuple[str, str, str]:
     return metadata["namespace"], controller["kind"], controller["name"]
 
 
-def _is_evictable(pod: Mapping[str, Any]) -> bool:
+def is_finished(pod: Mapping[str, Any]) -> bool:
+    """Return whether all containers of a pod have ended and will not restart."""
+    return (pod.get("status") or {}).get("phase") in _FINISHED_PHASES
+
+
+def is_evictable(pod: Mapping[str, Any]) -> bool:
+    """Return whether a drain evicts the pod."""
     metadata = pod["metadata"]
     owners = metadata.get("ownerReferences") or ()
     return not (
         _MIRROR in (metadata.get("annotations") or {})
         or any(owner.get("controller") and owner["kind"] in {"DaemonSet", "Node"} for owner in owners)
-        or (pod.get("status") or {}).get("phase") in _FINISHED_PHASES
+        or is_finished(pod)
     )
 
 

@@ -1,6 +1,7 @@
 """Find the CSI volumes that are still attached to a drained Node."""
 
 from talos_stacks.clients.kubernetes.client import Client, unless_not_found
+from talos_stacks.clients.kubernetes.drain import is_finished
 
 _ATTACHMENTS = "/apis/storage.k8s.io/v1/volumeattachments"
 
@@ -17,8 +18,8 @@ async def volumes_to_detach(client: Client, node: str) -> list[str]:
     if not attached:
         return []
     for pod in (await client.get("/api/v1/pods", fieldSelector=f"spec.nodeName={node}"))["items"]:
-        metadata, is_finished = pod["metadata"], pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
-        for volume in () if is_finished else pod["spec"].get("volumes", ()):
+        metadata = pod["metadata"]
+        for volume in () if is_finished(pod) else pod["spec"].get("volumes", ()):
             generated = f"{metadata['name']}-{volume['name']}" if "ephemeral" in volume else ""
             if claim := volume.get("persistentVolumeClaim", {}).get("claimName", generated):
                 with unless_not_found():

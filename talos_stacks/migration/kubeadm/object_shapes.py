@@ -41,7 +41,7 @@ SHAPES: Shape = {
     "Pod": _POD,
     "PodDisruptionBudget": {
         "spec": {"selector": {"matchLabels": {}}},
-        "status": {"expectedPods": int, "desiredHealthy": int},
+        "status": {"expectedPods": int, "desiredHealthy": int, "currentHealthy": int},
     },
     "Secret": {"data": {}, "stringData": {}},
     **dict.fromkeys(("DaemonSet", "Deployment", "Job", "StatefulSet"), _WORKLOAD),

@@ -36,6 +36,36 @@ async def test_only_exhausted_budgets_with_pods_on_the_nodes_block(pdb: Any, add
     assert await blocking(api(pdb), address) == expected
 
 
+UNREADY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}
+
+
+@pytest.mark.parametrize(
+    ("member", "healthy", "spec", "blocks"),
+    [
+        (pod("p", "a", "DaemonSet"), 2, {}, False),
+        (pod("p", "a", deletionTimestamp="2026-01-01T00:00:00Z"), 2, {}, False),
+        (pod("p", "a") | {"status": {"phase": "Succeeded"}}, 2, {}, False),
+        (pod("p", "a") | {"status": {"phase": "Pending"}}, 2, {}, False),
+        (pod("p", "a") | {"status": UNREADY}, 2, {}, False),
+        (pod("p", "a") | {"status": UNREADY}, 1, {}, True),
+        (pod("p", "a") | {"status": UNREADY}, 1, {"unhealthyPodEvictionPolicy": "AlwaysAllow"}, False),
+    ],
+)
+async def test_budget_blocks_only_through_a_pod_whose_eviction_it_rejects(member, healthy, spec, blocks) -> None:
+    server = api(pdb := budget(0))
+    server.pods, pdb["status"]["currentHealthy"] = [member], healthy
+    pdb["spec"] |= spec
+    assert bool(await blocking(server, "192.0.2.1")) is blocks
+
+
+@pytest.mark.parametrize(("expected", "finished", "is_degraded"), [(2, 0, False), (3, 0, True), (3, 1, False)])
+async def test_budget_is_degraded_only_by_unhealthy_pods(expected, finished, is_degraded) -> None:
+    server = api(budget(0, pods=expected))
+    server.pods += [pod("job", "a") | {"status": {"phase": "Succeeded"}}] * finished
+    async with server.client() as client:
+        assert [found.is_degraded for found in await budgets.blocking_budgets(client, ["192.0.2.1"])] == [is_degraded]
+
+
 async def test_pods_are_listed_with_the_budgets_selector() -> None:
     expressions = [
         {"key": "tier", "operator": "In", "values": ["a", "b"]},

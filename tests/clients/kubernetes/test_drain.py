@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from talos_stacks.clients.kubernetes import DrainError, drain
-from tests.clients.kubernetes.server import Api, Json, pod
+from tests.clients.kubernetes.server import Api, Json, node, pod
 
 
 async def test_drain_skips_daemonset_static_and_finished_pods() -> None:
@@ -43,6 +43,24 @@ async def test_timeout_names_blocked_pods_and_the_reason() -> None:
         with pytest.raises(DrainError, match="a: drain timed out after 0 s: default/one: Cannot evict pod as it"):
             await drain(client, "a", timeout=0)
     assert api.evicted == []
+
+
+@pytest.mark.parametrize(
+    ("labels", "setting"),
+    [
+        ({"longhorn.io/component": "instance-manager"}, "node-drain-policy"),
+        ({"cnpg.io/podRole": "instance"}, "enablePDB"),
+        ({"app": "rook-ceph-osd"}, "failureDomain"),
+    ],
+)
+@pytest.mark.parametrize("names", ["a", "ab"])
+async def test_timeout_names_the_setting_of_the_budgets_operator(labels, setting, names) -> None:
+    api = Api(nodes={name: node(name, "") for name in names}, pods=[pod("one", "a", labels=labels)], budget=0)
+    async with api.client() as client:
+        with pytest.raises(DrainError, match=setting) as raised:
+            await drain(client, "a", timeout=0)
+    assert "relax" not in str(raised.value)
+    assert ("rollout.drain.timeout: 0" in str(raised.value)) is (names == "a")
 
 
 async def test_drain_retries_while_api_server_is_unreachable() -> None:

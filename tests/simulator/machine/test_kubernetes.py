@@ -21,7 +21,6 @@ from talos_stacks.clients.kubernetes.drain import DrainError
 from talos_stacks.clients.kubernetes.nodes import cordon, nodes, uncordon
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
-from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.workload.presets import PRESETS, find_unchecked
 from talos_stacks.health.workload.probe import WorkloadProbe
@@ -201,7 +200,7 @@ async def test_drain_waits_for_disruption_budget_then_moves_pods(client: Client)
 
 
 async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab, client: Client) -> None:
-    """Budgets are checked before the first machine is upgraded, and again when each node is drained."""
+    """The budget's pod is healthy, so the preflight only warns, and the drain decides."""
     upgrade = TalosUpgrade(cluster, "w2", "cp1", drain_timeout=6.0)
     machine, planes, credentials = upgrade.release.machine, upgrade.release.control_planes, upgrade.lab.credentials()
     cluster.faults.set("w2", "budget-at-zero")
@@ -212,11 +211,8 @@ async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab
         return False
 
     await until(budget_counts_pod, "the budget to count its pod")
-    message = (
-        r"w2.*: waited \d+ s for disruption budgets to allow a drain; last seen: default/held-w2: 1 healthy, .* get pdb"
-    )
-    with pytest.raises(NotReady, match=message):
-        await wait_for_disruption_budgets([machine], planes, credentials, WaitOptions(timeout=6))
+    await wait_for_disruption_budgets([machine], planes, credentials, WaitOptions(report=upgrade.messages.append))
+    assert "although their pods are healthy: default/held-w2" in upgrade.messages[-1]
     with pytest.raises(
         OperationError, match=r"w2: drain timed out after .*held-w2: Cannot evict .*relax the PodDisruptionBudget"
     ):

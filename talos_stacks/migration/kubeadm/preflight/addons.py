@@ -4,10 +4,11 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from talos_stacks.clients.kubernetes.budgets import has_unhealthy_pods
 from talos_stacks.findings import show
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
-from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown
+from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.talos_features import lacks_kubelet_plugin_folder
 
@@ -98,17 +99,21 @@ def _probes_anonymously(container: Mapping[str, Any]) -> bool:
 
 
 def check_budgets(cluster: PreflightCluster) -> Iterator[Problem]:
-    """Find PodDisruptionBudgets that allow no eviction, which would block a drain forever."""
+    """Find PodDisruptionBudgets that allow no eviction. The drain decides about one whose pods are healthy."""
     if not cluster.has_kind("PodDisruptionBudget"):
         hint = "pass the output of `kubectl get pdb -A -o yaml`, or --kubeconfig; waive this if there are none"
         yield unknown(INPUT, "no PodDisruptionBudgets were provided", hint)
     for budget in cluster.all("PodDisruptionBudget"):
         why = _blocking_reason(cluster, budget)
-        if why:
-            hint = "allow one disruption, or add a replica"
-            if _allows_eviction_when_healthy(budget):
-                hint = "wait until all its pods are healthy, or fix those that are not"
-            yield blocker(location_of(budget), f"allows no eviction: {why}", hint, name_of(budget))
+        if not why:
+            continue
+        problem, hint = blocker, "allow one disruption, or add a replica"
+        status = budget.value.get("status") or {}
+        if "expectedPods" in status and not has_unhealthy_pods(status):
+            problem, hint = warning, f"unless its operator relaxes it after a cordon, {hint}"
+        elif _allows_eviction_when_healthy(budget):
+            hint = "wait until all its pods are healthy, or fix those that are not"
+        yield problem(location_of(budget), f"allows no eviction: {why}", hint, name_of(budget))
 
 
 def _allows_eviction_when_healthy(budget: Object) -> bool:
