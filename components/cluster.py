@@ -18,6 +18,7 @@ from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machineconfig.schematic import Schematic, installed_schematic
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, tokens
+from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.platform_trust import check_platform_trust
 from talos_stacks.topology.state_check import CHECK_DELETION, DELETION_PREFIX, ONLY_STATE, RESULT_PREFIX
@@ -35,7 +36,7 @@ from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, PlatformModul
 from .nodes.disks import check_disk_sizes
 from .nodes.imports import ResourceImporter, prepend_hook
 from .nodes.obstacles import ObstacleCheck
-from .nodes.reboots import RebootWarnings, reboot_causes
+from .nodes.reboots import RebootWarnings
 from .nodes.replacements import ReplacementGuard
 from .oidc_kubeconfig import oidc_kubeconfig
 from .plan import Plan, filled_secrets, validation_error

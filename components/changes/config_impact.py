@@ -7,7 +7,7 @@ from typing import Any
 import pulumi
 
 from talos_stacks.machineconfig.immutable_fields import immutable_changes, parse_pair
-from talos_stacks.machineconfig.impact import Effect, Impact, effects
+from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try, subject_of
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.topology import Topology
@@ -45,7 +45,7 @@ class ConfigImpactReporter:
         node = self._topology.node(args.name)
         minor, upgrades = self._topology.talos_of(node).minor, self._topology.installs(node)
         node_effects = effects(*parsed, minor, upgrades=upgrades)
-        for effect in node_effects:
+        for effect in with_apply_mode(node_effects, self._topology.rollout.apply_mode, minor):
             if not self._is_rotated(effect.path):
                 self._nodes_by_effect[effect].append(args.name)
         if subjects := dict.fromkeys(map(subject_of, network_changes(*parsed))):
@@ -71,7 +71,7 @@ class ConfigImpactReporter:
         for effect, names in sorted(self._nodes_by_effect.items(), key=lambda item: item[0].path):
             line = f"{effect.path}: {effect.impact.value} ({name_list(sorted(names))})"
             outage = api_outage_suffix(self._topology, names) if effect.impact is Impact.REBOOT else ""
-            (pulumi.log.warn if outage else pulumi.log.info)(f"{line}{outage}")
+            (pulumi.log.warn if outage or effect.impact is Impact.REJECTED else pulumi.log.info)(f"{line}{outage}")
         for reason, nodes in sorted(self._network_changes.items()):
             subjects = name_list(sorted({subject for subjects in nodes.values() for subject in subjects}))
             change = f"the network change of {name_list(sorted(nodes))} ({subjects})"

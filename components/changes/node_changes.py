@@ -102,11 +102,14 @@ def check_renamed_workers(change: StackChange) -> Iterator[Finding]:
 def describe_removals(change: StackChange) -> Iterator[str]:
     """Describe the removal of each retiring node, in the order of the update."""
     topology, state = change.topology, change.state
-    for old in sorted(_retiring(change), key=lambda node: node.is_controlplane):
+    # After a failed removal, the state has only the node's Membership.
+    deployed = state.nodes.keys() | state.memberships
+    removed = [state.nodes.get(node.name) or node for node in topology.retiring if node.name in deployed]
+    for old in sorted(removed, key=lambda node: (node.is_controlplane, node.name)):
         steps = describe_removal_steps(topology, voters=len(topology.controlplanes) if old.is_controlplane else None)
         yield f"{_label(old)} is removed at the end of the update: {steps}{change.platform.messages.after_removal}"
     for node in topology.retiring:
-        if node.name in state.nodes.keys() | state.memberships:
+        if node.name in deployed:
             continue
         if node.name in state.machines:
             yield f"{node.name} is not in the cluster, but still has a VM: keep its entry until that is deleted"
@@ -144,5 +147,5 @@ def _missing(nodes: Sequence[AppliedConfig], description: str) -> Finding:
     )
 
 
-def _label(node: AppliedConfig) -> str:
+def _label(node: AppliedConfig | Node) -> str:
     return f"{node.name} ({node.address})"

@@ -8,9 +8,9 @@ import pulumi
 
 from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.pulumi_state import Resource, StateIndex
+from talos_stacks.pulumi_state.inputs import diff_inputs as diff_inputs  # a released name
 
 from .inputs import changed_inputs
-from .inputs import diff_inputs as diff_inputs  # a released name
 from .rejections import Rejections
 
 

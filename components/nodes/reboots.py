@@ -2,18 +2,14 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from typing import Any
 
 import pulumi
 
 from talos_stacks.machineconfig.impact import Impact
+from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.topology import Topology
 
 from ..messages import api_outage_suffix, name_list
-from .inputs import diff_state
-
-_DISK_SIZE = "size"
-"""The input for a disk's size. A disk grows without a reboot."""
 
 
 class RebootWarnings:
@@ -40,13 +36,3 @@ class RebootWarnings:
         for key, names in sorted(self._nodes_by_key.items()):
             api_outage = api_outage_suffix(self._topology, names)
             pulumi.log.warn(f"{key}: {Impact.REBOOT.value} ({name_list(sorted(names))}){api_outage}")
-
-
-def reboot_causes(old: Any, new: Any, causes: Mapping[str, str], outputs: Any = None) -> set[str]:
-    """Return the stack file keys that cause a reboot, given a machine's old and new inputs, and its old outputs."""
-    changed = [".".join(path) for path, _, _ in diff_state(old, outputs or old, new) if path[-1] != _DISK_SIZE]
-    longest_prefixes = (
-        max((prefix for prefix in causes if f"{path}.".startswith(f"{prefix}.")), key=len, default="")
-        for path in changed
-    )
-    return {causes[prefix] for prefix in longest_prefixes if prefix}

@@ -13,8 +13,8 @@ import pulumi
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.replace_targets import is_targeted, replace_targets
 from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, reveal, tokens
+from talos_stacks.pulumi_state.inputs import DEFAULTS, diff_inputs
 
-from .inputs import DEFAULTS, diff_inputs
 from .rejections import Rejections
 
 _MANUAL = "docs/how-to/troubleshooting.md#a-provider-wants-to-replace-a-machine"

@@ -201,6 +201,8 @@ NAMES = {
     "talos_stacks.components.nodes.bare_metal.environment": (
         "talos_stacks.components.nodes.bare_metal.MODULE.environment"
     ),
+    "talos_stacks.components.nodes.inputs.DEFAULTS": "talos_stacks.pulumi_state.inputs.DEFAULTS",
+    "talos_stacks.components.nodes.inputs.diff_inputs": "talos_stacks.pulumi_state.inputs.diff_inputs",
     "talos_stacks.components.nodes.openstack.PROVIDER_PACKAGE": (
         "talos_stacks.topology.platforms.openstack.PROVIDER.package"
     ),

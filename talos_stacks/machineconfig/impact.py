@@ -1,7 +1,7 @@
 """Predict what each changed config field will do to a running node. Covers Talos 1.10 to 1.14."""
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from itertools import takewhile
 
@@ -19,6 +19,11 @@ from talos_stacks.versions import Contract, ImageRef
 FORMAT = "the config's format"
 """The path of the effect of a move from v1alpha1 fields to documents. Settings that only move have no other effect."""
 _INSTALLER = ("machine", "install", "image")
+IMAGES = (
+    ("machine", "kubelet", "image"),
+    *(("cluster", part, "image") for part in ("apiServer", "controllerManager", "scheduler", "proxy")),
+)
+"""The v1alpha1 fields with the images of the Kubernetes components."""
 NO_KEXEC = ("machine", "sysctls", "kernel.kexec_load_disabled")
 """The sysctl that disables kexec. The kernel rejects every attempt to reset it, and Talos keeps trying."""
 _REGISTRIES = ("machine", "registries", "config")
@@ -35,10 +40,12 @@ class Impact(Enum):
     MANIFESTS = "applied to Kubernetes after the control plane nodes"
     LIVE = "takes effect immediately"
     SERVICE = "a service restarts"
+    STAGED = "takes effect when you reboot the node"
     REBOOT = "needs a reboot"
     UPGRADE = "triggers a Talos upgrade"
     REINSTALL = "needs a wipe of the node or the volume"
     IDENTITY = "changes the identity of the node or the cluster"
+    REJECTED = "Talos rejects it, because rollout.applyMode is no_reboot"
 
 
 @dataclass(frozen=True)
@@ -46,7 +53,17 @@ class Effect:
     """A changed config path, without its values, and the impact of the change."""
 
     path: str
+    """The location as messages show it. ``document`` and ``keys`` have it as data."""
     impact: Impact
+    document: str = field(default="", compare=False)
+    """The document's title. Empty for an effect of the config as a whole."""
+    keys: Path = field(default=(), compare=False)
+    """The leading keys of the changed values. Empty for a new or removed document."""
+
+    def overlaps(self, document: str, path: Path) -> bool:
+        """Return whether a location is inside this one, or contains it."""
+        depth = min(len(path), len(self.keys))
+        return document == self.document and path[:depth] == self.keys[:depth]
 
 
 _Table = Mapping[str, Impact]
@@ -146,15 +163,15 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
         ):
             return Impact.SERVICE  # the key is new, or has moved to a document
         kind = change.document.partition("/")[0]
-        field_path = change.path if change.document == MAIN else v1alpha1_field_of(kind, change.path)
+        field_path = _field_of(change.document, change.path)
         if upgrades and field_path == _INSTALLER and _release(change.old) != _release(change.new):
             return Impact.UPGRADE
         if restart := _restart_for(change, field_path, minor):
             return restart
         if change.document == MAIN:
             return _lookup(table, change.path)
-        if field := next((candidate for candidate in immutable if candidate.contains(change.display_path)), None):
-            return Impact.REBOOT if field.path.endswith(".keys") else Impact.REINSTALL
+        if fixed := next((candidate for candidate in immutable if candidate.contains(change.display_path)), None):
+            return Impact.REBOOT if fixed.path.endswith(".keys") else Impact.REINSTALL
         if change.path in _SIZE_LIMITS and (kind == "VolumeConfig" or change.document in old.keys() & new.keys()):
             return Impact.REBOOT if _volume_grows(change.document, old, new) else Impact.NOTHING
         if change.path in _PLACEMENT and change.document in old.keys() & new.keys():
@@ -162,22 +179,51 @@ def effects(old: Documents, new: Documents, minor: int, *, upgrades: bool = Fals
         default = Impact.SERVICE if kind in _RESTARTING_KINDS else Impact.LIVE
         return kinds.get(kind, _lookup(table, field_path) if field_path else default)
 
-    impacts = {FORMAT: Impact.SERVICE} if moves_to_documents else {}
+    found = {FORMAT: Effect(FORMAT, Impact.SERVICE)} if moves_to_documents else {}
     for change in compare(old, new):
-        path, level = _display_path(change, old, new), impact(change)
-        impacts[path] = max(impacts.get(path, level), level, key=[*Impact].index)
-    return tuple(Effect(path, level) for path, level in impacts.items())
+        effect = _effect_of(change, impact(change), old, new)
+        found[effect.path] = max(found.get(effect.path, effect), effect, key=lambda item: [*Impact].index(item.impact))
+    return tuple(found.values())
 
 
-def _display_path(change: Change, old: Documents, new: Documents) -> str:
-    """Return the path to show for a change. A new or removed document is reported as a whole."""
+def _effect_of(change: Change, impact: Impact, old: Documents, new: Documents) -> Effect:
+    """Locate a change. A new or removed document is reported as a whole."""
     if change.document not in new:
-        return f"{change.document} is removed"
-    return (
-        format_config_path(change.document, _truncate(change.path))
-        if change.document in old
-        else f"{change.document} is new"
-    )
+        return Effect(f"{change.document} is removed", impact, change.document)
+    if change.document not in old:
+        return Effect(f"{change.document} is new", impact, change.document)
+    keys = _truncate(change.path)
+    return Effect(format_config_path(change.document, keys), impact, change.document, keys)
+
+
+def with_apply_mode(changes: Iterable[Effect], mode: str, minor: int) -> tuple[Effect, ...]:
+    """Return what an update with this ``rollout.applyMode`` does. It reboots the node for each ``Impact.REBOOT``."""
+    return tuple(replace(effect, impact=impact) for effect in changes for impact in _impacts_in(mode, effect, minor))
+
+
+def _impacts_in(mode: str, effect: Effect, minor: int) -> Iterator[Impact]:
+    if effect.impact is Impact.UPGRADE or _field_of(effect.document, effect.keys) in (_INSTALLER, *IMAGES):
+        yield effect.impact  # the upgrades roll out the images, whatever the mode
+    elif mode == "reboot" or (mode == "staged" and effect.impact is not Impact.NOTHING):
+        if effect.impact in (Impact.REINSTALL, Impact.IDENTITY):
+            yield effect.impact
+        yield Impact.REBOOT if mode == "reboot" else Impact.STAGED
+    elif mode == "no_reboot" and effect.impact is Impact.REBOOT:
+        yield Impact.STAGED if _is_accepted_live(effect, minor) else Impact.REJECTED
+    else:
+        yield effect.impact
+
+
+def _is_accepted_live(effect: Effect, minor: int) -> bool:
+    """Return whether Talos stores a change without a reboot, even if only a boot reads it."""
+    if effect.document != MAIN or never_reboots_to_apply(Contract(1, minor)):
+        return True
+    return _lookup({**_MAIN, "": Impact.REJECTED}, effect.keys) is not Impact.REJECTED
+
+
+def _field_of(document: str, path: Path) -> Path | None:
+    """Return the v1alpha1 field that corresponds to a location, if there is one."""
+    return path if document == MAIN else v1alpha1_field_of(document.partition("/")[0], path)
 
 
 def effects_of_texts(old_text: str, new_text: str, minor: int) -> tuple[Effect, ...]:

@@ -7,6 +7,7 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
+import yaml
 
 from talos_stacks.cli.commands.preview import json_format, markdown
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange, build_preview
@@ -16,9 +17,10 @@ from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
 from talos_stacks.machineconfig.impact import Impact
+from talos_stacks.topology.platforms import PLATFORMS
 from tests.cli.fake_nodes import FakeNodes
 from tests.compatibility.pins import assert_pinned_keys
-from tests.components.rollout.support import zoned_topology
+from tests.components.rollout.support import WORKERS, zoned_topology
 
 RECORDED = Path(__file__).with_name("drift.json")
 """A shortened `pulumi preview --refresh --json` from the lab, after manual changes: lab-worker-02 got another kubelet
@@ -212,3 +214,68 @@ def test_image_of_a_kubernetes_upgrade_is_repeated_only_if_more_than_its_tag_cha
     change = ValueChange("machine.kubelet.image", row, Impact.SERVICE, "", ("w1",))
     summary = Preview("lab", kubernetes=(VersionChange("v1.36.2", "v1.36.3"),), changed=(change,))
     assert ("Machine configs" in "".join(title for title, _ in sections(summary))) is is_shown
+
+
+ENVIRONMENT = "apiVersion: v1alpha1\nkind: EnvironmentConfig\nvariables: {SITE: north}\n"
+SYSCTL = "machine: {sysctls: {vm.max_map_count: '262144'}}\n"
+
+
+@pytest.mark.parametrize(
+    ("mode", "patch", "impact"),
+    [
+        ("auto", ENVIRONMENT, Impact.REBOOT),
+        ("no_reboot", ENVIRONMENT, Impact.STAGED),
+        ("reboot", SYSCTL, Impact.REBOOT),
+        ("staged", SYSCTL, Impact.STAGED),
+    ],
+)
+def test_every_format_shows_the_effect_under_the_apply_mode(nodes, mode, patch, impact):
+    file = nodes.checkout / "Pulumi.lab.yaml"
+    values = yaml.safe_load(file.read_text())
+    values["config"]["talos-stacks:cluster"]["rollout"] = {"applyMode": mode}
+    file.write_text(yaml.safe_dump(values, sort_keys=False))
+    (nodes.checkout / "patches/worker/70-own.yaml").write_text(patch)
+    summary = summarize(nodes, query_nodes=False)
+    assert {row["impact"] for row in json_format.to_json(summary)["configurations"]} == {impact.name.lower()}
+    assert impact.value in "".join(lines(summary)) and impact.value in "".join(markdown.lines(summary))
+    assert summary.drained_nodes == (WORKERS if impact is Impact.REBOOT else ())
+
+
+def test_removed_document_has_its_effect(fake_nodes):
+    patch = fake_nodes.checkout / "patches/worker/70-own.yaml"
+    patch.write_text(ENVIRONMENT)
+    fake_nodes.apply()
+    patch.unlink()
+    stack = read("lab", fake_nodes.checkout)
+    summary = build_preview(stack, NO_STEPS, replace(fake_nodes.state(stack), configurations=fake_nodes.texts))
+    assert {(change.text[0], change.impact) for change in summary.changed} == {("-", Impact.REBOOT)}
+
+
+def test_memberships_decide_which_nodes_leave_and_are_erased():
+    def step(op, name, kind="Membership", **values):
+        values = {"address": name} | values
+        return Step(op, "talos-lifecycle", kind, name, (), values, values)
+
+    steps = (
+        step("delete", "half-retired"),
+        step("replace", "replaced"),
+        step("replace", "already-reset", stage="maintenance"),
+        step("delete", "old-name", address="same"),
+        step("create", "new-name", address="same"),
+        step("create", "kubeadm-1", "Departure"),
+    )
+    summary = Preview.of("lab", PulumiPreview(steps, (), ()))
+    assert dict(sections(summary))["Nodes that leave"] == ["half-retired, old-name"]
+    assert summary.drained_nodes == summary.erased_nodes == ("half-retired", "kubeadm-1", "replaced")
+
+
+def test_vm_is_drained_only_for_a_change_that_powers_it_off(nodes, monkeypatch):
+    monkeypatch.setattr("talos_stacks.cli.commands.preview.changes.PLATFORMS", {"bare-metal": PLATFORMS["proxmox"]})
+    old = {"cpu": {"cores": 2}, "disks": [{"size": 20}]}
+    changes = {"more-cores": {"cpu": {"cores": 4}}, "larger-disk": {"disks": [{"size": 40}]}}
+    steps = tuple(
+        Step("update", "proxmoxve", "VmLegacy", name, (), old, old | new, old) for name, new in changes.items()
+    )
+    stack = read("lab", nodes.checkout)
+    summary = build_preview(stack, PulumiPreview(steps, (), ()), nodes.state(stack))
+    assert (summary.drained_nodes, summary.erased_nodes) == (("more-cores",), ())

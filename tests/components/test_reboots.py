@@ -7,8 +7,9 @@ from typing import Any
 import pytest
 from google.protobuf.json_format import MessageToDict
 from talos_stacks.components.nodes import PLATFORMS
-from talos_stacks.components.nodes.reboots import RebootWarnings, reboot_causes
+from talos_stacks.components.nodes.reboots import RebootWarnings
 
+from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.proxmoxve.vm_changes import needs_reboot
 from talos_stacks.topology import load

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.machineconfig.diff import parse_documents
-from talos_stacks.machineconfig.impact import Effect, Impact, effects, effects_of_texts
+from talos_stacks.machineconfig.impact import Effect, Impact, effects, effects_of_texts, with_apply_mode
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.simulator.machine.configuration import needs_reboot, validate_config
 
@@ -262,3 +262,20 @@ def test_volume_grows_only_at_boot(kind: str, name: str, before: str, after: str
 def test_mount_options_of_a_system_volume_need_a_reboot(minor: int) -> None:
     for before, after in pairwise(("", volume("mount: {secure: true}"), volume("mount: {secure: false}"), "")):
         assert [impact for _, impact in effects_between(before, after, minor)] == [Impact.REBOOT]
+
+
+@pytest.mark.parametrize(
+    ("patch", "mode", "minor", "impacts"),
+    [
+        ("machine: {env: {A: b}}", "no_reboot", 13, [Impact.REJECTED]),
+        ("machine: {env: {A: b}}", "no_reboot", 14, [Impact.STAGED]),
+        ("cluster: {etcd: {extraArgs: {a: b}}}", "no_reboot", 13, [Impact.STAGED]),
+        ("machine: {install: {wipe: true}}", "reboot", 13, [Impact.REINSTALL, Impact.REBOOT]),
+        ("machine: {install: {image: example.net/installer}}", "reboot", 13, [Impact.NOTHING]),
+        ("machine: {kubelet: {image: example.net/kubelet}}", "reboot", 13, [Impact.SERVICE]),
+        ("machine: {kubelet: {image: example.net/kubelet}}", "staged", 13, [Impact.SERVICE]),
+    ],
+)
+def test_apply_mode_changes_every_impact_but_that_of_an_image(patch, mode, minor, impacts):
+    predicted = with_apply_mode(effects_of_texts(text(), text(patch), minor), mode, minor)
+    assert [effect.impact for effect in predicted] == impacts

@@ -2,6 +2,8 @@
 
 from typing import ClassVar
 
+from talos_stacks.topology.platforms.openstack import PLATFORM
+
 from ..base import PlatformMessages, PlatformModule
 from .changes import check_changes, replaced_nodes
 from .node import Node
@@ -22,7 +24,7 @@ class OpenStack(PlatformModule):
             "shared resources are renamed, and the server groups are recreated without the existing servers"
         ),
     )
-    reboots: ClassVar = {"flavorName": "flavor"}
+    reboots = PLATFORM.reboots
     disks = staticmethod(disks)
     environment = staticmethod(environment)
     lifecycle_secrets = staticmethod(lifecycle_secrets)

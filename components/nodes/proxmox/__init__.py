@@ -2,6 +2,8 @@
 
 from typing import ClassVar
 
+from talos_stacks.topology.platforms.proxmox import PLATFORM
+
 from ..base import PlatformMessages, PlatformModule
 from .changes import check_changes
 from .deployed import replaced_nodes
@@ -23,17 +25,7 @@ class Proxmox(PlatformModule):
             "the VMs get a tag with the new name, and move to a pool with that name unless platform.pool is set"
         ),
     )
-    reboots: ClassVar = {
-        "agent": "images",
-        "bios": "bios",
-        "cpu.cores": "cores",
-        "cpu.type": "cpu",
-        "disks": "volumes",
-        "disks.0.datastoreId": "platform.datastore",
-        "hostpcis": "pci",
-        "memory": "memory",
-        "tpmState": "tpm",
-    }
+    reboots = PLATFORM.reboots
     starts_stopped_machines = True
     disks = staticmethod(disks)
     environment = staticmethod(environment)

@@ -2,6 +2,8 @@
 
 from typing import ClassVar
 
+from talos_stacks.topology.platforms.scaleway import PLATFORM
+
 from ..base import PlatformMessages, PlatformModule
 from .changes import check_changes, replaced_nodes
 from .node import Node
@@ -22,7 +24,7 @@ class Scaleway(PlatformModule):
             "shared resources are renamed, and boot images are imported again from a bucket with the new name"
         ),
     )
-    reboots: ClassVar = {"type": "type"}
+    reboots = PLATFORM.reboots
     disks = staticmethod(disks)
     environment = staticmethod(environment)
     lifecycle_secrets = staticmethod(lifecycle_secrets)

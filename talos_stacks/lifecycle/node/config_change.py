@@ -9,7 +9,7 @@ from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
-from talos_stacks.machineconfig.impact import Impact, effects_of_texts
+from talos_stacks.machineconfig.impact import Impact, effects_of_texts, with_apply_mode
 from talos_stacks.versions import Version, parse_tag
 
 _QUICK_PROBE = WaitOptions(timeout=5)
@@ -80,9 +80,8 @@ class ConfigChange:
                 if error.code in NO_RESPONSE:
                     return Unmet(error.message, error.hint, "the node to report whether the change needs a reboot")
                 return None  # The node was reset, or its current config is what needs fixing.
+            effects = with_apply_mode(effects, "reboot" if for_any_change else "auto", running.minor)
             reasons = [effect.path for effect in effects if effect.impact is Impact.REBOOT]
-            if not reasons and for_any_change:
-                reasons = [effect.path for effect in effects]
             if not reasons and dry_run.mode is ApplyMode.REBOOT:
                 reasons = ["reported by Talos"]
             return reasons

@@ -13,7 +13,7 @@ from typing import Any
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
 from talos_stacks.machineconfig.checks.talos_access_sections import ACCESS_SOURCE, AUDIT_RULE, AUDIT_SOURCE
-from talos_stacks.machineconfig.impact import NO_KEXEC
+from talos_stacks.machineconfig.impact import IMAGES, NO_KEXEC
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import Configuration
@@ -22,10 +22,6 @@ from talos_stacks.topology.endpoint import Endpoint
 from talos_stacks.topology.role import ROLES
 from talos_stacks.topology.talos_access import NAMESPACE
 
-IMAGES = (
-    ("machine", "kubelet", "image"),
-    *(("cluster", part, "image") for part in ("apiServer", "controllerManager", "scheduler", "proxy")),
-)
 _GENERATED_DISK = "/dev/sda"
 """The default that Talos generates for machine.install.disk. A diskSelector takes precedence."""
 _KUBEPRISM_PORT = 7445

@@ -6,9 +6,10 @@ from typing import Any
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.deduplicate import MANAGED_FIELD
-from talos_stacks.machineconfig.checks.expected_settings import IMAGES, SETTINGS, Exact, Form
+from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, Exact, Form
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.templates.context import NodeFacts

@@ -58,6 +58,8 @@ class PlatformKind:
 
     List a compressed format only if the platform unpacks it.
     """
+    reboots: Mapping[str, str] = field(default_factory=dict)
+    """The stack file key of each machine input for whose change the platform powers the machine off."""
 
     @property
     def module_name(self) -> str:

@@ -148,3 +148,10 @@ def test_rename_is_rejected_if_it_would_create_a_second_vm():
         " would have it; restore lab-worker-02, or retire it first and add lab-worker-2x in the next update"
         " (docs/how-to/nodes.md#retire-a-node)"
     ]
+
+
+def test_removal_is_still_described_after_it_failed():
+    change = change_of(edit_node(2, retire=True))
+    expected = notes(change)
+    del change.state.nodes["lab-controlplane-03"]
+    assert notes(change) == expected != []

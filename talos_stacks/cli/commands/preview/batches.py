@@ -2,17 +2,10 @@
 
 from collections.abc import Mapping, Sequence
 
-from talos_stacks.cli.commands.preview.changes import Preview
-from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
+from talos_stacks.cli.commands.preview.changes import KUBERNETES_IMAGES, Preview
 from talos_stacks.lifecycle.rollout.order import Batch
 from talos_stacks.machineconfig.paths import format_config_path
-from talos_stacks.pulumi_state import tokens
 
-_MACHINES = frozenset((token.partition(":")[0], token.rpartition(":")[2]) for token in tokens.MACHINES)
-KUBERNETES_IMAGES = {
-    *(".".join((*component.path, "image")) for component in COMPONENTS),
-    *(format_config_path(component.document, ("image",)) for component in COMPONENTS),
-}
 _IMAGES = {
     "machine.install.image",
     format_config_path("UnattendedInstallConfig", ("installer", "image")),
@@ -23,9 +16,8 @@ _IMAGES = {
 
 def preview_batches(preview: Preview) -> Mapping[str, Sequence[Batch]]:
     """Return the batches of each kind of change, in rollout order."""
-    updated = (step for step in preview.resources if step.op == "update")
     names = {
-        "machines": {step.name for step in updated if (step.package, step.kind) in _MACHINES},
+        "machines": {step.name for step in preview.resources if step.is_machine_update},
         "talos": {name for change in preview.talos for name in change.machines},
         "kubelets": {name for change in preview.kubernetes for name in change.machines or preview.order.positions},
         "configurations": {

@@ -20,13 +20,20 @@ from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.machineconfig.diff import compare
-from talos_stacks.machineconfig.impact import FORMAT, Impact, effects
+from talos_stacks.machineconfig.impact import FORMAT, Effect, Impact, effects, with_apply_mode
+from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.topology import Node, port_forwards
+from talos_stacks.topology.platforms import PLATFORMS
 
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
 _SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"
-_IMAGE_PATHS = frozenset(".".join((*component.path, "image")) for component in COMPONENTS)
+_MEMBERSHIP, _DEPARTURE = "Membership", "Departure"
+KUBERNETES_IMAGES = {
+    *(".".join((*component.path, "image")) for component in COMPONENTS),
+    *(format_config_path(component.document, ("image",)) for component in COMPONENTS),
+}
 """The machine config paths that the Kubernetes upgrade resource manages."""
 
 
@@ -75,11 +82,17 @@ class Preview:
     notes: tuple[str, ...] = ()
     talos_access: tuple[str, ...] = ()
     """The changes that follow from the stack key ``talosAccess``."""
+    erased_nodes: tuple[str, ...] = ()
+    """The existing nodes whose local data the cluster loses: those removed or replaced, including kubeadm nodes."""
+    restarted_machines: tuple[str, ...] = ()
+    """The nodes whose VMs the platform powers off for a change."""
 
     @classmethod
     def of(cls, stack: str, digest: PulumiPreview) -> Self:
         """Create a preview from Pulumi's steps alone, without machine config changes."""
         applies = sorted((step for step in digest.steps if step.kind == _APPLY), key=lambda step: step.name)
+        # A failed removal leaves only the Membership, and a node from an early release has none.
+        leaving = {step.name for step in digest.steps if step.kind in (_APPLY, _MEMBERSHIP) and step.op == "delete"}
         return cls(
             stack,
             digest.errors,
@@ -95,14 +108,23 @@ class Preview:
             ),
             tuple(step.name for step in applies if step.op == "create"),
             tuple(step.name for step in applies if step.op == "replace"),
-            tuple(step.name for step in applies if step.op == "delete"),
+            tuple(sorted(leaving)),
             manifests=any(step.kind in (_MANIFESTS, _SECRETS) for step in digest.steps),
             resources=tuple(step for step in digest.steps if step.package not in tokens.NODE_PACKAGES),
             notes=digest.notes,
             talos_access=tuple(
                 row for step in digest.steps if step.kind == _TALOS_ACCESS for row in _access_rows(step)
             ),
+            erased_nodes=tuple(sorted(_erased_nodes(digest.steps))),
         )
+
+    @property
+    def drained_nodes(self) -> tuple[str, ...]:
+        """The existing nodes that the update drains, in order to reboot, upgrade, power off or erase them."""
+        upgraded = (name for change in self.talos for name in change.machines)
+        rebooted = (name for change in self.changed if change.impact is Impact.REBOOT for name in change.machines)
+        staying = {*upgraded, *rebooted, *self.restarted_machines}.difference(self.rejoining)
+        return tuple(sorted(staying.union(self.erased_nodes)))
 
     @property
     def has_changes(self) -> bool:
@@ -143,7 +165,12 @@ def build_preview(stack: StackFile, digest: PulumiPreview, state: State, *, quer
         node.name: _config_changes(prepared, node, state.configurations[node.name], upgrades=topology.installs(node))
         for node in nodes
     }
-    summary = replace(summary, changed=_merge_config_changes(planned), order=RolloutOrder.of(topology))
+    summary = replace(
+        summary,
+        changed=_merge_config_changes(planned),
+        order=RolloutOrder.of(topology),
+        restarted_machines=tuple(_restarted_machines(digest.steps, topology.platform.kind)),
+    )
     if not query_nodes:
         return summary
     address_map.use(port_forwards.forwarded_addresses(topology))
@@ -153,7 +180,7 @@ def build_preview(stack: StackFile, digest: PulumiPreview, state: State, *, quer
             change
             for change in _config_changes(prepared, answer.node, answer.text)
             if not any(planned_change.text == change.text for planned_change in planned[answer.node.name])
-            and change.path not in _IMAGE_PATHS
+            and change.path not in KUBERNETES_IMAGES
         ]
         for answer in answers
         if not answer.error
@@ -171,19 +198,37 @@ def _config_changes(prepared: PreparedStack, node: Node, text: str, *, upgrades:
     """Compare ``text`` with the machine config that the files produce for a node."""
     old, new = running_and_rendered(prepared, node, text)
     cause = cause_finder(lambda: origins_table(prepared.origins(node)), None)
-    minor = prepared.plan.topology.talos_of(node).minor
-    impacts = {effect.path: effect.impact for effect in effects(old.documents, new.documents, minor, upgrades=upgrades)}
-    if FORMAT in impacts:  # nearly every value moves, which would hide those that change
-        return [ValueChange(path, f"~ {path}", impact, "") for path, impact in impacts.items()]
-    return [
-        ValueChange(
-            change.display_path,
-            format_change(change),
-            next((impacts[prefix] for prefix in impacts if change.display_path.startswith(prefix)), Impact.NOTHING),
-            cause(change),
-        )
-        for change in compare(old.redacted, new.redacted)
-    ]
+    minor, mode = prepared.plan.topology.talos_of(node).minor, prepared.plan.topology.rollout.apply_mode
+    predicted = with_apply_mode(effects(old.documents, new.documents, minor, upgrades=upgrades), mode, minor)
+    # With a new format, nearly every value moves, which would hide those that change.
+    changes = () if any(effect.path == FORMAT for effect in predicted) else compare(old.redacted, new.redacted)
+    rows, shown = [], set[Effect]()
+    for change in changes:
+        side = old if change.kind == "removed" else new
+        title = dict(zip(side.redacted, side.documents, strict=True))[change.document]  # a name can be redacted
+        matching = [effect for effect in predicted if effect.overlaps(title, change.path)]
+        shown.update(matching)
+        for impact in dict.fromkeys(effect.impact for effect in matching):  # none for a value that only moves
+            rows.append(ValueChange(change.display_path, format_change(change), impact, cause(change)))
+    others = (effect for effect in predicted if effect not in shown)
+    return [*rows, *(ValueChange(effect.path, f"~ {effect.path}", effect.impact, "") for effect in others)]
+
+
+def _erased_nodes(steps: Sequence[Step]) -> Iterator[str]:
+    """Yield the nodes that leave with their data. A renamed node keeps running, and a reset node has no data left."""
+    memberships = [step for step in steps if step.kind == _MEMBERSHIP]
+    new_addresses = {step.new.get("address") for step in memberships if step.op == "create"}
+    for step in memberships:
+        is_retired = step.op == "delete" and step.old.get("address") not in new_addresses
+        if (is_retired or step.op == "replace") and not step.old.get("stage"):
+            yield step.name
+    yield from (step.name for step in steps if step.kind == _DEPARTURE and step.op != "delete")
+
+
+def _restarted_machines(steps: Sequence[Step], platform: str) -> Iterator[str]:
+    for step in steps:
+        if step.is_machine_update and reboot_causes(step.old_inputs, step.new, PLATFORMS[platform].reboots, step.old):
+            yield step.name
 
 
 def _merge_config_changes(changes: Mapping[str, Sequence[ValueChange]]) -> tuple[ValueChange, ...]:

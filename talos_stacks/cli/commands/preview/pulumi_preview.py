@@ -19,6 +19,7 @@ _EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: 1$", re.
 _COLOR_CODE = re.compile(r"<\{%[^%]*%\}>|\x1b\[[0-9;]*m")
 _CLI_DIAGNOSTIC = re.compile(r"^(warning|error): .*?(?=^(?:warning|error): |\Z)", re.M | re.S)
 _STACK_TYPE = tokens.STACK
+_MACHINES = frozenset((token.partition(":")[0], token.rpartition(":")[2]) for token in tokens.MACHINES)
 
 
 @dataclass(frozen=True)
@@ -35,6 +36,12 @@ class Step:
     """The inputs and outputs in the state, or those that a refresh observed."""
     new: Mapping[str, Any] = field(repr=False)
     """The desired inputs."""
+    old_inputs: Mapping[str, Any] = field(default_factory=dict, repr=False)
+
+    @property
+    def is_machine_update(self) -> bool:
+        """Whether the step changes a node's VM in place."""
+        return self.op == "update" and (self.package, self.kind) in _MACHINES
 
 
 @dataclass(frozen=True)
@@ -103,4 +110,5 @@ def _parse_step(step: Mapping[str, Any]) -> Step:
         diff_reasons=tuple(step.get("diffReasons") or ()),
         old={**(old.get("inputs") or {}), **(old.get("outputs") or {})},
         new=new.get("inputs") or {},
+        old_inputs=old.get("inputs") or {},
     )

@@ -3,8 +3,8 @@
 import re
 from collections.abc import Iterator, Sequence
 
-from talos_stacks.cli.commands.preview.batches import KUBERNETES_IMAGES, preview_batches
-from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
+from talos_stacks.cli.commands.preview.batches import preview_batches
+from talos_stacks.cli.commands.preview.changes import KUBERNETES_IMAGES, Preview, ValueChange, VersionChange
 from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.findings import join_names
@@ -50,11 +50,11 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
             [_format_version(change) for change in preview.kubernetes] + batches["kubelets"],
         ),
         ("Nodes that join", _node_rows(preview.joining)),
-        ("Nodes that rejoin after being reset or recreated", _node_rows(preview.rejoining)),
+        ("Nodes that rejoin after being reset or recreated", _erased_rows(preview.rejoining)),
         (f"Machine configs: {order}", [*changed, *batches["configurations"]]),
         ("Manifests", manifests if preview.manifests else ()),
         ("Talos API access", preview.talos_access),
-        ("Nodes that leave", _node_rows(preview.leaving)),
+        ("Nodes that leave", _erased_rows(preview.leaving)),
         (f"Edited on the nodes, and left alone by `up`: {_DRIFT_HINT}", preview.edited),
         ("Not compared, because the nodes are unreachable", preview.unreachable),
     )
@@ -74,6 +74,11 @@ def _repeats_upgrade(change: ValueChange, upgrades: Sequence[VersionChange]) -> 
 
 def _node_rows(names: Sequence[str]) -> Sequence[str]:
     return [format_nodes(names)] if names else ()
+
+
+def _erased_rows(names: Sequence[str]) -> Sequence[str]:
+    """Name every node, because the user confirms that it is erased."""
+    return [", ".join(names)] if names else ()
 
 
 def _format_version(change: VersionChange) -> str:

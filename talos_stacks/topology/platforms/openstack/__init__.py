@@ -40,4 +40,5 @@ PLATFORM = PlatformKind(
     image_formats={"qcow2": "qcow2", "raw": "raw"},
     secrets=("openstackSecret",),
     claims=rules.exclusive_resources,
+    reboots={"flavorName": "flavor"},
 )

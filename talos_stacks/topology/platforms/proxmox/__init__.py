@@ -38,4 +38,15 @@ PLATFORM = PlatformKind(
     image_formats={"qcow2": "import", "raw": "import", "iso": "iso"},
     secrets=("proxmoxApiToken",),
     claims=rules.exclusive_resources,
+    reboots={
+        "agent": "images",
+        "bios": "bios",
+        "cpu.cores": "cores",
+        "cpu.type": "cpu",
+        "disks": "volumes",
+        "disks.0.datastoreId": "platform.datastore",
+        "hostpcis": "pci",
+        "memory": "memory",
+        "tpmState": "tpm",
+    },
 )

@@ -40,4 +40,5 @@ PLATFORM = PlatformKind(
     secrets=("scalewayAccessKey", "scalewaySecretKey"),
     cluster_secrets=("scalewayClusterAccessKey", "scalewayClusterSecretKey"),
     claims=rules.exclusive_resources,
+    reboots={"type": "type"},
 )
