@@ -65,6 +65,7 @@ INTEGRATION = (
     "tests/simulator/machine/test_drain.py",
     "tests/simulator/machine/test_etcd.py",
     "tests/simulator/machine/test_cluster.py",
+    "tests/simulator/machine/test_leases.py",
     "tests/simulator/machine/test_service_accounts.py",
     "tests/health/test_cluster.py",
     "tests/health/test_conditions.py",

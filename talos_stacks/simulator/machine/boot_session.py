@@ -36,6 +36,7 @@ from talos_stacks.simulator.machine.pods import Container
 from talos_stacks.simulator.machine.resources.base import Versions
 from talos_stacks.simulator.machine.resources.kubernetes import RENDERED_PODS, versions
 from talos_stacks.simulator.machine.resources.machine import MACHINE_CONFIGS
+from talos_stacks.simulator.machine.routing import Routing
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.simulator.machine.services.etcd import Etcd
 from talos_stacks.simulator.machine.services.kubelet import Kubelet
@@ -76,6 +77,7 @@ class BootSession:
         self.kubeapi: KubeApi | ControlPlane | None = None
         self.kubelet = _new_kubelet(self)
         self.api_port = ApiPort(self, bind_handlers(self))
+        self._routing = Routing(self)
         self.vips: list[VipElection] = []
         self._configured = asyncio.Event()
         self.versions = Versions()
@@ -137,6 +139,10 @@ class BootSession:
         """Return an argument of a fault, or 0 if the fault is not active."""
         return self.machine.fault_value(name, argument)
 
+    def can_send_to(self, address: str) -> bool:
+        """Return whether the machine's routes get a packet to an IP address."""
+        return self._routing.can_send_to(address)
+
     def peers(self) -> Iterator[NodeView]:
         """Yield the running nodes of this machine's cluster, including this one."""
         return self.simulation.running_nodes(self.settings.cluster_key)
@@ -151,6 +157,7 @@ class BootSession:
             await self._run_maintenance_mode()
         self.machine.track_config(self.settings)
         self._reconcile()
+        self._routing.load()
         self.spawn(self.api_port.open())
         self.sequences.start(sequences.BOOT, "", lambda: boot(self))
         outcome = await self.ended_with
@@ -173,6 +180,7 @@ class BootSession:
                 self._configured.set()
         else:
             self._reconcile()
+            self.spawn(self._routing.follow_network())
             self.spawn(self.api_port.follow_network())
             if self.running:
                 self.spawn(self._reconfigure(before))

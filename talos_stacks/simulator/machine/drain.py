@@ -12,6 +12,7 @@ from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import client_context
+from talos_stacks.simulator.machine.routing import has_route
 
 _CORDONED_ANNOTATION = "talos.dev/cordoned"
 _MIRROR = "kubernetes.io/config.mirror"
@@ -135,6 +136,8 @@ async def _request(
 
 def _servers(session: BootContext) -> Iterator[tuple[str, ssl.SSLContext]]:
     for peer in session.control_planes():
+        if not has_route(session, peer):
+            continue
         authority = peer.settings.kubernetes_ca
         pair = authority.issue("talos", [CLIENT_AUTH], organization="system:masters")
         yield peer.address, client_context(authority.crt, pair)

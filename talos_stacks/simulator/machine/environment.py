@@ -1,6 +1,7 @@
 """The environment that all machines of a lab share: clock, journal, faults and the list of machines."""
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -47,6 +48,8 @@ class Simulation:
     """Return whether a cluster with ``cni: none`` has got its CNI. The mini API server has no pods that could tell."""
     has_fixed_wiring: bool = True
     """Whether a machine is lost if it changes its VLAN or gateway, or stops admitting its operator."""
+    leases: dict[str, dict[str, float]] = field(default_factory=lambda: defaultdict(dict))
+    """The Unix time of the last renewal by cluster and Node, for the mini API server. This saves etcd the writes."""
 
     def __post_init__(self) -> None:
         self.invariants = Invariants(self.journal)

@@ -34,6 +34,7 @@ class MachineState(PoweredMachine):
         self.restored = False  # etcd has just been restored from a snapshot
         self.images: set[tuple[int, str]] = set()  # pulled images, as containerd namespace and name
         self.wiring: Wiring | None = None  # of the last permanent configuration with which the machine was reachable
+        self.first_wiring: Wiring | None = None  # of the first configuration, which is assumed to fit the site
         self.cd: BootEntry | None = None  # the ISO in the virtual CD drive
         self.prefers_cd = False  # the boot override
         self.booted_cd: BootEntry | None = None  # the ISO that the firmware has chosen for this boot
@@ -100,7 +101,7 @@ class MachineState(PoweredMachine):
         )
         self.disk = SystemDisk()
         self.cluster = self.role = ""
-        self.wiring = None
+        self.wiring = self.first_wiring = None
         self.wipe_ephemeral()
         self.wipe_etcd()
         self.record(JournalEvent.WIPED)

@@ -102,6 +102,9 @@ class UserPodsView(Protocol):
 
     rendered: dict[str, Document]
 
+    def unready(self) -> list[str]:
+        """Return ``<namespace>/<name>`` of each started pod that is not ready."""
+
 
 class ManifestsView(Protocol):
     """The manifests of the configuration, and the IDs of all manifests that Talos last applied without an error."""
@@ -145,6 +148,9 @@ class NodeView(Protocol):
     @property
     def vips(self) -> Sequence[VipView]:
         """The VIP elections that the node takes part in."""
+
+    def can_send_to(self, address: str) -> bool:
+        """Return whether the machine's routes get a packet to an IP address."""
 
     def fault(self, name: str) -> bool:
         """Return whether a fault is active on the machine."""

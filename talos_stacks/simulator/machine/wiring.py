@@ -1,4 +1,4 @@
-"""Decide whether the operator still reaches a machine after its network configuration has changed.
+"""Decide whether the operator and other machines still reach a machine after its network configuration has changed.
 
 Nothing describes a site's switches and routers, or where its operator is. The lab therefore learns them from the last
 configuration that worked: its VLAN carries the machine's subnet, its gateways route, and its firewall admits the
@@ -43,16 +43,32 @@ class Wiring:
 
     def outage(self, working: "Wiring | None") -> str:
         """Return why no packet gets from the operator to the machine and back, or an empty string."""
+        reason = self._link_problem(working)
+        if reason or working is None or not working._vlans:
+            return reason
+        problems = [self._route_problem(operator, working) for operator in working._remote_operators]
+        return problems[0] if all(problems) else ""
+
+    def can_send_to(self, address: str, first: "Wiring") -> bool:
+        """Return whether a packet gets to an address. The site has the routers of the ``first`` configuration."""
+        hop = self._next_hop(address)
+        if hop == _BLACKHOLE or self._link_problem(first):
+            return False
+        if hop in (_ON_LINK, _LEASED, first._next_hop(address)):
+            return True
+        routers = {gateway for _, gateway in first._kernel.routes()}
+        if not self.outage(first):
+            routers.add(self._next_hop(_REMOTE[ip_address(address).version]))
+        return bool(hop) and hop in routers
+
+    def _link_problem(self, working: "Wiring | None") -> str:
         if reason := self._kernel.unreachable_reason(str(self._address)):
             return reason
         if not self._vlans:
             return f"no link that is up has {self._address} or a DHCP client"
-        if working is None or not working._vlans:
-            return ""
-        if self._vlans.isdisjoint(working._vlans):
+        if working and working._vlans and self._vlans.isdisjoint(working._vlans):
             return f"its address is {_describe(self._vlans)}, but its network is {_describe(working._vlans)}"
-        problems = [self._route_problem(operator, working) for operator in working._remote_operators]
-        return problems[0] if all(problems) else ""
+        return ""
 
     def blocks_operator(self, working: "Wiring | None") -> bool:
         """Return whether the firewall drops new connections to the Talos API from wherever the operator may be."""
@@ -104,7 +120,9 @@ class Wiring:
         """Return the next hop of the most specific route to an address. Empty if there is none."""
         target = ip_address(operator)
         everything = "0.0.0.0/0" if target.version == 4 else "::/0"
+        connected = (own.network for link, own in self._kernel.addresses(str(self._address)) if link != "lo")
         routes = [
+            *((str(network), _ON_LINK) for network in connected),
             *((doc["name"], _BLACKHOLE) for doc in self._settings.kind("BlackholeRouteConfig")),
             *(
                 (destination or everything, gateway or _ON_LINK)

@@ -9,7 +9,10 @@ from talos_stacks.clients.talos.gen.common_pb2 import CRI, NS_SYSTEM
 from talos_stacks.clients.talos.gen.image_pb2 import ImageServicePullRequest
 from talos_stacks.clients.talos.gen.lifecycle_pb2 import LifecycleServiceUpgradeRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import EtcdMemberListRequest, ResetRequest
+from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine import Machine
+from talos_stacks.simulator.machine.http import Response, send_request
+from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from tests.simulator.machine.lab import Lab, until
 
 SYSCTL = "machine:\n  sysctls:\n    net.core.somaxconn: '65535'\n"
@@ -21,6 +24,20 @@ async def start_machine_with_version(lab: Lab, version: str, role: str = "contro
 
 
 CONTROL_PLANES = ["cp1", "cp2", "cp3"]
+
+
+async def kubernetes(lab: Lab, host: str, path: str, organization: str | None = "system:masters") -> Response:
+    authority = CertificateAuthority(lab.secrets.k8s.crt.encode(), lab.secrets.k8s.key.encode())
+    pair = authority.issue("tester", [CLIENT_AUTH], organization=organization) if organization else None
+    return await send_request(host, 6443, client_context(authority.crt, pair), path)
+
+
+def dead_route(lab: Lab, destination: str) -> str:
+    """Return a patch that routes a part of the lab's subnet, such as ``0/28``, via a gateway that does not exist."""
+    route = {"network": f"{lab.network}.{destination}", "gateway": f"{lab.network}.99"}
+    return yaml.safe_dump(
+        {"machine": {"network": {"interfaces": [{"interface": "eth0", "dhcp": True, "routes": [route]}]}}}
+    )
 
 
 async def members(lab: Lab, via: str = "cp1", **request: bool) -> dict[str, Any]:

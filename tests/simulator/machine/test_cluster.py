@@ -11,19 +11,13 @@ from grpclib import GRPCError, Status
 from talos_stacks.clients.talos.gen.cluster_pb2 import HealthCheckRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import EtcdRemoveMemberByIDRequest, ResetRequest
 from talos_stacks.machinery.pki import CLIENT_AUTH
-from talos_stacks.simulator.machine.http import Response, send_request
+from talos_stacks.simulator.machine.http import send_request
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.support import CONTROL_PLANES, FILE, healthy_again, members
+from tests.simulator.machine.support import CONTROL_PLANES, FILE, healthy_again, kubernetes, members
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
-
-
-async def kubernetes(lab: Lab, host: str, path: str, organization: str | None = "system:masters") -> Response:
-    authority = CertificateAuthority(lab.secrets.k8s.crt.encode(), lab.secrets.k8s.key.encode())
-    pair = authority.issue("tester", [CLIENT_AUTH], organization=organization) if organization else None
-    return await send_request(host, 6443, client_context(authority.crt, pair), path)
 
 
 def vip_holder(lab: Lab) -> str:

@@ -77,3 +77,25 @@ def test_link_and_route_changes(before, after, reason):
 )
 def test_firewall_changes(before, after, is_blocked):
     assert wiring([field(), *after]).blocks_operator(wiring([field(), *before])) == is_blocked
+
+
+def via(gateway, destination="10.0.0.0/29", key="destination"):
+    return [{"gateway": "10.0.0.1"}, {key: destination, "gateway": gateway}]
+
+
+@pytest.mark.parametrize(
+    ("after", "arrives"),
+    [
+        ([document(routes=via("10.0.0.99"))], False),
+        ([field(routes=via("10.0.0.99", key="network"))], False),
+        ([document(routes=via("10.0.0.1"))], True),
+        ([document(routes=via("10.0.0.99", "10.0.0.0/16"))], True),
+        ([document(routes=via("10.0.0.99", "10.0.0.64/29"))], True),
+        ([document(gateway="10.0.0.99")], True),
+        ([field(), {"kind": "BlackholeRouteConfig", "name": "10.0.0.5/32"}], False),
+        ([field(gateway="", addresses=["10.0.0.11/32"])], False),
+        ([field(21)], False),
+    ],
+)
+def test_routes_to_a_neighbor(after, arrives):
+    assert wiring(after).can_send_to("10.0.0.5", wiring([field()])) == arrives

@@ -7,8 +7,8 @@ from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.apid.roles import IMPERSONATOR
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.firewall import can_connect
 from talos_stacks.simulator.machine.pki import CertKeyPair, client_context, new_ca, server_context
+from talos_stacks.simulator.machine.routing import can_reach
 from talos_stacks.simulator.machine.settings import Settings
 from talos_stacks.simulator.machine.views import NodeView
 
@@ -44,7 +44,7 @@ async def configured_identity(session: BootContext) -> Identity:
 
 def _request_from_trustd(session: BootContext) -> CertKeyPair | None:
     for signer in session.control_planes():
-        is_reachable = not signer.fault("refuse") and can_connect(session, signer, _TRUSTD_PORT)
+        is_reachable = not signer.fault("refuse") and can_reach(session, signer, _TRUSTD_PORT)
         if is_reachable and _trust_each_other(session.settings, signer.settings):
             return _sign(session, signer)
     return None

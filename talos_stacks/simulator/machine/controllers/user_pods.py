@@ -42,6 +42,11 @@ class UserPods:
             self.rendered = rendered
             self._session.spawn(self._poll_later())
 
+    def unready(self) -> list[str]:
+        """Return ``<namespace>/<name>`` of each started pod that is not ready."""
+        fails_probes = self._session.fault("static-pod-unready")
+        return [name_of(pod.manifest) for pod in self.started.values() if fails_probes or not pod.running]
+
     async def _poll_later(self) -> None:
         await self._session.clock.sleep(durations.STATIC_POD_POLL)
         unchanged = {key: pod for key, pod in self.started.items() if pod.manifest == self.rendered.get(key)}

@@ -23,7 +23,7 @@ from talos_stacks.simulator.machine.pki import CertKeyPair, client_context, issu
 
 _SYNC_INTERVAL = 1.0  # real seconds between two syncs, because the API server runs in real time
 _HEARTBEAT_INTERVAL = 4.0
-"""Real seconds between two heartbeats. Each one is a write to every etcd member."""
+"""Real seconds between two status reports. Each one is a write to every etcd member."""
 _JSON = {"content-type": "application/json"}
 _MERGE = {"content-type": "application/strategic-merge-patch+json"}
 _SIGNER = "kubernetes.io/kube-apiserver-client-kubelet"
@@ -47,7 +47,7 @@ class PodlessKubelet:
         self._pair: CertKeyPair | None = None
         self._headers: dict[str, str] = {}
         self._reported: dict[str, Any] = {}
-        self._report_at = 0.0
+        self._report_at = self._renew_at = 0.0
         self._has_network = False  # a CNI pod, such as Cilium's, is running
         self._is_cordoned = False
 
@@ -73,6 +73,7 @@ class PodlessKubelet:
             if self._client is None:
                 await self._bootstrap()
             elif await self._register():
+                await self._renew_lease()
                 if not self.joined:
                     await self._host.label_node()
                     self.joined = True
@@ -144,7 +145,6 @@ class PodlessKubelet:
             return False
         self._reported, self._report_at = status, time.monotonic() + _HEARTBEAT_INTERVAL
         self._record_cordon(response.json())
-        await self._renew_lease()
         return True
 
     def _record_cordon(self, node: Mapping[str, Any]) -> None:
@@ -192,6 +192,9 @@ class PodlessKubelet:
             await self._controller.reconcile(pods, self._request, network=self.ready)
 
     async def _renew_lease(self) -> None:
+        if time.monotonic() < self._renew_at:
+            return
+        self._renew_at = time.monotonic() + self._clock.real(durations.LEASE_RENEWAL)
         name = self._host.name
         spec = {"holderIdentity": name, "leaseDurationSeconds": 40}
         spec |= {"renewTime": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"}

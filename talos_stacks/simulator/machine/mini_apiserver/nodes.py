@@ -9,6 +9,7 @@ from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.mini_apiserver.objects import local_etcd, merge_patch
 from talos_stacks.simulator.machine.pki import issued_by
+from talos_stacks.simulator.machine.services.kubelet import Kubelet
 
 _PREFIX = "/registry/minions/"
 
@@ -53,28 +54,43 @@ class Nodes:
                     self._session.simulation.journal.record(event, peer.hardware.name)
 
     async def delete(self, name: str) -> None:
-        """Delete a Node. Its machine registers a new one on the next boot."""
+        """Delete a Node and its Lease. Its machine registers a new one on the next boot."""
         await local_etcd(self._session).delete(_PREFIX + name)
+        self._renewals.pop(name, None)
         self._session.simulation.storage.set_cordon(name, False)
 
     def lease(self, name: str) -> dict[str, Any] | None:
-        """Return the Lease of a Node, or None if its kubelet is not sending heartbeats."""
-        if name not in self._joined(name):
+        """Return the Lease of a Node, or None if it has none."""
+        if name not in self._renewals:
             return None
-        renewed = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
-        return {"metadata": {"name": name}, "spec": {"holderIdentity": name, "renewTime": renewed}}
+        renewed = f"{datetime.fromtimestamp(self._renewals[name], UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+        return {
+            "apiVersion": "coordination.k8s.io/v1",
+            "kind": "Lease",
+            "metadata": {"name": name, "namespace": "kube-node-lease"},
+            "spec": {"holderIdentity": name, "leaseDurationSeconds": 40, "renewTime": renewed},
+        }
+
+    def leases(self) -> list[dict[str, Any]]:
+        """Return the Leases of all Nodes."""
+        return [lease for name in sorted(self._renewals) if (lease := self.lease(name))]
+
+    @property
+    def _renewals(self) -> dict[str, float]:
+        return self._session.simulation.leases[self._session.settings.cluster_key]
 
     def _has_network(self) -> bool:
         return self._session.settings.cni != "none" or self._session.simulation.is_cni_installed()
 
     def _joined(self, only: str = "") -> set[str]:
-        """Return the names of the Nodes whose kubelet runs with an accepted certificate. ``only`` checks one Node."""
+        """Return the names of the Nodes whose kubelet is reporting. ``only`` checks one Node."""
         accepted = {peer.settings.accepted_kubernetes_cas for peer in self._session.control_planes()}
         return {
             peer.hostname
             for peer in self._session.peers()
             if peer.kubelet.joined
             and only in ("", peer.hostname)
+            and not (isinstance(peer.kubelet, Kubelet) and peer.kubelet.is_overdue)
             and any(issued_by(peer.kubelet.certificate, cas) for cas in accepted)
         }
 

@@ -26,10 +26,12 @@ from talos_stacks.simulator.machine.services.kubelet import node_ips
 
 _NODES = "/api/v1/nodes"
 _NODE = f"{_NODES}/"
-_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/"
+_LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
+_LEASE = f"{_LEASES}/"
 _SYSTEM = "namespaces/kube-system"
 _LISTS = {
     _NODES: "NodeList",
+    _LEASES: "LeaseList",
     "/api/v1/pods": "PodList",
     "/apis/policy/v1/poddisruptionbudgets": "PodDisruptionBudgetList",
     f"/api/v1/{_SYSTEM}/pods": "PodList",
@@ -157,7 +159,7 @@ class KubeApi:
                 version = self._session.settings.kubernetes_version
                 major, minor = version.lstrip("v").split(".")[:2]
                 return Response.of({"major": major, "minor": minor, "gitVersion": version, "platform": "linux/amd64"})
-            if path in _LISTS or path.startswith((_NODE, _LEASES)):
+            if path in _LISTS or path.startswith((_NODE, _LEASE)):
                 return await self._read(path, request)
             return await self._serve_objects(path, request)
         except EtcdError as error:
@@ -181,9 +183,11 @@ class KubeApi:
     async def _read(self, path: str, request: Request) -> Response:
         if rbac.ADMIN not in request.organizations:
             return failure(403, f"User {request.name!r} cannot read at the cluster scope")
+        if path.startswith(_LEASES) and not await self.ready():
+            return failure(500, "etcdserver: request timed out")
         if path in _LISTS:
             return await self._list(path, request)
-        if path.startswith(_LEASES) and (lease := self.nodes.lease(path.removeprefix(_LEASES))):
+        if path.startswith(_LEASE) and (lease := self.nodes.lease(path.removeprefix(_LEASE))):
             return Response.of(lease)
         if path.startswith(_NODE) and request.method in ("GET", "PATCH", "DELETE"):
             name = path.removeprefix(_NODE)
@@ -209,6 +213,8 @@ class KubeApi:
     async def _items(self, path: str, selector: str) -> list[dict[str, Any]]:
         if path == _NODES:
             return [node for node in await self.nodes.list_all() if selectors.matches(node, selector)]
+        if path == _LEASES:
+            return self.nodes.leases()
         if path == "/api/v1/pods" and selector.startswith(("longhorn.io/component=", "cnpg.io/podRole=")):
             return [pod for pod in self._objects.simulated.pods() if selectors.matches(pod, selector)]
         named = selector.replace(" ", "").removeprefix("k8s-app").strip("=")

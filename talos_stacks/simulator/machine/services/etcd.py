@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import CLIENT_PORT, EtcdClient, EtcdError, EtcdUnreachableError
-from talos_stacks.simulator.machine.firewall import can_connect
 from talos_stacks.simulator.machine.http import Client
 from talos_stacks.simulator.machine.pki import client_context
+from talos_stacks.simulator.machine.routing import can_reach
 from talos_stacks.simulator.machine.services.endpoints import api_servers
 from talos_stacks.simulator.machine.services.etcd_join import initial_cluster, join
 from talos_stacks.simulator.machine.services.etcd_membership import MembershipRecorder
@@ -164,7 +164,7 @@ class Etcd:
     def _reachable(self, hosts: Sequence[str]) -> list[str]:
         """Leave out the nodes whose firewall blocks this one. Traffic between running members is not filtered."""
         session = self._session
-        blocked = {peer.address for peer in session.control_planes() if not can_connect(session, peer, CLIENT_PORT)}
+        blocked = {peer.address for peer in session.control_planes() if not can_reach(session, peer, CLIENT_PORT)}
         return [host for host in dict.fromkeys(hosts) if host not in blocked]
 
     async def _candidate_hosts(self) -> list[str]:

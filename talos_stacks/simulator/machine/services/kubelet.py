@@ -1,7 +1,10 @@
 """The simulated kubelet for the mini API server, and the Node that a Talos machine registers."""
 
+import asyncio
 import contextlib
 import ipaddress
+import time
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from talos_stacks.clients.talos.address_map import format_host_port
@@ -12,18 +15,22 @@ from talos_stacks.simulator.machine import durations, releases
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.controllers.node_apply import CONTROL_PLANE, node_patch, node_spec
 from talos_stacks.simulator.machine.documents import section
-from talos_stacks.simulator.machine.firewall import can_connect
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.mini_apiserver.objects import merge_patch
 from talos_stacks.simulator.machine.pki import client_context, issued_by
+from talos_stacks.simulator.machine.routing import can_reach, has_route
+from talos_stacks.simulator.machine.views import NodeView
 from talos_stacks.simulator.stackfile import parse_address
 
 _RETRIES_PER_SECOND = 50
 """The limit on retries per real second of all kubelets together. Hundreds of kubelets would starve the cluster."""
+_RENEWALS_PER_SECOND = 200
+"""The limit on Lease renewals per real second of all kubelets together."""
+_SHORTEST_GRACE_PERIOD = 5.0  # real seconds, in which a client can mistake a Node that is cut off for a working one
 
 
 class Kubelet:
-    """Registers its Node once per boot."""
+    """Registers its Node once per boot, and renews its Lease."""
 
     def __init__(self, session: BootContext) -> None:
         self._session = session
@@ -31,9 +38,16 @@ class Kubelet:
         self.joined = False
         self.certificate = b""
         """The client certificate. It is kept across restarts as long as the machine accepts its CA."""
+        self._cut_off_at: float | None = None
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether the kubelet has been cut off from the running API servers for the Node's whole grace period."""
+        grace_period = self._session.clock.real(durations.NODE_GRACE_PERIOD, at_least=_SHORTEST_GRACE_PERIOD)
+        return self._cut_off_at is not None and time.monotonic() - self._cut_off_at > grace_period
 
     async def run(self) -> None:
-        """Start, then retry until the Node is registered."""
+        """Start, retry until the Node is registered, and renew its Lease until canceled."""
         session = self._session
         await session.clock.sleep(durations.KUBELET)
         self.running = True
@@ -44,6 +58,24 @@ class Kubelet:
             self.joined = True
             self.certificate = self.certificate or response.json()["certificate"].encode()
             session.record(JournalEvent.KUBELET_JOINED, via=server, version=session.settings.kubernetes_version)
+            while True:
+                self._renew_lease()
+                shortest = max(0.1, len(session.simulation.machines) / _RENEWALS_PER_SECOND)
+                await asyncio.sleep(session.clock.real(durations.LEASE_RENEWAL, at_least=shortest))
+
+    def _renew_lease(self) -> None:
+        session = self._session
+        peers = list(session.control_planes())
+        serving = [peer for peer in peers if peer.kubeapi and peer.kubeapi.running]
+        accepting = [peer for peer in serving if issued_by(self.certificate, peer.settings.accepted_kubernetes_cas)]
+        backends = (peer for host, _ in _reachable_servers(session, peers) for peer in _holders(host, peers) or peers)
+        if any(peer in accepting for peer in backends):
+            session.simulation.leases[session.settings.cluster_key][session.hostname] = time.time()
+            self._cut_off_at = None
+        elif not serving:  # a controller manager that starts gives every Node a new grace period
+            self._cut_off_at = None
+        elif self._cut_off_at is None:
+            self._cut_off_at = time.monotonic()
 
     async def apply_labels(self, before: object) -> None:
         """Do nothing. Deprecated: a controller keeps the labels current."""
@@ -130,15 +162,37 @@ def node_ips(session: BootContext) -> list[str]:
 
 
 def servers(session: BootContext) -> list[tuple[str, int]]:
-    """Return the API servers that the kubelet tries, the local one first."""
+    """Return the API servers that the kubelet tries and is not cut off from, the local one first."""
+    return list(_reachable_servers(session, list(session.control_planes())))
+
+
+def _reachable_servers(session: BootContext, peers: Sequence[NodeView]) -> Iterator[tuple[str, int]]:
     candidates = [session.settings.endpoint]
     if session.settings.is_control_plane:
         candidates.insert(0, (session.address, KUBERNETES_API_PORT))
     if session.settings.kube_prism and session.settings.discovery:
-        candidates += [(peer.address, KUBERNETES_API_PORT) for peer in session.control_planes()]
-    blocked = {peer.address for peer in session.control_planes() if not can_connect(session, peer, KUBERNETES_API_PORT)}
-    candidates = [server for server in candidates if server[0] not in blocked]
-    return [server for server in dict.fromkeys(candidates) if parse_address(server[0])] or candidates
+        candidates += [(peer.address, KUBERNETES_API_PORT) for peer in peers]
+    addresses = [server for server in dict.fromkeys(candidates) if parse_address(server[0])]
+    if not addresses:
+        yield from candidates
+    for host, port in addresses:
+        is_routed = host == session.address or session.can_send_to(host)
+        holders = _holders(host, peers)
+        if is_routed and (not holders or any(_can_write_through(session, peer, peers) for peer in holders)):
+            yield host, port
+
+
+def _holders(host: str, peers: Sequence[NodeView]) -> list[NodeView]:
+    """Return the control plane nodes that have an address or campaign for it. A load balancer's address has none."""
+    holders = [peer for peer in peers if host in (peer.address, *(vip.ip for vip in peer.vips if vip.held))]
+    return holders or [peer for peer in peers if host in peer.settings.vips]
+
+
+def _can_write_through(session: BootContext, server: NodeView, peers: Sequence[NodeView]) -> bool:
+    """Return whether the kubelet gets to a control plane node, and that node gets to a majority of etcd's members."""
+    members = [peer for peer in peers if peer is server or (peer.etcd and peer.etcd.member)]
+    has_majority = 2 * sum(has_route(server, peer) for peer in members) > len(members)
+    return has_majority and can_reach(session, server, KUBERNETES_API_PORT)
 
 
 def _has_api_server(session: BootContext) -> bool:

@@ -9,7 +9,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from talos_stacks.clients.talos.gen.machine_pb2 import ServiceEvent, ServiceEvents, ServiceHealth, ServiceInfo
 from talos_stacks.simulator.image_factory.schematic import extensions_in
 from talos_stacks.simulator.machine.context import BootContext
-from talos_stacks.simulator.machine.views import EtcdView
+from talos_stacks.simulator.machine.views import EtcdView, UserPodsView
 
 _NEEDS_CONFIG = {"bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier"}
 """Extensions whose service, of the same name, does not start without an ExtensionServiceConfig."""
@@ -36,6 +36,10 @@ class ServiceContext(BootContext, Protocol):
     @property
     def kubelet_service(self) -> KubeletServiceView:
         """The kubelet service."""
+
+    @property
+    def user_pods(self) -> UserPodsView:
+        """The user's static pods."""
 
 
 @dataclass(frozen=True)

@@ -28,7 +28,7 @@ def _unmet(session: ServiceContext) -> Iterator[tuple[str, str]]:
     if problems := ", ".join(_service_problems(session)):
         yield "services", problems
     if failed := list(_unready_pods(session)):
-        yield "staticPods", ", ".join(f"kube-system/{name}-{session.hostname} not ready" for name in failed)
+        yield "staticPods", ", ".join(f"{name}-{session.hostname} not ready" for name in failed)
     if not session.kubelet.joined:
         yield "nodeReady", f'node "{session.hostname}" status is not available yet'
 
@@ -38,7 +38,9 @@ def _unready_pods(session: ServiceContext) -> Iterator[str]:
     is_serving = session.kubeapi is not None and session.kubeapi.running
     for container in session.containers:
         if not container.running or (container.pod.name == "kube-apiserver" and not is_serving):
-            yield container.pod.name
+            yield f"kube-system/{container.pod.name}"
+    if session.settings.is_control_plane:  # Talos reads no pod status on a worker
+        yield from session.user_pods.unready()
 
 
 def _service_problems(session: ServiceContext) -> Iterator[str]:
