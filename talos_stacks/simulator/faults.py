@@ -45,6 +45,7 @@ KINDS: Mapping[str, Mapping[str, Parameter]] = {
     "rolls-back": {},  # a newly installed version fails to boot, and Talos rolls back
     "hangs": {"stage": STAGE},  # the machine hangs in this stage
     "budget-at-zero": {},  # the node runs a pod whose PodDisruptionBudget allows no eviction
+    "detached-replica": {},  # the disk gets a replica of a detached Longhorn volume
     "static-pod-unready": {},  # the user's static pods fail their readiness probes
     "etcd-lost": {},  # the etcd data directory is empty at the next boots
     "etcd-behind": {},  # the etcd member does not catch up, and stays a learner

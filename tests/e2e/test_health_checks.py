@@ -51,7 +51,7 @@ def test_reboots_lose_the_last_replica_only_without_the_check(lab: Rehearsal) ->
     assert redundancy == "1 of 2" and "rollouts do not wait" not in output
     assert_rebuilt(lab)
 
-    del lab.topology["rollout"]
+    lab.topology["rollout"] = {"drain": {"timeout": 0}}  # Rook's budgets would hold the second drain back
     change_environment(lab, "two")
     output, redundancy = update(lab)
     assert redundancy == "0 of 2" and [entry["invariant"] for entry in lab.journal("violation")] == [LAST_REPLICA]

@@ -14,6 +14,7 @@ from talos_stacks.simulator.machine.discovery import Discovery
 from talos_stacks.simulator.machine.invariants import Invariants
 from talos_stacks.simulator.machine.storage import ReplicatedStorage
 from talos_stacks.simulator.machine.views import MachineView, NodeView
+from talos_stacks.simulator.machine.workloads.daemon_set import DaemonSetRollout
 
 
 @dataclass
@@ -50,6 +51,8 @@ class Simulation:
     """Whether a machine is lost if it changes its VLAN or gateway, or stops admitting its operator."""
     leases: dict[str, dict[str, float]] = field(default_factory=lambda: defaultdict(dict))
     """The Unix time of the last renewal by cluster and Node, for the mini API server. This saves etcd the writes."""
+    daemon_sets: dict[str, DaemonSetRollout] = field(default_factory=lambda: defaultdict(DaemonSetRollout))
+    """The pods of the mini API server's DaemonSets, by UID."""
 
     def __post_init__(self) -> None:
         self.invariants = Invariants(self.journal)
@@ -93,3 +96,5 @@ class Simulation:
     def _on_fault_change(self, name: str, fault: str, on: bool) -> None:
         if machine := self.find(name):
             machine.on_fault_change(fault, on)
+        if fault == "detached-replica":
+            self.storage.set_detached_replica(name, on)

@@ -5,8 +5,11 @@ occur, so the lowest redundancy falls by one for each domain that has a node dow
 """
 
 import asyncio
+import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from enum import Enum, auto
+from functools import partial
 
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.journal import Entry, Journal, JournalEvent
@@ -16,6 +19,10 @@ LAST_REPLICA = "a volume without a healthy replica"
 REPLICAS = 3
 REBUILD = 600.0
 """Simulated seconds until a node's replicas are healthy again, or until those of a removed node exist elsewhere."""
+REACTION = 15.0
+"""Simulated seconds until an operator reacts to a cordon or to a stopped pod. This is Rook's requeue interval."""
+TERMINATION = 5.0
+"""Simulated seconds from the eviction of a pod until it is gone."""
 _STOPS = (JournalEvent.REBOOT, JournalEvent.POWER_OFF)
 _REMOVALS = (JournalEvent.RESET, JournalEvent.DELETED)
 
@@ -29,6 +36,17 @@ class StorageLayout:
     uses_control_planes: bool = False
 
 
+class PodState(Enum):
+    """The state of a system's pod on one node."""
+
+    RUNNING = auto()
+    LOST = auto()
+    """Its machine went down without a drain."""
+    TERMINATING = auto()
+    PENDING = auto()
+    """It is gone, and its replacement waits for the Node."""
+
+
 @dataclass
 class StorageNode:
     """A machine with replicas. ``started`` is when its storage pods started, and None while they do not run."""
@@ -39,6 +57,18 @@ class StorageNode:
     healthy_since: float | None
     is_up: bool = True
     timer: asyncio.TimerHandle | None = None
+    degraded_at: float = 0.0
+    """When its replicas last stopped being healthy."""
+    evicted: dict[str, float] = field(default_factory=dict)
+    """When the evicted pod of each system is gone. On a machine that is down, it never is."""
+
+    def pod_state(self, system: str, now: float) -> PodState:
+        """Return the state of a system's pod."""
+        if system in self.evicted:
+            return PodState.TERMINATING if now < self.evicted[system] else PodState.PENDING
+        if not self.is_up:
+            return PodState.LOST
+        return PodState.PENDING if self.started is None else PodState.RUNNING
 
 
 Snapshot = Mapping[str, float | None]
@@ -53,7 +83,15 @@ class ReplicatedStorage:
         self.rebuild_seconds = REBUILD
         self.nodes: dict[str, StorageNode] = {}
         self._journal, self._clock, self._find = journal, clock, find
-        self._cordoned: set[str] = set()
+        self.serials: dict[str, int] = {}
+        """A number from 1 for each machine that has ever had replicas."""
+        self.cordoned: dict[str, float] = {}
+        """When each cordoned Node was cordoned."""
+        self.detached: dict[str, float] = {}
+        """When each machine got its replica of the detached volume. Nothing rebuilds those."""
+        self.primary = ""
+        """The machine with the PostgreSQL primary."""
+        self._erasures: dict[str, list[float]] = {}
         self._history: list[tuple[float, Snapshot]] = [(0.0, {})]
         self._redundancy = (0, 0)
         self._enabled = True
@@ -67,12 +105,55 @@ class ReplicatedStorage:
         """Return the state at an earlier time, which is what an operator's status shows."""
         return next((snapshot for at, snapshot in reversed(self._history) if at <= moment), {})
 
+    @property
+    def has_zones(self) -> bool:
+        """Whether the failure domains are zones, and not nodes."""
+        return len({node.zone for node in self.nodes.values()}) > 1
+
+    def count_erasures(self, machine: str, moment: float) -> int:
+        """Return how often a machine's replicas had been erased at some time."""
+        return sum(at < moment for at in self._erasures.get(machine, ()))
+
+    def is_cordon_noticed(self, node: StorageNode) -> bool:
+        """Return whether a Node has been cordoned for long enough that the operators have reacted."""
+        return self.cordoned.get(node.hostname, math.inf) + REACTION <= self._clock.now()
+
     def set_cordon(self, hostname: str, is_cordoned: bool) -> None:
-        """Note a cordon. After a reboot, the storage pods start only once their Node is uncordoned."""
-        (self._cordoned.add if is_cordoned else self._cordoned.discard)(hostname)
-        for name, node in self.nodes.items():
-            if node.hostname == hostname:
-                self._start_pods(name, node)
+        """Note a cordon. After an eviction or a reboot, the storage pods start only once their Node is uncordoned."""
+        if is_cordoned:
+            self.cordoned.setdefault(hostname, self._clock.now())
+        else:
+            self.cordoned.pop(hostname, None)
+        for name, node in self._nodes_named(hostname):
+            self._start_pods(name, node)
+
+    def evict(self, hostname: str, system: str) -> None:
+        """Delete a system's pod on a Node. The systems share the node's replicas, which stop with its last pod."""
+        for name, node in self._nodes_named(hostname):
+            node.evicted.setdefault(system, self._clock.now() + TERMINATION if node.is_up else math.inf)
+            if node.started is not None and node.evicted.keys() >= self.layout().systems:
+                self._schedule(node, None)
+                self._stop_replicas(name, node)
+            self._start_pods(name, node)
+
+    def delete_node(self, hostname: str) -> None:
+        """Note the deletion of a Node. If its machine is down, its pods are gone and its replicas move elsewhere."""
+        for name, node in self._nodes_named(hostname):
+            if not node.is_up:
+                node.evicted = dict.fromkeys(self.layout().systems, 0.0)
+                if node.timer is None:
+                    self._schedule(node, partial(self._forget, name))
+        self.set_cordon(hostname, False)
+
+    def set_detached_replica(self, machine: str, exists: bool) -> None:
+        """Create or delete a machine's replica of the detached volume."""
+        if exists:
+            self.detached[machine] = self._clock.now()
+        else:
+            self.detached.pop(machine, None)
+
+    def _nodes_named(self, hostname: str) -> list[tuple[str, StorageNode]]:
+        return [(name, node) for name, node in self.nodes.items() if node.hostname == hostname]
 
     def _handle_entry(self, entry: Entry) -> None:
         name, event = entry["machine"], entry["event"]
@@ -80,6 +161,14 @@ class ReplicatedStorage:
             self._on_joined(name)
         elif self._enabled and event in (*_STOPS, *_REMOVALS) and (node := self.nodes.get(name)):
             self._on_stopped(name, node, is_removed=event in _REMOVALS)
+            if event in _REMOVALS and (not entry.get("labels") or "EPHEMERAL" in entry["labels"]):
+                self._on_erased(name, node)
+
+    def _on_erased(self, name: str, node: StorageNode) -> None:
+        intact = [holder for holder, at in self.detached.items() if at > max(self._erasures.get(holder, [-1.0]))]
+        self._erasures.setdefault(name, []).append(self._clock.now())
+        if intact == [name] and node.hostname in self.cordoned and "longhorn" in self.layout().systems:
+            self._journal.violation(LAST_REPLICA, name, unhealthy=sorted(self.detached))
 
     def _on_joined(self, name: str) -> None:
         machine, layout, now = self._find(name), self.layout(), self._clock.now()
@@ -87,24 +176,37 @@ class ReplicatedStorage:
             return
         if node := self.nodes.get(name):
             node.is_up, node.hostname = True, machine.session.hostname
+            node.evicted = dict.fromkeys(node.evicted, now)
             self._start_pods(name, node)
         elif layout.uses_control_planes or machine.session.settings.role == "worker":
             self.nodes[name] = StorageNode(machine.session.hostname, layout.zones.get(name, ""), now, now)
+            self.serials.setdefault(name, len(self.serials) + 1)
             self._on_change(name)
 
     def _on_stopped(self, name: str, node: StorageNode, *, is_removed: bool) -> None:
+        if node.started is not None and self.layout().systems:
+            self._journal.record(JournalEvent.PODS_KILLED, name)
         if node.is_up or is_removed:
             self._schedule(node, (lambda: self._forget(name)) if is_removed else None)
-        node.is_up, node.started, node.healthy_since = False, None, None
+        node.is_up = False
         # Only a destroy removes nodes without a cordon, and it is meant to erase the data.
-        self._on_change(name, is_intended=is_removed and node.hostname not in self._cordoned)
+        self._stop_replicas(name, node, is_intended=is_removed and node.hostname not in self.cordoned)
+
+    def _stop_replicas(self, name: str, node: StorageNode, *, is_intended: bool = False) -> None:
+        if node.healthy_since is not None:
+            node.degraded_at = self._clock.now()
+        node.started = node.healthy_since = None
+        self._on_change(name, is_intended=is_intended)
 
     def _start_pods(self, name: str, node: StorageNode) -> None:
         def finish_rebuild() -> None:
             node.healthy_since = self._clock.now()
             self._on_change(name)
 
-        if node.is_up and node.started is None and node.hostname not in self._cordoned:
+        if not node.is_up or node.hostname in self.cordoned:
+            return
+        node.evicted.clear()
+        if node.started is None:
             node.started = self._clock.now()
             self._schedule(node, finish_rebuild)
 
@@ -120,7 +222,7 @@ class ReplicatedStorage:
 
     def _on_change(self, machine: str, *, is_intended: bool = False) -> None:
         self._history.append((self._clock.now(), {name: node.healthy_since for name, node in self.nodes.items()}))
-        has_zones = len({node.zone for node in self.nodes.values()}) > 1
+        has_zones = self.has_zones
         domains = {name: node.zone if has_zones else name for name, node in self.nodes.items()}
         unhealthy = sorted(name for name, node in self.nodes.items() if node.healthy_since is None)
         replicas = min(REPLICAS, len(set(domains.values())))

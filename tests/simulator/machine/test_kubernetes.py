@@ -276,7 +276,7 @@ async def install_operator_objects(cluster: Lab, client: Client, now: float) -> 
 async def start_operator_pods(cluster: Lab, client: Client) -> None:
     """Create the lab's pods. No scheduler places them, so no kubelet overwrites their status."""
     for pod in operators.Operators(cluster.simulation.storage, 0).pods():
-        metadata = pod["metadata"] | {"namespace": "default"}
+        metadata = {key: pod["metadata"][key] for key in ("name", "labels")}
         spec = {"schedulerName": "none", "containers": [{"name": "main", "image": "registry.example.internal/main:1"}]}
         await client.post(PODS, {"metadata": metadata, "spec": spec})
         pod["status"]["containerStatuses"][0]["name"] = "main"

@@ -6,6 +6,7 @@ from typing import Any
 from talos_stacks.simulator.machine.mini_apiserver.objects import BUILT_IN, Kind
 from talos_stacks.simulator.machine.mini_apiserver.rest import VERBS
 
+_SHORT_NAMES = {"DaemonSet": "ds", "Pod": "po", "PodDisruptionBudget": "pdb"}
 _NODES = {
     "name": "nodes",
     "singularName": "node",
@@ -23,6 +24,8 @@ def documents(kinds: Sequence[Kind]) -> dict[str, dict[str, Any]]:
         head = {"kind": "APIResourceList", "groupVersion": kind.api_version}
         resource = {"name": kind.plural, "singularName": kind.name.lower(), "kind": kind.name, "verbs": VERBS}
         resources = lists.setdefault(kind.root, {**head, "resources": [] if kind.group else [_NODES]})["resources"]
+        if kind.name in _SHORT_NAMES:
+            resource["shortNames"] = [_SHORT_NAMES[kind.name]]
         resources.append({**resource, "namespaced": kind.namespaced})
     groups = {kind.group: _group(kind) for kind in kinds if kind.group}
     return {

@@ -26,6 +26,11 @@ class Nodes:
         joined, has_network = self._joined(), self._has_network()
         return [self._with_condition(json.loads(value), joined, has_network) for value in stored.values()]
 
+    async def liveness(self) -> dict[str, bool]:
+        """Return whether the kubelet of each Node is reporting."""
+        nodes = await self.list_all()
+        return {node["metadata"]["name"]: node["status"]["conditions"][0]["status"] != "Unknown" for node in nodes}
+
     async def one(self, name: str) -> dict[str, Any] | None:
         """Return one Node, or None."""
         stored = await local_etcd(self._session).get(_PREFIX + name)
@@ -57,7 +62,7 @@ class Nodes:
         """Delete a Node and its Lease. Its machine registers a new one on the next boot."""
         await local_etcd(self._session).delete(_PREFIX + name)
         self._renewals.pop(name, None)
-        self._session.simulation.storage.set_cordon(name, False)
+        self._session.simulation.storage.delete_node(name)
 
     def lease(self, name: str) -> dict[str, Any] | None:
         """Return the Lease of a Node, or None if it has none."""

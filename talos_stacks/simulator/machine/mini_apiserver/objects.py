@@ -2,7 +2,7 @@
 
 import json
 import uuid
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -41,6 +41,7 @@ class Kind:
 NAMESPACE, SECRET = Kind("v1", "Namespace", namespaced=False), Kind("v1", "Secret")
 ROLE, ROLE_BINDING = (Kind("rbac.authorization.k8s.io/v1", name) for name in ("Role", "RoleBinding"))
 BUILT_IN = (NAMESPACE, SECRET, Kind("v1", "ConfigMap"), ROLE, ROLE_BINDING)
+DAEMON_SET = Kind("apps/v1", "DaemonSet")
 _TALOS_ACCOUNT = Kind("talos.dev/v1alpha1", "ServiceAccount")
 _DEFINITION = "/registry/apiextensions.k8s.io/customresourcedefinitions/serviceaccounts.talos.dev"
 _SYSTEM_NAMESPACES = ("default", "kube-node-lease", "kube-public", "kube-system")
@@ -49,8 +50,16 @@ _SYSTEM_NAMESPACES = ("default", "kube-node-lease", "kube-public", "kube-system"
 class Objects:
     """Reads and writes objects through the local etcd member. Any access can raise EtcdError."""
 
-    def __init__(self, session: BootContext) -> None:
-        self._session = session
+    def __init__(
+        self, session: BootContext, liveness: Callable[[], Awaitable[Mapping[str, bool]]] | None = None
+    ) -> None:
+        """``liveness`` returns whether each Node is alive. Without it, DaemonSets have no status."""
+        self._session, self._liveness = session, liveness
+
+    @property
+    def has_workloads(self) -> bool:
+        """Whether the lab simulates the system of a health check preset."""
+        return bool(self._session.simulation.storage.layout().systems)
 
     async def kinds(self) -> tuple[Kind, ...]:
         """Return the served kinds. Talos defines its own once ``kubernetesTalosAPIAccess`` is on, and leaves it."""
@@ -61,7 +70,7 @@ class Objects:
             is_defined = True
         systems = self._session.simulation.storage.layout().systems
         simulated = (Kind(*key) for key, (system, _) in operators.KINDS.items() if system in systems)
-        return (*BUILT_IN, *([_TALOS_ACCOUNT] if is_defined else ()), *simulated)
+        return (*BUILT_IN, *([_TALOS_ACCOUNT] if is_defined else ()), *([DAEMON_SET] if systems else ()), *simulated)
 
     @property
     def simulated(self) -> operators.Operators:
@@ -76,7 +85,7 @@ class Objects:
         stored = await local_etcd(self._session).get(_prefix(kind, namespace) + name)
         if not stored and kind == NAMESPACE and name in _SYSTEM_NAMESPACES:
             return _system_namespace(name)
-        return json.loads(stored) if stored else None
+        return await self._load(kind, stored) if stored else None
 
     async def list_all(self, kind: Kind, namespace: str) -> list[Object]:
         """Return the objects in a namespace, or in all of them if ``namespace`` is empty."""
@@ -84,12 +93,21 @@ class Objects:
             simulated = self.simulated.objects(kind.api_version, kind.name)
             return [obj for obj in simulated if namespace in ("", obj["metadata"]["namespace"])]
         stored = [
-            json.loads(value) for value in (await local_etcd(self._session).range(_prefix(kind, namespace))).values()
+            await self._load(kind, value)
+            for value in (await local_etcd(self._session).range(_prefix(kind, namespace))).values()
         ]
         if kind != NAMESPACE:
             return stored
         by_name = {item["metadata"]["name"]: item for item in (*map(_system_namespace, _SYSTEM_NAMESPACES), *stored)}
         return [by_name[name] for name in sorted(by_name)]
+
+    async def _load(self, kind: Kind, stored: bytes) -> Object:
+        obj: Object = json.loads(stored)
+        if kind == DAEMON_SET and self._liveness:
+            simulation = self._session.simulation
+            rollout = simulation.daemon_sets[obj["metadata"]["uid"]]
+            obj["status"] = rollout.advance(obj, await self._liveness(), simulation.clock.now())
+        return obj
 
     async def write(self, kind: Kind, namespace: str, name: str, change: Callable[[Object], Mapping[str, Any]]) -> None:
         """Replace an object atomically. ``change`` gets the current one, which is empty if there is none."""
@@ -116,6 +134,8 @@ def as_stored(kind: Kind, namespace: str, name: str, before: Object, after: Mapp
     identity = before.get("metadata") or {"uid": str(uuid.uuid4()), "creationTimestamp": timestamp()}
     metadata = {**after["metadata"], **{key: identity.get(key) for key in ("uid", "creationTimestamp")}}
     metadata |= {"name": name, **({"namespace": namespace} if namespace else {})}
+    if kind == DAEMON_SET:
+        metadata["generation"] = identity.get("generation", 0) + (after["spec"] != before.get("spec"))
     return {**after, "apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata}
 
 

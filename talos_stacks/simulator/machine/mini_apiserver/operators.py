@@ -1,20 +1,17 @@
-"""The objects in which Rook, Longhorn and CloudNativePG report on the simulated storage.
+"""The objects of Rook, Longhorn and CloudNativePG on the simulated storage, and the eviction of their pods.
 
-Their status is late, as that of the real operators is. Their pods are current. The fields are those of the real CRDs,
-which tests/simulator/machine/test_kubernetes.py checks.
+The fields are those of the real CRDs, which tests/simulator/machine/test_kubernetes.py checks.
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from datetime import UTC, datetime, timedelta
-from typing import Any
 
-from talos_stacks.simulator.machine.storage import ReplicatedStorage, Snapshot
+from talos_stacks.simulator.machine.http import Response
+from talos_stacks.simulator.machine.mini_apiserver.status import failure
+from talos_stacks.simulator.machine.storage import ReplicatedStorage
+from talos_stacks.simulator.machine.workloads import cloudnative_pg, disruption, longhorn, rook
+from talos_stacks.simulator.machine.workloads.operator import REPORT_INTERVAL, Object
 
-Object = dict[str, Any]
-REPORT_INTERVAL = 60.0
-"""Simulated seconds between status reports. This is Rook's default, and a bad case for the others."""
-_EPOCH = datetime(2026, 1, 1, tzinfo=UTC)
-_LONGHORN, _POSTGRES = "longhorn-system", "database"
+__all__ = ["KINDS", "REPORT_INTERVAL", "Operators"]
 
 
 class Operators:
@@ -22,91 +19,49 @@ class Operators:
 
     def __init__(self, storage: ReplicatedStorage, now: float) -> None:
         self._storage = storage
-        self._reported_at = now - now % REPORT_INTERVAL
-        self._snapshot: Snapshot = storage.snapshot_at(self._reported_at)
-        self._healthy = {name: since for name, since in self._snapshot.items() if since is not None}
-        self._is_healthy = len(self._healthy) == len(self._snapshot)
+        self.rook = rook.Rook(storage, now)
+        self.longhorn = longhorn.Longhorn(storage, now)
+        self.postgres = cloudnative_pg.CloudNativePG(storage, now)
+        systems = storage.layout().systems
+        self._installed = [each for each in (self.rook, self.longhorn, self.postgres) if each.system in systems]
 
     def objects(self, api_version: str, kind: str) -> list[Object]:
         """Return the objects of one of the KINDS."""
         return [{"apiVersion": api_version, "kind": kind, **obj} for obj in KINDS[api_version, kind][1](self)]
 
     def pods(self) -> Iterator[Object]:
-        """Yield the instance managers and the PostgreSQL instances. An instance is ready once it has caught up."""
-        systems = self._storage.layout().systems
-        for name, node in self._storage.nodes.items():
-            if node.started is None:
-                continue
-            running = {"containerStatuses": [{"state": {"running": {"startedAt": _time(node.started)}}}]}
-            if "longhorn" in systems:
-                labels = {"longhorn.io/component": "instance-manager"}
-                yield _pod(_LONGHORN, f"instance-manager-{name}", labels, node.hostname, running)
-            if "cloudnative-pg" in systems and node.healthy_since is not None:
-                status = {**running, "podIP": _pod_ip(node.healthy_since)}
-                yield _pod(_POSTGRES, f"postgres-{name}", {"cnpg.io/podRole": "instance"}, node.hostname, status)
+        """Yield the pods of the installed operators."""
+        for operator in self._installed:
+            yield from operator.pods()
 
-    def ceph_clusters(self) -> Iterator[Object]:
-        """Yield the CephCluster."""
-        ceph: Object = {"health": "HEALTH_OK", "lastChecked": _time(self._reported_at)}
-        if not self._is_healthy:
-            details = {"PG_DEGRADED": {"severity": "HEALTH_WARN", "message": "Degraded data redundancy"}}
-            ceph |= {"health": "HEALTH_WARN", "details": details}
-        yield _object("rook-ceph", "rook-ceph", {}, {"phase": "Ready", "ceph": ceph})
+    def budgets(self) -> Iterator[Object]:
+        """Yield the PodDisruptionBudgets of the installed operators."""
+        for operator in self._installed:
+            pods = list(operator.pods())
+            for budget in operator.budgets():
+                yield budget | {"status": disruption.budget_status(budget, pods)}
 
-    def volumes(self) -> Iterator[Object]:
-        """Yield one Volume that stands for all. It has a replica on every node."""
-        robustness = "healthy" if self._is_healthy else "degraded" if self._healthy else "faulted"
-        status = {"state": "attached", "robustness": robustness}
-        yield _object(_LONGHORN, "data", {"numberOfReplicas": len(self._snapshot)}, status)
-
-    def replicas(self) -> Iterator[Object]:
-        """Yield the Replicas of the Volume."""
-        for name, since in self._snapshot.items():
-            healthy_at = "" if since is None else _time(since)
-            spec = {"volumeName": "data", "healthyAt": healthy_at, "lastHealthyAt": healthy_at, "failedAt": ""}
-            status = {"currentState": "running", "instanceManagerName": f"instance-manager-{name}"}
-            yield _object(_LONGHORN, f"data-r-{name}", spec, status)
-
-    def postgres_clusters(self) -> Iterator[Object]:
-        """Yield a Cluster with an instance on every node."""
-        reported = {f"postgres-{name}": since for name, since in self._healthy.items()}
-        primary = next(iter(reported), "")
-        status = {
-            "phase": "Cluster in healthy state" if self._is_healthy else "Waiting for the instances to become active",
-            "readyInstances": len(reported),
-            "currentPrimary": primary,
-            "targetPrimary": primary,
-            "instancesReportedState": {
-                name: {"isPrimary": name == primary, "ip": _pod_ip(since)} for name, since in reported.items()
-            },
-        }
-        yield _object(_POSTGRES, "postgres", {"instances": len(self._snapshot)}, status)
+    def evict(self, namespace: str, name: str, uid: str) -> Response:
+        """Answer a request to the Eviction API. ``uid`` is its precondition, or empty."""
+        operator = next((operator for operator in self._installed if operator.namespace == namespace), None)
+        pods = list(operator.pods()) if operator else []
+        pod = next((pod for pod in pods if pod["metadata"]["name"] == name), None)
+        if operator is None or pod is None:
+            return failure(404, f'pods "{name}" not found')
+        if cause := disruption.rejection_cause(pod, operator.budgets(), pods):
+            details = {"causes": [{"reason": "DisruptionBudget", "message": cause}]}
+            return failure(429, "Cannot evict pod as it would violate the pod's disruption budget.", details=details)
+        if uid not in ("", pod["metadata"]["uid"]):
+            return failure(409, f"Precondition failed: UID in precondition: {uid}", reason="Conflict")
+        self._storage.evict(pod["spec"].get("nodeName", ""), operator.system)
+        return Response.of({"kind": "Status", "apiVersion": "v1", "status": "Success", "code": 201}, 201)
 
 
 KINDS: Mapping[tuple[str, str], tuple[str, Callable[[Operators], Iterator[Object]]]] = {
-    ("ceph.rook.io/v1", "CephCluster"): ("rook-ceph", Operators.ceph_clusters),
-    ("longhorn.io/v1beta2", "Volume"): ("longhorn", Operators.volumes),
-    ("longhorn.io/v1beta2", "Replica"): ("longhorn", Operators.replicas),
-    ("postgresql.cnpg.io/v1", "Cluster"): ("cloudnative-pg", Operators.postgres_clusters),
+    (rook.API_VERSION, "CephCluster"): ("rook-ceph", lambda operators: operators.rook.clusters()),
+    (longhorn.API_VERSION, "Volume"): ("longhorn", lambda operators: operators.longhorn.volumes()),
+    (longhorn.API_VERSION, "Replica"): ("longhorn", lambda operators: operators.longhorn.replicas()),
+    (longhorn.API_VERSION, "Node"): ("longhorn", lambda operators: operators.longhorn.nodes()),
+    (cloudnative_pg.API_VERSION, "Cluster"): ("cloudnative-pg", lambda operators: operators.postgres.clusters()),
 }
 """The system and the objects of each API version and kind."""
-
-
-def _object(namespace: str, name: str, spec: Object, status: Object) -> Object:
-    return {"metadata": {"namespace": namespace, "name": name}, "spec": spec, "status": status}
-
-
-def _pod(namespace: str, name: str, labels: Mapping[str, str], node: str, status: Object) -> Object:
-    ready = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
-    pod = _object(namespace, name, {"nodeName": node}, ready | status)
-    pod["metadata"]["labels"] = dict(labels)
-    return pod
-
-
-def _time(moment: float) -> str:
-    return f"{_EPOCH + timedelta(seconds=moment):%Y-%m-%dT%H:%M:%SZ}"
-
-
-def _pod_ip(moment: float) -> str:
-    """Return an address that differs for pods of different ages."""
-    return "10.244.{}.{}".format(*divmod(int(moment) % 65536, 256))

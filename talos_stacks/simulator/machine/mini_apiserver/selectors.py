@@ -6,7 +6,7 @@ from typing import Any
 
 from talos_stacks.deprecated import renamed
 
-_LABEL = re.compile(r"([\w./-]+)(?:==?([\w.-]*))?")
+_LABEL = re.compile(r"([\w./-]+)(?:==?([\w.-]*)| in \(([\w.-]+)\))?")
 
 
 def unsupported_query_error(query: Mapping[str, str]) -> str:
@@ -23,8 +23,8 @@ def matches(obj: Mapping[str, Any], selector: str) -> bool:
     """Return whether an object's labels match every term of a supported selector."""
     labels = obj["metadata"].get("labels") or {}
     for term in _terms(selector):
-        key, value = _LABEL.fullmatch(term).groups()  # type: ignore[union-attr]
-        if key not in labels or value not in (None, labels[key]):
+        key, value, only_member = _LABEL.fullmatch(term).groups()  # type: ignore[union-attr]
+        if key not in labels or (only_member or value) not in (None, labels[key]):
             return False
     return True
 

@@ -12,9 +12,9 @@ from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
-from talos_stacks.simulator.machine.mini_apiserver import discovery, rbac, selectors, table
+from talos_stacks.simulator.machine.mini_apiserver import discovery, pods, rbac, selectors, table
 from talos_stacks.simulator.machine.mini_apiserver.nodes import Nodes, static_pods
-from talos_stacks.simulator.machine.mini_apiserver.objects import Objects
+from talos_stacks.simulator.machine.mini_apiserver.objects import DAEMON_SET, Objects
 from talos_stacks.simulator.machine.mini_apiserver.rest import Target
 from talos_stacks.simulator.machine.mini_apiserver.simulated_pods import run_pods
 from talos_stacks.simulator.machine.mini_apiserver.status import failure
@@ -32,6 +32,7 @@ _SYSTEM = "namespaces/kube-system"
 _LISTS = {
     _NODES: "NodeList",
     _LEASES: "LeaseList",
+    "/api/v1/persistentvolumes": "PersistentVolumeList",
     "/api/v1/pods": "PodList",
     "/apis/policy/v1/poddisruptionbudgets": "PodDisruptionBudgetList",
     f"/api/v1/{_SYSTEM}/pods": "PodList",
@@ -56,7 +57,7 @@ class KubeApi:
         self.running = False
         self.containers: dict[str, Container] = {}
         self.nodes = Nodes(session)
-        self._objects = Objects(session)
+        self._objects = Objects(session, self.nodes.liveness)
         self.tokens = Tokens(session, self._objects)
 
     async def run(self) -> None:
@@ -159,6 +160,8 @@ class KubeApi:
                 version = self._session.settings.kubernetes_version
                 major, minor = version.lstrip("v").split(".")[:2]
                 return Response.of({"major": major, "minor": minor, "gitVersion": version, "platform": "linux/amd64"})
+            if self._is_for_workloads(path, request):
+                return await self._serve_workloads(path, request)
             if path in _LISTS or path.startswith((_NODE, _LEASE)):
                 return await self._read(path, request)
             return await self._serve_objects(path, request)
@@ -172,12 +175,27 @@ class KubeApi:
             return Response(200, b"ok", "text/plain; charset=utf-8")
         return Response(500, b"[-]etcd failed: reason withheld\nreadyz check failed\n", "text/plain; charset=utf-8")
 
+    def _is_for_workloads(self, path: str, request: Request) -> bool:
+        """Return whether a request is for pods, budgets or DaemonSets, other than the control plane's mirror pods."""
+        if request.query.get("labelSelector", "").startswith(("k8s-app", "tier=control-plane")):
+            return False
+        return bool(pods.PATH.fullmatch(path) or path.endswith(DAEMON_SET.plural)) and self._objects.has_workloads
+
+    async def _serve_workloads(self, path: str, request: Request) -> Response:
+        match = pods.PATH.fullmatch(path)
+        if match is None:
+            return await self._serve_objects(path, request)
+        if rbac.ADMIN not in request.organizations:
+            return failure(403, f"User {request.name!r} cannot access {path}")
+        return pods.serve(self._objects.simulated, request, match)
+
     async def _serve_objects(self, path: str, request: Request) -> Response:
         if path in rbac.REVIEWS:
             return await rbac.review(self._objects, request, path)
         if target := await Target.of(self._objects, path):
             return await target.serve(request)
-        document = discovery.documents(await self._objects.kinds()).get(path)
+        workloads = (pods.POD, pods.BUDGET) if self._objects.has_workloads else ()
+        document = discovery.documents((*await self._objects.kinds(), *workloads)).get(path)
         return Response.of(document) if document else _NOT_FOUND
 
     async def _read(self, path: str, request: Request) -> Response:
@@ -215,14 +233,12 @@ class KubeApi:
             return [node for node in await self.nodes.list_all() if selectors.matches(node, selector)]
         if path == _LEASES:
             return self.nodes.leases()
-        if path == "/api/v1/pods" and selector.startswith(("longhorn.io/component=", "cnpg.io/podRole=")):
-            return [pod for pod in self._objects.simulated.pods() if selectors.matches(pod, selector)]
         named = selector.replace(" ", "").removeprefix("k8s-app").strip("=")
         apps = (
             STATIC_PODS if selector == "tier=control-plane" else named.removeprefix("in(").removesuffix(")").split(",")
         )
-        pods = [pod for app in STATIC_PODS if app in apps for pod in static_pods(self._session, app)]
-        return pods if path.endswith("/pods") else []
+        mirrors = [pod for app in STATIC_PODS if app in apps for pod in static_pods(self._session, app)]
+        return mirrors if path.endswith("/pods") else []
 
     async def _register(self, request: Request, name: str) -> Response:
         await self.tokens.ensure_secret()
