@@ -286,7 +286,8 @@ class _Children:
 
     def _add_manifests(self, *, after: Sequence[pulumi.Resource]) -> Manifests:
         """The manifests follow the applies of the control planes, whose configs declare them."""
-        args, options = self._args, self._lifecycle_options(depends_on=list(after), hooks=manifest_hooks())
+        hooks = _merge_hooks(manifest_hooks(), self._args.rollout.manifest_gate())
+        args, options = self._args, self._lifecycle_options(depends_on=list(after), hooks=hooks)
         return Manifests(
             args.plan, args.machines, args.configurations, self._deployed.is_bootstrapped, options, secrets=args.secrets
         )

@@ -1,11 +1,13 @@
-"""Remove the etcd member of a dead, retiring control plane at the start of an update.
+"""Remove the etcd member and the Node of a dead, retiring node at the start of an update.
 
-A retiring node is otherwise removed last, and every health gate would wait for its member until then.
+A retiring node is otherwise removed last. Until then, every health gate would wait for its member, and every
+DaemonSet's rolling update for its Node.
 """
 
 import pulumi
 
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
+from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS
 from talos_stacks.health.polling import WaitOptions, label, not_ready
 from talos_stacks.lifecycle.node.spec import Task
@@ -14,22 +16,38 @@ from talos_stacks.topology import Node, Topology
 
 
 async def remove_dead_member(topology: Topology, node: Node, credentials: Credentials) -> None:
-    """Remove the node from etcd if it does not respond. The rest of its removal still runs at the end of the update.
+    """Remove the node from etcd and Kubernetes if it is dead. The rest of its removal runs at the end of the update.
 
-    A failed quorum check is only a warning, because a change in this update may repair the other members.
+    A failure is only a warning, because a change in this update may repair the other members.
     """
     from talos_stacks.lifecycle.node.etcd_member import EtcdMembership  # not needed in a preview
     from talos_stacks.lifecycle.node_removal.run import dead_after
 
+    task = Task(**task_fields(topology, node, topology.controlplanes))
     wait_options = WaitOptions(timeout=dead_after(topology.rollout.timeout), report=pulumi.log.info)
+    if not await not_ready([(node, [API_RESPONDS])], credentials, wait_options=wait_options):
+        return
     async with wait_options.client_pool(credentials) as client_pool:
-        member = EtcdMembership(Task(**task_fields(topology, node, topology.controlplanes)), client_pool, wait_options)
-        if not await member.is_member() or not await not_ready(
-            [(node, [API_RESPONDS])], credentials, wait_options=wait_options
-        ):
-            return
-        pulumi.log.info(f"{label(node)}: is retiring and does not respond, so its etcd member is removed first")
-        try:
-            await member.force_remove()
-        except (NotReady, TalosError) as error:
-            pulumi.log.warn(f"{error}; {node.name} remains an etcd member for now")
+        member = EtcdMembership(task, client_pool, wait_options)
+        if node.is_controlplane and await member.is_member():
+            pulumi.log.info(f"{label(node)}: is retiring and does not respond, so its etcd member is removed first")
+            try:
+                await member.force_remove()
+            except (NotReady, TalosError) as error:
+                pulumi.log.warn(f"{error}; {node.name} remains an etcd member for now")
+        await _delete_node(task, client_pool, wait_options)
+
+
+async def _delete_node(task: Task, client_pool: ClientPool, wait_options: WaitOptions) -> None:
+    """Delete the Node, unless its kubelet still reports: its pods may then be running."""
+    from talos_stacks.clients.kubernetes import KubernetesError  # not needed in a preview
+    from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+
+    machine_node = MachineNode(task, client_pool, wait_options)
+    try:
+        node = await machine_node.read()
+        if node and not node.is_reporting and not node.is_foreign:
+            pulumi.log.info(f"{label(task.machine)}: is retiring and does not respond, so its Node is deleted first")
+            await machine_node.delete()
+    except (NotReady, KubernetesError) as error:
+        pulumi.log.warn(f"{error}; the Node of {task.machine.name} is deleted at the end of the update instead")

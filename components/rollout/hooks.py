@@ -114,7 +114,7 @@ class Rollout:
         self._migration = MigrationGates(context)
         self._hardware = HardwareGate(context)
         self.workload = WorkloadGate(context, self.probe)
-        self._retiring = next((node for node in leaving if isinstance(node, Node)), None)
+        self._retiring = [node for node in topology.retiring if node in leaving or node.name in self._state.memberships]
         self._etcd_exists = Once(self.probe.etcd_exists)
         self._firewalls = FirewallAccess(context)
         self._cluster_prepared = Once(self._prepare_cluster)
@@ -186,6 +186,13 @@ class Rollout:
                 await self.probe.wait_until_installed(self._topology.bootstrap)
 
         return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("wait for installation", wait)])
+
+    def manifest_gate(self) -> pulumi.ResourceHookBinding:
+        """Return the gate that deletes the Nodes of dead, retiring nodes, even in an update that changes no node."""
+        if not (self._retiring and self._state.is_bootstrapped):
+            return pulumi.ResourceHookBinding()
+        hook = pulumi.ResourceHook("remove dead nodes", lambda _: self._remove_dead_nodes())
+        return pulumi.ResourceHookBinding(before_create=[hook], before_update=[hook])
 
     def cluster_gate(
         self, then: Callable[[Credentials, WaitOptions], Awaitable[None]] | None = None
@@ -418,8 +425,12 @@ class Rollout:
     async def _prepare_cluster(self) -> None:
         """Run the steps that precede the first rollout slot."""
         await self._firewalls.open_all()
+        await self._remove_dead_nodes()
+
+    async def _remove_dead_nodes(self) -> None:
         if self._retiring:
-            await remove_dead_member(self._topology, self._retiring, await self._credentials())
+            credentials = await self._credentials()
+            await asyncio.gather(*(remove_dead_member(self._topology, node, credentials) for node in self._retiring))
 
     async def _lock_quorum(self, node: Node) -> None:
         """Block etcd member removals until the platform is done: etcd cannot see that this node is about to stop."""

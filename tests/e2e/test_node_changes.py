@@ -151,6 +151,7 @@ def test_dead_control_plane_is_removed_before_changes_that_it_blocks(cluster: Re
     cluster.save()
     output = cluster.up()
     assert f"{dead} (127.0.10.15): is retiring and does not respond, so its etcd member is removed first" in output
+    assert f"{dead} (127.0.10.15): is retiring and does not respond, so its Node is deleted first" in output
     assert removal_events(cluster, since) == [("etcd-left", dead)]
     assert "lab-controlplane-06" in cluster.machines_with("etcd-voting", since)
     assert "lab-controlplane-02" in cluster.machines_with("reboot", since)

@@ -3,6 +3,7 @@
 from talos_stacks.clients.kubernetes.client import Client
 from talos_stacks.clients.kubernetes.nodes import nodes
 from talos_stacks.clients.kubernetes.objects import Object
+from talos_stacks.findings import join_names
 
 _COUNTS = {
     # Status fields for the desired, updated and available pods.
@@ -23,6 +24,24 @@ def has_rolling_update(workload: Object) -> bool:
     """Return whether changing this object starts a rolling update of pods."""
     strategy = (workload.get("spec") or {}).get("updateStrategy") or {}
     return workload.get("kind") in _COUNTS and not workload["spec"].get("paused") and strategy.get("type") != "OnDelete"
+
+
+async def read_pending_reason(client: Client, path: str, *, down: int, require_available: bool) -> str:
+    """Return the ``pending_reason`` of the workload at a path, with the dead Nodes that can hold up a DaemonSet.
+
+    The pod on such a Node never terminates, so the DaemonSet controller does not pass over it.
+    """
+    workload = await client.get(path)
+    reason = pending_reason(workload, down=down, require_available=require_available)
+    if not (reason and down and workload["kind"] == "DaemonSet"):
+        return reason
+    dead = [node.name for node in await nodes(client) if not node.is_reporting]
+    if not dead:
+        return reason
+    return (
+        f"{reason}, and a pod on a dead Node counts against its maxUnavailable: repair {join_names(dead, limit=5)},"
+        " or set `retire: true` (docs/how-to/nodes.md#if-the-machine-is-dead)"
+    )
 
 
 def pending_reason(workload: Object, *, down: int, require_available: bool) -> str:

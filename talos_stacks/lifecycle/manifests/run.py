@@ -112,8 +112,8 @@ class _Sync:
         missing: dict[Reference, str] = {}
         for reference, (path, live) in self._outcome.live.items() if down is not None else ():
             if rollouts.has_rolling_update(live):
-                missing[reference] = rollouts.pending_reason(
-                    await api.get(path), down=down or 0, require_available=reference in self._changed
+                missing[reference] = await rollouts.read_pending_reason(
+                    api, path, down=down or 0, require_available=reference in self._changed
                 )
         return format_reasons({reference: reason for reference, reason in missing.items() if reason})
 

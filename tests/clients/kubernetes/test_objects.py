@@ -133,3 +133,18 @@ async def test_throttled_listing_is_left_to_the_callers_retry() -> None:
     client = Mock(get=AsyncMock(side_effect=KubernetesError("cp1", 429, "storage is (re)initializing")))
     with pytest.raises(KubernetesError):
         await find_contained_object(client, {"kind": "Namespace", "metadata": {"name": "web"}})
+
+
+@pytest.mark.parametrize(
+    ("ready", "updated", "is_named"), [("Unknown", 1, True), ("False", 1, False), ("Unknown", 5, False)]
+)
+async def test_stuck_daemon_set_names_the_dead_node(ready: str, updated: int, is_named: bool) -> None:
+    store, path = Store(), "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy"
+    store.put(
+        path, "DaemonSet", status={"desiredNumberScheduled": 6, "numberAvailable": 5, "updatedNumberScheduled": updated}
+    )
+    for name, status in {"cp-1": "True", "cp-3": ready}.items():
+        store.put(f"/api/v1/nodes/{name}", "Node", status={"conditions": [{"type": "Ready", "status": status}]})
+    async with store.client() as client:
+        reason = await rollouts.read_pending_reason(client, path, down=1, require_available=True)
+    assert ("repair cp-3, or set `retire: true`" in reason) == is_named

@@ -1,0 +1,36 @@
+"""A dead, retiring node leaves etcd and Kubernetes before the steps that it would block."""
+
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pytest
+from talos_stacks.components.rollout import dead_member
+
+from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.talos import Credentials
+from tests.components.rollout.support import lab_topology
+
+DEAD = SimpleNamespace(is_reporting=False, is_foreign=False)
+
+
+@pytest.mark.parametrize("name", ["lab-controlplane-03", "lab-worker-01"])
+@pytest.mark.parametrize(
+    ("responds", "node", "is_deleted"),
+    [
+        (False, DEAD, True),
+        (True, DEAD, False),
+        (False, SimpleNamespace(is_reporting=True, is_foreign=False), False),
+        (False, SimpleNamespace(is_reporting=False, is_foreign=True), False),
+        (False, None, False),
+        (False, KubernetesError("GET", None, "no response"), False),
+    ],
+)
+async def test_node_is_deleted_only_if_talos_and_its_kubelet_are_silent(monkeypatch, name, responds, node, is_deleted):
+    topology, member, machine_node = lab_topology(), AsyncMock(), AsyncMock()
+    machine_node.read.side_effect = [node]
+    monkeypatch.setattr(dead_member, "not_ready", AsyncMock(return_value=[] if responds else [name]))
+    monkeypatch.setattr("talos_stacks.lifecycle.node.etcd_member.EtcdMembership", lambda *_: member)
+    monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.MachineNode", lambda *_: machine_node)
+    await dead_member.remove_dead_member(topology, topology.node(name), Credentials(b"", b"", b""))
+    assert machine_node.delete.called == is_deleted
+    assert member.force_remove.called == ("controlplane" in name and not responds)
