@@ -1,6 +1,7 @@
 """The mini API server as kubectl sees it: Nodes work, and a kind that is not served gets a clear error."""
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
@@ -10,10 +11,13 @@ from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine.api.kubeconfig import admin_kubeconfig
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
+from talos_stacks.simulator.machine.storage import StorageLayout
+from talos_stacks.simulator.settings import STORAGE_SYSTEMS
 from tests.programs import find_program
 from tests.simulator.machine.lab import Lab
 
 KUBECTL = find_program("kubectl")
+Kubectl = Callable[..., Awaitable[str]]
 pytestmark = [pytest.mark.asyncio(loop_scope="module")]
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"}
 
@@ -87,20 +91,26 @@ async def test_unsupported_query_is_rejected(cluster: Lab, query: str, message: 
     assert (response.status, response.json()["message"]) == (400, message)
 
 
-@pytest.mark.skipif(not KUBECTL, reason="kubectl is not on PATH")
-async def test_kubectl_prints_the_nodes(cluster: Lab, tmp_path: Path) -> None:
+@pytest.fixture
+def kubectl(cluster: Lab, tmp_path: Path) -> Kubectl:
+    if not KUBECTL:
+        pytest.skip("kubectl is not on PATH")
     session = cluster.named("cp1").session
     assert session
     config = tmp_path / "kubeconfig"
     config.write_text(admin_kubeconfig(session.settings))
 
-    async def kubectl(*arguments: str) -> str:
+    async def run(*arguments: str) -> str:
         command = [str(KUBECTL), "--kubeconfig", str(config), "--cache-dir", str(tmp_path / "cache"), *arguments]
         pipe = asyncio.subprocess.PIPE
         process = await asyncio.create_subprocess_exec(*command, stdout=pipe, stderr=pipe)
         out, err = await process.communicate()
         return (out if process.returncode == 0 else err).decode()
 
+    return run
+
+
+async def test_kubectl_prints_the_nodes(cluster: Lab, kubectl: Kubectl) -> None:
     assert await kubectl("get", "nodes", "--output", "name") == "node/cp1\nnode/cp2\nnode/cp3\nnode/w1\n"
     lines = (await kubectl("get", "nodes")).splitlines()
     assert lines[0].split() == ["NAME", "STATUS", "ROLES", "AGE", "VERSION"]
@@ -108,5 +118,20 @@ async def test_kubectl_prints_the_nodes(cluster: Lab, tmp_path: Path) -> None:
         *(["cp1", "Ready", "control-plane"], ["cp2", "Ready", "control-plane"], ["cp3", "Ready", "control-plane"]),
         ["w1", "Ready", "<none>"],
     ]
-    assert f"Server Version: {session.settings.kubernetes_version}" in await kubectl("version")
+    assert f"Server Version: v{cluster.kubernetes}" in await kubectl("version")
     assert await kubectl("get", "pods") == 'error: the server doesn\'t have a resource type "pods"\n'
+
+
+async def test_kubectl_works_with_the_workloads(cluster: Lab, kubectl: Kubectl, monkeypatch, tmp_path: Path) -> None:
+    monkeypatch.setattr(cluster.simulation.storage, "layout", lambda: StorageLayout(frozenset(STORAGE_SYSTEMS)))
+    listed = await kubectl("get", "pods,pdb", "-A", "--output", "name")
+    assert len(listed.split()) == 6 and "poddisruptionbudget.policy/postgres-primary" in listed
+    selectors = ("--selector", "app in (rook-ceph-osd)", "--field-selector", "spec.nodeName=w1")
+    assert (await kubectl("get", "pods", "-A", *selectors, "--output", "name")).startswith("pod/rook-ceph-osd-0-")
+    rejected = await get(cluster, "/api/v1/namespaces/database/pods/postgres-1/eviction", method="POST", body={})
+    assert rejected.status == 429
+    assert "postgres-primary needs 1 healthy pods and has 1" in rejected.json()["details"]["causes"][0]["message"]
+    manifest = tmp_path / "agent.yaml"
+    manifest.write_text("apiVersion: apps/v1\nkind: DaemonSet\nmetadata: {name: agent}\nspec: {template: {}}")
+    assert "created" in await kubectl("create", "--validate=false", "--filename", str(manifest))
+    assert await kubectl("get", "ds", "agent", "--output", "jsonpath={.status.updatedNumberScheduled}") == "4"
