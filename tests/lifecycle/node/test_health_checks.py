@@ -75,7 +75,8 @@ async def test_failing_check_stops_every_disruption_before_the_cordon(lab: Lab) 
     assert not any(map(upgrade.count, ("node-cordoned", "reboot", "reset", "power-off")))
 
 
-async def test_control_plane_without_workload_is_not_checked(lab: Lab) -> None:
+async def test_control_plane_without_workload_is_not_checked(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(lab.simulation.storage, "layout", StorageLayout)
     upgrade = TalosUpgrade(lab, "cp3", health_checks=FAILING)
     await upgrade.run()
     assert upgrade.machine.version == upgrade.version
