@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from talos_stacks.clients.talos.client import Client
+from talos_stacks.clients.talos.hardware import read_volumes
 
 VAR_VOLUMES = ("ETCD", "CRI", "KUBELET", "LOG")
 """Directories on EPHEMERAL, which from Talos 1.14 on can be partitions. Wiping EPHEMERAL spares such a partition."""
@@ -18,8 +19,9 @@ async def labels_to_wipe(client: Client, labels: Sequence[str]) -> tuple[str, ..
 
 
 async def awaits_installation(client: Client) -> bool:
-    """Return whether a configured node has no STATE partition, and keeps trying to install Talos without rebooting."""
-    return (
-        "STATE" not in await client.partitions()
-        and "kind: UnattendedInstallConfig" in await client.machine_configuration()
-    )
+    """Return whether a configured node has no STATE volume, and keeps trying to install Talos without rebooting."""
+    state = (await read_volumes(client)).get("STATE")
+    # In a container, STATE is a ready directory, which has no location.
+    if state is not None and (state.location or state.phase == state.READY):
+        return False
+    return "kind: UnattendedInstallConfig" in await client.machine_configuration()
