@@ -21,16 +21,27 @@ from tests.real.steps import STEPS
 pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
 
 
-@pytest.fixture(scope="module")
-def lab(tmp_path_factory):
-    """Four simulated machines in maintenance mode."""
-    rehearsal = Rehearsal(tmp_path_factory.mktemp("machines"))
+def machines(folder, kubernetes):
+    """Yield a lab with four simulated machines in maintenance mode."""
+    rehearsal = Rehearsal(folder)
+    rehearsal.topology["versions"]["kubernetes"] = kubernetes
     nodes = rehearsal.topology["nodes"]
     nodes[:] = [{**node, "name": name} for node, name in zip(nodes, NODES, strict=False)]
     rehearsal.save()
     rehearsal.start()
     yield rehearsal
     rehearsal.down()
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    yield from machines(tmp_path_factory.mktemp("machines"), "v1.35.0")
+
+
+@pytest.fixture
+def lab_with_pods(tmp_path, monkeypatch):
+    monkeypatch.setenv("LAB_KUBERNETES", "real")
+    yield from machines(tmp_path, "v1.34.3")
 
 
 def run_suite(lab, stdin=subprocess.DEVNULL, **variables):
@@ -51,9 +62,11 @@ def run_suite(lab, stdin=subprocess.DEVNULL, **variables):
         "REAL_INSTALL_DISK": json.dumps(topology["nodes"][0]["installDisk"]),
         "REAL_TALOS": topology["versions"]["talos"],
         "REAL_TALOS_UPGRADE": "v1.13.10",
-        "REAL_KUBERNETES": "v1.35.0",
+        "REAL_KUBERNETES": topology["versions"]["kubernetes"],
         "REAL_KUBERNETES_UPGRADE": "v1.36.2",
         "REAL_CLUSTER": str(folder / "cluster.yaml"),
+        "REAL_UNUSED_ADDRESS": "127.0.10.99",
+        "REAL_WORKLOAD": "none",
         "REAL_PLUGIN": "fake",
         "REAL_FOLDER": str(folder / "work"),
     }
@@ -129,3 +142,11 @@ def test_complete_run_passes_and_records_no_secrets(lab, tmp_path):
     texts = {file.stem: file.read_text() for file in (tmp_path / "v1.13").iterdir()}
     assert {"maintenance", "controlplane-healthy", "worker-healthy", "controlplane-quorum-lost"} <= texts.keys()
     assert not [state for state, text in texts.items() if "LS0tLS1CRUdJTi" in text]  # A PEM block in base64.
+
+
+def test_reboot_and_upgrade_pass_a_budget_that_the_cordon_releases(lab_with_pods):
+    variables = {"REAL_ERASE": "yes", "REAL_WORKLOAD": "pods", "REAL_KUBERNETES_UPGRADE": "v1.35.0"}
+    assert "first-up" in passed_steps(run_suite(lab_with_pods, REAL_UNTIL="first-up", **variables))
+    for step in ("config-reboot", "upgrade-talos"):
+        assert passed_steps(run_suite(lab_with_pods, REAL_FROM=step, REAL_UNTIL=step, **variables)) == [step]
+    assert lab_with_pods.journal("violation") == []

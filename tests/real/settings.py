@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any
 
@@ -32,6 +33,7 @@ REQUIRED = {
 OPTIONAL = (
     *("REAL_VIP", "REAL_ENDPOINT", "REAL_GATEWAY", "REAL_INTERFACE", "REAL_TALOS_UPGRADE", "REAL_PATCHES"),
     *("REAL_CLUSTER", "REAL_PLUGIN", "REAL_FOLDER", "REAL_FROM", "REAL_UNTIL", "REAL_RECORD", "REAL_ERASE"),
+    *("REAL_WORKLOAD", "REAL_UNUSED_ADDRESS"),
 )
 _STACK_FILE_PATHS = {
     "REAL_SUBNET": ("network", "nodes"),
@@ -64,6 +66,10 @@ class Settings:
     """Empty if the machines cannot upgrade Talos."""
     patches: Path | None
     fake_plugin: bool
+    workload: str
+    """What the machines can run: pods with a reachable ``service``, only ``pods``, or ``none``."""
+    unused_address: str
+    """The gateway of the route that leads nowhere, or empty."""
     folder: Path
     resume: bool
     steps: tuple[str, ...]
@@ -86,6 +92,7 @@ def read_settings(environment: Mapping[str, str], steps: Sequence[str]) -> Setti
     cluster = _cluster(values, errors)
     errors += _topology_errors(cluster, values, reported={error.partition(":")[0] for error in errors})
     errors += _upgrade_errors(cluster, values)
+    errors += _unused_address_errors(cluster, values)
     if errors:
         raise SettingsError(list(dict.fromkeys(errors)))
     first, last = steps.index(values.get("REAL_FROM", steps[0])), steps.index(values.get("REAL_UNTIL", steps[-1]))
@@ -96,6 +103,8 @@ def read_settings(environment: Mapping[str, str], steps: Sequence[str]) -> Setti
         talos_upgrade=values.get("REAL_TALOS_UPGRADE", ""),
         patches=paths.get("REAL_PATCHES"),
         fake_plugin=values.get("REAL_PLUGIN") == "fake",
+        workload=values.get("REAL_WORKLOAD", "service"),
+        unused_address=values.get("REAL_UNUSED_ADDRESS", ""),
         folder=Path(values.get("REAL_FOLDER", ROOT / "out" / "real")).resolve(),
         resume="REAL_FROM" in values,
         steps=tuple(steps[first : last + 1]),
@@ -118,7 +127,13 @@ def _name_errors(values: Mapping[str, str]) -> Iterator[str]:
 
 
 def _option_errors(values: Mapping[str, str], steps: Sequence[str]) -> Iterator[str]:
-    choices = {"REAL_PLUGIN": ("real", "fake"), "REAL_ERASE": ("yes",), "REAL_FROM": steps, "REAL_UNTIL": steps}
+    choices = {
+        "REAL_PLUGIN": ("real", "fake"),
+        "REAL_ERASE": ("yes",),
+        "REAL_FROM": steps,
+        "REAL_UNTIL": steps,
+        "REAL_WORKLOAD": ("service", "pods", "none"),
+    }
     for name, valid in choices.items():
         if name in values and values[name] not in valid:
             yield f'{name}: unknown value "{values[name]}"; valid values: {", ".join(valid)}'
@@ -127,6 +142,20 @@ def _option_errors(values: Mapping[str, str], steps: Sequence[str]) -> Iterator[
         yield f'REAL_UNTIL: step "{last}" comes before "{first}"; name a later step'
     if "REAL_PATCHES" in values and not Path(values["REAL_PATCHES"]).is_dir():
         yield f'REAL_PATCHES: "{values["REAL_PATCHES"]}" is not a folder; name one with the layout of patches/'
+
+
+def _unused_address_errors(cluster: Mapping[str, Any], values: Mapping[str, str]) -> Iterator[str]:
+    if not (address := values.get("REAL_UNUSED_ADDRESS")):
+        return
+    if "REAL_VIP" not in values or "REAL_ENDPOINT" in values:
+        yield "REAL_UNUSED_ADDRESS: the step bad-route needs REAL_VIP as the endpoint; leave this variable unset"
+    try:
+        is_in_subnet = ip_address(address) in ip_network(values.get("REAL_SUBNET", ""))
+    except ValueError:
+        is_in_subnet = False
+    used = (values.get("REAL_VIP"), values.get("REAL_GATEWAY"), *addresses_of(cluster).values())
+    if not is_in_subnet or address in used:
+        yield f'REAL_UNUSED_ADDRESS: cannot use "{address}"; name an address in REAL_SUBNET that no host has'
 
 
 def _cluster(values: Mapping[str, str], errors: list[str]) -> dict[str, Any]:

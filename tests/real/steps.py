@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import nullcontext
 from dataclasses import replace
 from ipaddress import ip_network
 
@@ -18,10 +19,12 @@ from tests.real.disks import failed_volume, wrong_install_disk
 from tests.real.expectations import StepError, eventually, expect, expect_equal
 from tests.real.recording import record_healthy, record_new_machine, record_quorum_lost
 from tests.real.run import Run
-from tests.real.settings import CONTROL_PLANES, NODES, RETIRED, SURVIVOR, WIPED, Settings
+from tests.real.settings import CONTROL_PLANES, NODES, RETIRED, SURVIVOR, WIPED, WORKER, Settings
 from tests.real.single_sign_on import end_single_sign_on, single_sign_on
+from tests.real.workload import budget_until_cordon, web_service
 
 _WIPE_ATTEMPTS = 5
+_BACKUPS = "backups"
 _LABEL = "example.net/life-cycle"
 _BEFORE_SNAPSHOT, _AFTER_SNAPSHOT = "life-cycle-before-snapshot", "life-cycle-after-snapshot"
 _LABEL_PATCH = """\
@@ -43,6 +46,36 @@ extraArgs: { %(name)s: "%(value)s" }
 cluster:
   apiServer:
     extraArgs: { %(name)s: "%(value)s" }
+{%% endif %%}
+"""
+_REBOOT_PATCH = """\
+{%% if facts.in_documents %%}
+apiVersion: v1alpha1
+kind: EnvironmentConfig
+variables: { LIFE_CYCLE: "%(value)s" }
+{%% else %%}
+machine:
+  env: { LIFE_CYCLE: "%(value)s" }
+{%% endif %%}
+"""
+_ROUTE_PATCH = """\
+{%% if facts.in_documents %%}
+apiVersion: v1alpha1
+kind: LinkConfig
+name: {{ facts.link.name }}
+routes:
+{%% for destination in %(destinations)s %%}
+  - { destination: "{{ destination }}", gateway: "%(gateway)s" }
+{%% endfor %%}
+{%% else %%}
+machine:
+  network:
+    interfaces:
+      - interface: {{ facts.link.name }}
+        routes:
+{%% for destination in %(destinations)s %%}
+          - { network: "{{ destination }}", gateway: "%(gateway)s" }
+{%% endfor %%}
 {%% endif %%}
 """
 
@@ -113,18 +146,57 @@ async def bad_flag(run: Run) -> str:
     return f"stopped at {changed[0]}, repaired by the revert; {describe_outages(results)}"
 
 
+async def config_reboot(run: Run) -> str:
+    boot_ids = await run.cluster.query(Client.boot_id)
+    run.project.patch_file("all/95-reboot.yaml.j2").write_text(_REBOOT_PATCH % {"value": _unique_number()})
+    async with web_service(run) as requests, budget_until_cordon(run):
+        outages = await run.with_probes(run.project.up())
+        await run.cluster.wait_until_healthy()
+    new_ids = await run.cluster.query(Client.boot_id)
+    expect_equal([node for node in NODES if new_ids[node] == boot_ids[node]], [], "nodes that did not reboot")
+    requests.expect_no_outage()
+    return f"{requests}; {outages}"
+
+
+async def bad_route(run: Run) -> str:
+    """Cut the worker off the control planes, but not off this host, so that its Talos API reports no problem."""
+    cluster, file = run.cluster, run.project.patch_file("worker/94-bad-route.yaml.j2")
+    if file.exists():  # An earlier attempt failed before it reverted the patch.
+        file.unlink()
+        await run.project.up()
+    configurations, boot_ids = await cluster.query(Client.machine_configuration), await cluster.query(Client.boot_id)
+    addresses = [run.settings.cluster["network"]["vip"], *(cluster.addresses[node] for node in CONTROL_PLANES)]
+    destinations = [str(ip_network(address)) for address in addresses]
+    file.write_text(_ROUTE_PATCH % {"destinations": destinations, "gateway": run.settings.unused_address})
+    async with web_service(run) as requests:
+        failed = await run.project.up(check=False)
+        expect(failed.code, f"`up` succeeded with routes that cut {WORKER} off the control planes")
+        for text in (WORKER, file.name, "Lease", "Talos has reverted the change"):
+            expect(text in failed.output, f'the output of the failed `up` does not contain "{text}"')
+        expect_equal(await _reconfigured(run, configurations), [], "nodes with another configuration after the revert")
+        await cluster.wait_until_healthy()
+    expect_equal(await cluster.query(Client.boot_id), boot_ids, "boot IDs")
+    file.unlink()
+    await run.project.up()
+    return f"`up` stopped at {WORKER}, and Talos reverted the routes; {requests}"
+
+
 async def upgrade_kubernetes(run: Run) -> str:
     version = run.settings.kubernetes_upgrade
+    await _enable_backup(run)
     with run.project.edit() as cluster:
         cluster["versions"]["kubernetes"] = version
-    outages = await run.with_probes(run.project.up())
+    async with web_service(run) as requests:
+        outages = await run.with_probes(run.project.up())
+    requests.expect_no_outage()
     for node in CONTROL_PLANES:
         async with run.cluster.kubernetes(node) as client:
             expect_equal((await client.get("/version"))["gitVersion"], version, f"API server version on {node}")
     await run.cluster.wait_until_healthy()
     kubelets = {name: node.kubelet for name, node in (await run.cluster.nodes()).items()}
     expect_equal(kubelets, dict.fromkeys(NODES, version), "kubelet versions")
-    return f"{version}; {outages}"
+    expect(any((run.project.root / _BACKUPS).rglob("*.age")), "the upgrade took no etcd snapshot")
+    return f"{version}; {requests}; {outages}"
 
 
 async def status(run: Run) -> str:
@@ -141,9 +213,7 @@ async def status(run: Run) -> str:
 
 async def snapshot(run: Run) -> str:
     project, backup_role = run.project, str(run.project.folder / "talosconfig-backup")
-    recipient = (await project.talos_stacks("etcd", "key")).stdout.strip()
-    with project.edit() as cluster:
-        cluster["backup"] = {"recipients": [recipient], "to": "backups"}
+    await _enable_backup(run)
     await project.talos_stacks("access", "--role", "os:etcd:backup", "--out", backup_role, "--force")
     await run.cluster.create_secret(_BEFORE_SNAPSHOT)
     await run.cluster.delete_secret(_AFTER_SNAPSHOT)
@@ -256,10 +326,12 @@ async def rotate_token(run: Run) -> str:
 async def retire(run: Run) -> str:
     with run.project.edit() as cluster:
         cluster["nodes"][NODES.index(RETIRED)]["retire"] = True
-    outages = await run.with_probes(run.project.up())
+    async with web_service(run) as requests:
+        outages = await run.with_probes(run.project.up())
+    requests.expect_no_outage()
     await run.cluster.wait_for_maintenance([RETIRED])
     await run.cluster.wait_until_healthy([node for node in NODES if node != RETIRED])
-    return f"{RETIRED} is in maintenance mode; {outages}"
+    return f"{RETIRED} is in maintenance mode; {requests}; {outages}"
 
 
 async def enable_firewall(run: Run) -> str:
@@ -288,7 +360,9 @@ async def upgrade_talos(run: Run) -> str:
     version = run.settings.talos_upgrade
     with run.project.edit() as cluster:
         cluster["versions"]["talos"] = version
-    outages = await run.with_probes(run.project.up())
+    is_worker_upgraded = (await run.cluster.query(Client.version, [WORKER]))[WORKER].tag == version
+    async with nullcontext() if is_worker_upgraded else budget_until_cordon(run):
+        outages = await run.with_probes(run.project.up())
     await _expect_talos(run, version)
     await run.cluster.wait_until_healthy()
     return f"{version}; {outages}"
@@ -300,9 +374,16 @@ async def destroy(run: Run) -> str:
     return "all machines are in maintenance mode"
 
 
+async def _enable_backup(run: Run) -> None:
+    recipient = (await run.project.talos_stacks("etcd", "key")).stdout.strip()
+    with run.project.edit() as cluster:
+        cluster["backup"] = {"recipients": [recipient], "to": _BACKUPS}
+
+
 async def _expect_talos(run: Run, version: str) -> None:
+    expected = run.settings.cluster.get("images", {}).get("default", {}).get("tag", version)
     tags = {node: running.tag for node, running in (await run.cluster.query(Client.version)).items()}
-    expect_equal(tags, dict.fromkeys(NODES, version), "Talos versions")
+    expect_equal(tags, dict.fromkeys(NODES, expected), "Talos versions")
 
 
 async def _reconfigured(run: Run, before: dict[str, str]) -> list[str]:
@@ -327,6 +408,8 @@ def skip_reason(step: str, settings: Settings) -> str:
     """Return why a step does not run with these settings, or an empty string."""
     if STEPS[step] is upgrade_talos and not settings.talos_upgrade:
         return "REAL_TALOS_UPGRADE is not set"
+    if STEPS[step] is bad_route and not settings.unused_address:
+        return "REAL_UNUSED_ADDRESS is not set"
     if STEPS[step] in (single_sign_on, end_single_sign_on) and not find_program("kubectl"):
         return "kubectl is not on PATH"
     if step.startswith("record-") and not settings.recordings:
@@ -338,7 +421,7 @@ STEPS: dict[str, Callable[[Run], Awaitable[str]]] = {
     step.__name__.replace("_", "-"): step
     for step in (
         *(wrong_install_disk, first_up, second_up, record_healthy, patch, failed_volume),
-        *(good_flag, bad_flag, upgrade_kubernetes, status),
+        *(good_flag, bad_flag, config_reboot, bad_route, upgrade_kubernetes, status),
         *(snapshot, lose_quorum, record_quorum_lost, restore),
         *(single_sign_on, rotate_talos_ca, rotate_kubernetes_ca, rotate_token, end_single_sign_on),
         *(retire, enable_firewall, rejoin, upgrade_talos, destroy, record_new_machine),

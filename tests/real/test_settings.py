@@ -1,5 +1,6 @@
 """The suite's settings and guards. No test here opens a connection."""
 
+import httpx
 import pytest
 import yaml
 
@@ -10,6 +11,7 @@ from tests.real.expectations import StepError
 from tests.real.project import Project
 from tests.real.settings import CONTROL_PLANES, OPTIONAL, REQUIRED, SettingsError, read_settings
 from tests.real.steps import STEPS
+from tests.real.workload import IMAGE, NODE_PORT, Requests
 
 VALID = {
     "REAL_CONTROL_PLANES": "203.0.113.11,203.0.113.12,203.0.113.13",
@@ -58,6 +60,9 @@ def test_every_missing_variable_is_reported_once():
         ("REAL_PATCHES", "no-such-folder", "is not a folder"),
         ("REAL_CLUSTER", "no-such-file.yaml", "cannot read"),
         ("REAL_PLUGIN", "stub", "valid values: real, fake"),
+        ("REAL_WORKLOAD", "off", "valid values: service, pods, none"),
+        ("REAL_UNUSED_ADDRESS", "203.0.113.1", "that no host has"),
+        ("REAL_UNUSED_ADDRESS", "198.51.100.99", "an address in REAL_SUBNET"),
         ("REAL_ERASE", "no", "valid values: yes"),
         ("REAL_FROM", "up", "valid values: wrong-install-disk, first-up, "),
         ("REAL_UNTL", "patch", "did you mean REAL_UNTIL?"),
@@ -136,6 +141,32 @@ def test_overlapping_outages_fail_and_consecutive_ones_pass():
         expect_one_down_at_most(results)
 
 
+@pytest.mark.asyncio
+async def test_request_fails_only_if_its_retry_through_another_node_fails():
+    urls, down, requests = [httpx.URL(f"http://{node}") for node in CONTROL_PLANES], set(), Requests()
+
+    def respond(request):
+        if request.url.host in down:
+            raise httpx.ConnectError("connection refused")
+        return httpx.Response(200)
+
+    async with httpx.AsyncClient(transport=httpx.MockTransport(respond)) as client:
+        for node in CONTROL_PLANES[:2]:
+            requests.expect_no_outage()
+            down.add(node)
+            for _ in urls:
+                await requests.send(client, urls)
+    with pytest.raises(StepError, match="1 of 6 requests to the Service failed, 3 needed a retry"):
+        requests.expect_no_outage()
+
+
+def test_scheduled_workflow_has_valid_settings_with_every_real_part():
+    workflow = yaml.safe_load((CHECKOUT / ".github/workflows/real.yml").read_text())
+    scheduled = read_settings(workflow["jobs"]["qemu"]["env"], tuple(STEPS))
+    assert scheduled.confirmed and not scheduled.fake_plugin and scheduled.steps == tuple(STEPS)
+    assert scheduled.talos_upgrade and scheduled.unused_address and scheduled.workload == "service"
+
+
 def test_manual_lists_every_variable_and_step():
     manual = (CHECKOUT / "docs/maintainers/test-on-real-machines.md").read_text()
-    assert [name for name in (*REQUIRED, *OPTIONAL, *STEPS) if f"`{name}`" not in manual] == []
+    assert [name for name in (*REQUIRED, *OPTIONAL, *STEPS, IMAGE, NODE_PORT) if f"`{name}`" not in manual] == []
