@@ -36,6 +36,7 @@ from .resources.secrets import ManifestSecrets
 from .resources.talos_access import TalosAccess
 from .rollout.apply_mode import choose_apply_mode
 from .rollout.dependencies import NodeOrder
+from .rollout.etcd_backup import kubernetes_snapshot_gate
 from .rollout.first_manifests import wait_for_first_manifests
 from .rollout.hooks import Rollout
 from .rollout.migration_order import MigrationOrder
@@ -75,6 +76,8 @@ class BringUpArgs:
     """All other components of the cluster. The protected kubeconfig depends on them, which protects them too."""
     secrets: SecretInputs = field(default_factory=dict)
     """The Secrets to write through the Kubernetes API."""
+    irreversible_steps: Sequence[str] = ()
+    """The steps of this update that an etcd snapshot must precede."""
 
     @property
     def topology(self) -> Topology:
@@ -281,7 +284,9 @@ class _Children:
         )
 
     def _add_kubernetes(self, *, after: Iterable[pulumi.Resource]) -> Kubernetes:
-        args, options = self._args, self._lifecycle_options(depends_on=list(after))
+        args = self._args
+        gate = kubernetes_snapshot_gate(args.irreversible_steps, args.topology, self._deployed, args.credentials)
+        options = self._lifecycle_options(depends_on=list(after), hooks=gate)
         return Kubernetes(args.topology, args.machines, args.configurations, self._deployed.is_bootstrapped, options)
 
     def _add_manifests(self, *, after: Sequence[pulumi.Resource]) -> Manifests:

@@ -25,6 +25,7 @@ from talos_stacks.topology.state_check import CHECK_DELETION, DELETION_PREFIX, O
 
 from .bring_up import AdminConfigs, BringUpArgs, BringUpParent, register_bring_up
 from .changes.change import StackChange
+from .changes.irreversible_steps import irreversible_steps
 from .changes.pinned_images import effective_installer
 from .cluster_args import ClusterArgs
 from .health import when_healthy
@@ -46,6 +47,7 @@ from .recovery import Recovery
 from .registry import current_program
 from .resources.node import LifecycleProvider
 from .rollout.dependencies import MachineOrder, NodeOrder
+from .rollout.etcd_backup import protect_steps
 from .rollout.hooks import Rollout
 from .rollout.machine_change import PowerBehavior
 from .rollout.migration_order import MigrationOrder
@@ -138,6 +140,7 @@ class Cluster(pulumi.ComponentResource):
         module = PLATFORMS[plan.topology.platform.kind]()
         previous = await read_previous(plan, readers)
         change = await check_changes(self, plan, module, previous)
+        await protect_steps(change.irreversible_steps, plan.topology, previous.deployed)
         shared = await create_shared(self, change, readers.bring_up, self._network)
         machines = await create_machines(self, change, shared)
         self._set_outputs(shared, bring_up(readers.bring_up, change, shared, machines))
@@ -224,6 +227,8 @@ class CheckedChange:
     recovery: Recovery | None
     unprotected: Sequence[Node]
     """The retiring nodes whose machines only lose their protection in this update."""
+    replacements: ReplacementGuard
+    irreversible_steps: Sequence[str]
 
     @property
     def schematic_ids(self) -> dict[str, str]:
@@ -255,7 +260,8 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
         *check_disk_sizes(module, topology, resources),
         *module.check_changes(topology, resources),
     ]
-    check_change_rules(StackChange(deployed, plan, module, plan.secrets_source), platform_errors)
+    stack_change = StackChange(deployed, plan, module, plan.secrets_source)
+    check_change_rules(stack_change, platform_errors)
     source = previous.secrets_to_import
     if source and not deployed.is_bootstrapped and (errors := check_importable(source)):
         raise validation_error(errors)
@@ -264,7 +270,9 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
         await recovery.check()
     # A protection that comes from the user's own options stays, and so blocks the retirement.
     unprotected = [] if cluster._protect else protected_retiring_nodes(topology, resources)
-    return CheckedChange(plan, module, previous, recovery, unprotected)
+    guard = ReplacementGuard(resources, set(module.replaced_nodes(topology, resources)))
+    steps = irreversible_steps(stack_change, guard.rejoining)
+    return CheckedChange(plan, module, previous, recovery, unprotected, guard, steps)
 
 
 @dataclass(frozen=True)
@@ -309,7 +317,7 @@ async def create_shared(
     images = BootImages("boot-images", BootImagesArgs(schematics.values(), topology.image_factory), with_talos)
     importer = ResourceImporter(state)
     failed_creates = replace_failed_creates(state, [node.name for node in retiring])
-    guard = ReplacementGuard(state, set(module.replaced_nodes(topology, state)))
+    guard = change.replacements
     platform = module.Platform(
         topology.platform.kind,
         PlatformArgs(
@@ -401,6 +409,7 @@ def bring_up(parent: BringUpParent, change: CheckedChange, shared: SharedResourc
         lifecycle_provider=shared.lifecycle_provider,
         protected_components=[shared.images, shared.platform, *components, *machines.retained],
         secrets={**change.module.kubernetes_secrets(shared.platform), **filled_secrets(plan)},
+        irreversible_steps=change.irreversible_steps,
     )
     admin = register_bring_up(parent, previous.deployed, args)
 

@@ -1,4 +1,4 @@
-"""Track the cluster and the foundation that the running Pulumi program has declared."""
+"""Track what a Pulumi program may do only once: declare a cluster or a foundation, and take an etcd snapshot."""
 
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -14,11 +14,13 @@ if TYPE_CHECKING:
 
 @dataclass
 class ProgramRegistry:
-    """The components declared so far in one run of a program."""
+    """What one run of a program has done so far."""
 
     cluster_name: str | None = None
     foundation: "tuple[FoundationSettings, FoundationNetwork | None] | None" = None
     """The settings of the foundation, and its network."""
+    is_snapshot_settled: bool = False
+    """Whether this update has stored its etcd snapshot, or has warned that the stack has no ``backup``."""
 
 
 # Unit tests and the Automation API run several programs in one process, each with its own resource monitor.

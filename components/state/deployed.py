@@ -1,7 +1,7 @@
 """The deployed cluster according to the Pulumi state, read before an update registers anything. See ADR 21."""
 
 import re
-from collections.abc import Mapping, Set
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
@@ -13,7 +13,7 @@ from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
-from talos_stacks.machinery import Configuration, parse_configuration
+from talos_stacks.machinery import Configuration, KeyPair, parse_configuration
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.pulumi_state import MIGRATED as MIGRATED
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, StateResource, tokens, urn_name
@@ -169,6 +169,8 @@ class DeployedState(DeployedCluster):
     """For each key of ``secrets.rotations``, how many new secrets were generated."""
     completed_rotations: Mapping[str, int] = field(default_factory=dict)
     """For each key of ``secrets.rotations``, how many new secrets have reached all nodes."""
+    rotated_talos_cas: Sequence[KeyPair] = field(default=(), repr=False)
+    """Every Talos CA that the cluster has had, the newest last. Empty before the first rotation of any secret."""
 
     @classmethod
     def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedState":
@@ -198,6 +200,7 @@ class DeployedState(DeployedCluster):
             kubeconfig_resource=kubeconfig,
             started_rotations=_rotation_counts(rotated.inputs if rotated else {}),
             completed_rotations=_rotation_counts(state.outputs(tokens.ROTATION)),
+            rotated_talos_cas=[KeyPair(**pair) for pair in (rotated or _NO_RESOURCE).output("talosPairs") or ()],
             **vars(DeployedCluster.of(state, platform)),
         )
 
@@ -209,6 +212,14 @@ class DeployedState(DeployedCluster):
     def ca_certificates(self) -> frozenset[str]:
         """The base64-encoded Talos and Kubernetes CA certificates of the cluster."""
         return next((node.ca_certificates for node in self.nodes.values()), frozenset())
+
+    @property
+    def talos_cas(self) -> Sequence[KeyPair]:
+        """The Talos CAs that nodes may use: two during a rotation, and otherwise one."""
+        if self.rotated_talos_cas:
+            return self.rotated_talos_cas[self.completed_rotations.get("talos", 0) :]
+        control_planes = [node for node in self.nodes.values() if node.is_controlplane]
+        return [node.configuration.key_pair("machine", "ca") for node in control_planes[:1]]
 
     @property
     def joined(self) -> frozenset[str]:

@@ -70,7 +70,7 @@ class ApiServerArgs:
 
 @dataclass(frozen=True, kw_only=True)
 class BackupArgs:
-    """Where etcd snapshots are stored, and who can decrypt them. One is taken before each control plane upgrade."""
+    """Where etcd snapshots are stored, and who can decrypt them. One precedes each step that cannot be undone."""
 
     recipients: Sequence[str]
     """The age public keys that snapshots are encrypted to. `talos-stacks etcd key` creates one for the stack."""

@@ -291,7 +291,7 @@ class Rollout(Model):
 
 
 class Backup(Model):
-    """Where etcd snapshots are stored, and who can decrypt them. One is taken before each control plane upgrade."""
+    """Where etcd snapshots are stored, and who can decrypt them. One precedes each step that cannot be undone."""
 
     recipients: Annotated[tuple[AgeRecipient, ...], AfterValidator(distinct)] = Field(min_length=1)
     """The age public keys that snapshots are encrypted to. `talos-stacks etcd key` creates one for the stack."""

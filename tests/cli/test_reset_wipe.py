@@ -63,6 +63,7 @@ async def test_system_disk_is_not_wiped(commands: Commands) -> None:
 
 async def test_control_plane_leaves_etcd_before_reset(commands: Commands) -> None:
     code, out, err = await commands.run("reset", "cp3", "--yes")
+    assert err.index("etcd snapshot from") < err.index("next: ")
     assert code == 0, err
     assert "cp3 was reset; run `talos-stacks up --refresh --stack demo` to configure it again" in out
     assert [entry["member"] for entry in commands.lab.events("etcd-left")] == ["cp3"]

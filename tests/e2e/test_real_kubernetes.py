@@ -179,7 +179,7 @@ def test_killed_kubernetes_upgrade_resumes_and_applies_manifests(cluster: Rehear
     cluster.save()
     with assert_available(cluster, kubeconfig):
         kill_and_recover(cluster, "configuration", len(NODES))
-        cluster.up()
+        assert "etcd snapshot from" in cluster.up()
     assert cluster.machines_with("reboot", since) == []
     assert cluster.call(config_maps, kubeconfig) == EMBEDDED | {"first": {"a": "1"}}
     assert cluster.steps() == {}
@@ -188,7 +188,7 @@ def test_killed_kubernetes_upgrade_resumes_and_applies_manifests(cluster: Rehear
 @pytest.mark.exhaustive
 def test_api_stays_available_while_control_plane_is_replaced(cluster: Rehearsal, kubeconfig: str) -> None:
     with assert_available(cluster, kubeconfig, restarts=1):
-        cluster.cli("replace", "lab-controlplane-02", "--yes")
+        assert "etcd snapshot from" in cluster.cli("replace", "lab-controlplane-02", "--yes")
     assert cluster.steps() == {}
 
 

@@ -2,15 +2,17 @@
 
 import argparse
 
-from talos_stacks.cli.deployed.cluster_context import load_context, run_async
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.findings import join_names
+from talos_stacks.health.polling import warn
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
+from talos_stacks.lifecycle.snapshots.precaution import describe_missing_backup, snapshot_before
 from talos_stacks.topology import Node, Topology
 
 _ABOUT = """Remove a node from the cluster and reset it, as when it retires. The node is drained within its
@@ -54,13 +56,25 @@ def run(options: argparse.Namespace) -> int:
     wiped = f"{join_names(labels) or 'its whole system disk'} will be wiped"
     if not labels or "EPHEMERAL" in labels:
         wiped += "\nthis erases all of /var, including local volumes (hostPath, local-path, Longhorn)"
+    step = f"reset of {node.name}"
+    if node.is_controlplane and context.topology.backup is None:
+        warn(print_progress, describe_missing_backup(step))
     confirm(options, f"{node.name} ({node.address}) will leave {context.topology.name}, and {wiped}", node.name)
+    if node.is_controlplane:
+        _back_up(context, step)
     membership = removal_spec(context.topology, node, labels)
     run_async(lambda: remove_node(membership, context.credentials, print_progress))
     print_result(
         f"{node.name} was reset; run `talos-stacks up --refresh --stack {context.stack.name}` to configure it again"
     )
     return 0
+
+
+def _back_up(context: ClusterContext, step: str) -> None:
+    topology, folder = context.topology, context.stack.folder
+    run_async(
+        lambda: snapshot_before(step, topology, topology.members, [context.credentials], folder, context.wait_options)
+    )
 
 
 def find_node(topology: Topology, name: str) -> Node:

@@ -12,7 +12,7 @@ from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health import etcd
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots.encryption import encrypt
-from talos_stacks.lifecycle.snapshots.errors import BrokenStreamError, SnapshotError
+from talos_stacks.lifecycle.snapshots.errors import BrokenStreamError, NoHealthyVoterError, SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 
 _PROMPT = 2.0
@@ -66,7 +66,7 @@ async def take_snapshot(
                 return StoredSnapshot(storage.location_of(name), voter.name, database.size, database.sha256)
             wait_options.report(f"snapshot failed: {failed[-1]}")
     if not failed:
-        raise SnapshotError("\n".join(["cannot take a snapshot: etcd has no healthy voter", *unhealthy]))
+        raise NoHealthyVoterError("\n".join(["cannot take a snapshot: etcd has no healthy voter", *unhealthy]))
     raise SnapshotError("\n".join(["no etcd member returned a complete snapshot", *failed, *unhealthy]))
 
 

@@ -7,3 +7,7 @@ class SnapshotError(Exception):
 
 class BrokenStreamError(SnapshotError):
     """A member sent something other than a complete snapshot. Another member may succeed."""
+
+
+class NoHealthyVoterError(SnapshotError):
+    """No member can give a snapshot, because etcd is unreachable or has no quorum."""

@@ -16,6 +16,7 @@ from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.lifecycle.rollout import health
+from talos_stacks.machineconfig.impact import Impact, effects_of_texts, with_apply_mode
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.topology import load
 from tests.e2e.support.rehearsal import CHECKOUT
@@ -72,12 +73,14 @@ async def test_full_disk_leaves_the_node_unchanged_and_uncordoned(cluster: Lab) 
     assert await upgrade.leftovers() == []
 
 
-async def run_before_hook(upgrade: TalosUpgrade, text: str, timeout: int = 600) -> Callable[[], Awaitable[None]]:
+async def run_before_hook(
+    upgrade: TalosUpgrade, text: str, timeout: int = 600, mode: str = "auto"
+) -> Callable[[], Awaitable[None]]:
     """Run the hook that precedes a config apply, and return the hook that follows it."""
     lab, names = upgrade.lab, (*PLANES, "w1")
     raw = yaml.safe_load((CHECKOUT / "Pulumi.lab.yaml").read_text())["config"]["talos-stacks:cluster"]
     raw["network"] |= {"nodes": f"{lab.network}.0/24", "vip": lab.vip}
-    raw["rollout"] = {"timeout": timeout, "rebootMode": "powercycle"}
+    raw["rollout"] = {"timeout": timeout, "rebootMode": "powercycle", "applyMode": mode}
     disk = raw["nodes"][0]["installDisk"]
     raw["nodes"] = [
         {"name": name, "role": "controlplane" if name in PLANES else "worker", "installDisk": disk}
@@ -89,6 +92,28 @@ async def run_before_hook(upgrade: TalosUpgrade, text: str, timeout: int = 600) 
     args: Any = SimpleNamespace(name=upgrade.machine.name, new_inputs={"machineConfigurationInput": text})
     await cast(Any, gates.before_update)[-1](args)
     return partial(cast(Any, gates.after_update)[-1], args)
+
+
+@pytest.mark.parametrize(
+    ("mode", "document", "reboots"),
+    [
+        ("auto", "kind: StaticHostConfig\nname: 192.0.2.1\nhostnames: [a]", False),
+        ("reboot", "kind: StaticHostConfig\nname: 192.0.2.1\nhostnames: [a]", True),
+        ("staged", "kind: EnvironmentConfig\nvariables: {SITE: north}", False),
+        ("auto", "kind: EnvironmentConfig\nvariables: {SITE: north}", True),
+    ],
+)
+async def test_predicted_reboots_are_those_in_the_journal(
+    cluster: Lab, mode: str, document: str, reboots: bool
+) -> None:
+    upgrade = TalosUpgrade(cluster, "w1")
+    assert upgrade.machine.session
+    old = str(upgrade.machine.session.text)
+    new = f"{old}\n---\napiVersion: v1alpha1\n{document}\n"
+    (predicted,) = with_apply_mode(effects_of_texts(old, new, 13), mode, 13)
+    after_hook = await run_before_hook(upgrade, new, mode=mode)
+    await after_hook()
+    assert (predicted.impact is Impact.REBOOT) == upgrade.count("reboot") == reboots
 
 
 async def test_config_that_breaks_the_node_still_reaches_the_state(cluster: Lab) -> None:

@@ -1,0 +1,75 @@
+"""List the steps of an update that cannot be undone without an etcd snapshot."""
+
+from collections.abc import Collection, Iterator, Mapping
+
+from talos_stacks.clients.talos.kubernetes_images import tag
+from talos_stacks.lifecycle.rotation.spec import KINDS
+from talos_stacks.machinery.encryption import provider_names
+from talos_stacks.topology import Node
+from talos_stacks.versions import ImageRef, read_contract
+
+from ..state.deployed import AppliedConfig, InstalledTalos, kubernetes_images
+from .change import StackChange
+
+MIGRATION = "migration"
+TALOS_UPGRADE = "Talos upgrade"
+KUBERNETES_UPGRADE = "Kubernetes upgrade"
+
+
+def irreversible_steps(change: StackChange, replaced: Collection[str]) -> list[str]:
+    """Return the name of each step. ``replaced`` has the nodes that the update erases and joins again."""
+    migration, state = change.topology.migration, change.state
+    steps = []
+    if migration and any(_is_migrating(change, node) for node in migration.now):
+        steps.append(MIGRATION)
+    if state.is_bootstrapped:
+        steps += _cluster_steps(change)
+        for applied, node in change.existing_nodes:
+            # A node that was already reset has no data to lose.
+            if node.is_controlplane and node.name in state.joined & state.configured:
+                steps += [f"replacement of {node.name}"] if node.name in replaced else []
+                steps += _control_plane_steps(change, applied, node)
+    return list(dict.fromkeys(steps))
+
+
+def _is_migrating(change: StackChange, node: Node) -> bool:
+    if node.name not in change.state.joined:
+        return True
+    return bool(node.replaces) and node.replaces not in change.state.removed_kubeadm_nodes
+
+
+def _cluster_steps(change: StackChange) -> Iterator[str]:
+    topology, state = change.topology, change.state
+    for kind, secret in KINDS.items():
+        if getattr(topology.secrets.rotations, kind) > state.completed_rotations.get(kind, 0):
+            yield f"rotation of the {secret}"
+    if (contract := read_contract(state.contract)) and contract < topology.versions.contract:
+        yield "contract raise"
+    for node in topology.retiring:
+        if node.is_controlplane and node.name in state.memberships:
+            yield f"removal of {node.name}"
+
+
+def _control_plane_steps(change: StackChange, applied: AppliedConfig, node: Node) -> Iterator[str]:
+    installed = change.state.releases.get(node.name)
+    if (
+        change.topology.installs(node)
+        and installed
+        and not installed.satisfies(InstalledTalos.desired(change.plan, node))
+    ):
+        yield TALOS_UPGRADE
+    final = change.render(node)
+    if final is None:
+        return
+    if _has_other_tag(change.state.kubernetes_images_of(node.name), kubernetes_images(final.text)):
+        yield KUBERNETES_UPGRADE
+    configs = (applied.configuration, final.configuration)
+    old, new = (ImageRef.parse(config.find("cluster", "etcd", "image") or "") for config in configs)
+    if (old.tag, old.digest) != (new.tag, new.digest):
+        yield "change of the etcd version"
+    if provider_names(applied.configuration) != provider_names(final.configuration):
+        yield "change of the encryption at rest"
+
+
+def _has_other_tag(running: Mapping[str, str], desired: Mapping[str, str]) -> bool:
+    return any(tag(running[name]) != tag(desired[name]) for name in running.keys() & desired.keys())

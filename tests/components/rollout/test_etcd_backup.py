@@ -1,0 +1,77 @@
+"""When an update takes its etcd snapshot, and what it does if it cannot."""
+
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+import pulumi
+import pytest
+from talos_stacks.components.changes.irreversible_steps import KUBERNETES_UPGRADE, TALOS_UPGRADE
+from talos_stacks.components.registry import ProgramRegistry
+from talos_stacks.components.rollout import etcd_backup
+from talos_stacks.components.state.deployed import DeployedState
+
+from talos_stacks.lifecycle.snapshots import precaution
+from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError, SnapshotError
+from talos_stacks.machinery import generate_secrets
+from tests.components.rollout.support import CREDENTIALS, lab_topology
+from tests.topology.stacks import valid
+
+REMOVAL = "removal of cp-3"
+ETCD_DOWN = NoHealthyVoterError("etcd has no healthy voter")
+
+
+@pytest.fixture
+def update(monkeypatch):
+    program, update = ProgramRegistry(), SimpleNamespace(snapshot=AsyncMock(), warnings=[], is_preview=False)
+    monkeypatch.setattr(etcd_backup, "current_program", lambda: program)
+    monkeypatch.setattr(precaution, "take_snapshot", update.snapshot)
+    monkeypatch.setattr(precaution, "RETRY_DELAYS", (0, 0))
+    monkeypatch.setattr("pulumi.log.warn", update.warnings.append)
+    monkeypatch.setattr("pulumi.runtime.is_dry_run", lambda: update.is_preview)
+    monkeypatch.setattr("pulumi.resource_hooks.register_resource_hook", lambda _: None)
+    return update
+
+
+async def run(*steps: str, has_backup: bool = True, cas: int = 1) -> None:
+    """Start an update, and pass the gate of its Kubernetes resource."""
+    topology = lab_topology(backup=valid("kubeadm")["backup"]) if has_backup else lab_topology()
+    state = DeployedState(rotated_talos_cas=[generate_secrets("v1.6").os for _ in range(cas)])
+    await etcd_backup.protect_steps(steps, topology, state)
+    if gate := etcd_backup.kubernetes_snapshot_gate(steps, topology, state, pulumi.Output.from_input(CREDENTIALS)):
+        await gate.before_update[0](None)
+
+
+@pytest.mark.parametrize("steps", [[KUBERNETES_UPGRADE], [REMOVAL], [REMOVAL, KUBERNETES_UPGRADE]])
+async def test_update_takes_one_snapshot(update, steps):
+    await run(*steps)
+    assert (update.snapshot.await_count, update.warnings) == (1, [])
+
+
+async def test_preview_takes_no_snapshot_and_warns_of_a_missing_backup(update):
+    update.is_preview = True
+    await run(REMOVAL)
+    await run(has_backup=False)
+    await run(TALOS_UPGRADE, REMOVAL, has_backup=False)
+    (warning,) = update.warnings
+    assert warning.startswith("no etcd snapshot is taken before the Talos upgrade and the removal of cp-3, because")
+    update.snapshot.assert_not_awaited()
+
+
+async def test_failed_etcd_stops_a_kubernetes_upgrade_but_no_repair(update):
+    update.snapshot.side_effect = ETCD_DOWN
+    await run(REMOVAL)
+    assert "the removal of cp-3 continues without an etcd snapshot" in update.warnings[0]
+    with pytest.raises(SnapshotError, match="the Kubernetes upgrade needs an etcd snapshot first"):
+        await run(REMOVAL, KUBERNETES_UPGRADE)
+
+
+async def test_snapshot_is_retried_with_each_ca_of_an_unfinished_rotation(update):
+    update.snapshot.side_effect = [ETCD_DOWN, ETCD_DOWN, ETCD_DOWN, "stored"]
+    await run(REMOVAL, cas=2)
+    assert len({call.args[2].crt for call in update.snapshot.await_args_list}) == 2 and not update.warnings
+
+
+async def test_snapshot_that_cannot_be_stored_stops_the_update(update):
+    update.snapshot.side_effect = SnapshotError("cannot write backups")
+    with pytest.raises(pulumi.RunError, match=r"cannot write backups\n.*remove `backup`"):
+        await run(REMOVAL)
