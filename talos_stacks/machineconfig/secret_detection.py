@@ -43,8 +43,8 @@ def find_plaintext_secrets(document: PatchDocument) -> Iterator[Entry]:
 
 
 def _is_secret(entry: Entry) -> bool:
-    if entry.path[-1:] and entry.path[-1] in _MANIFESTS:
-        return _has_plaintext_secret(entry.text)
+    if _is_manifest(entry):
+        return any(plaintext_secret_objects(entry))
     if has_placeholder(entry.text):
         return False
     keys = [part for part in entry.path if isinstance(part, str)]
@@ -63,17 +63,23 @@ def _has_file_secret(text: str) -> bool:
     return any(CONFIG_FILE_SECRET.search(line) for line in text.splitlines() if not line.lstrip().startswith("#"))
 
 
-def _has_plaintext_secret(manifest: str) -> bool:
-    """Return whether a manifest has a Secret with data, none of which comes from a secret reference."""
+def _is_manifest(entry: Entry) -> bool:
+    return bool(entry.path) and entry.path[-1] in _MANIFESTS
+
+
+def plaintext_secret_objects(entry: Entry) -> Iterator[str]:
+    """Name each Secret in an inline manifest that has data, none of which comes from a secret reference."""
+    if not _is_manifest(entry):
+        return
     try:
-        objects = [document.root for document in parse(manifest)]
+        objects = [document.root for document in parse(entry.text)]
     except ConfigError:  # the manifest check reports this
-        return False
+        return
     for root in objects:
         kind = root.get("kind")
         values = [
             value.text for key in _SECRET_DATA_KEYS if (data := root.get(key)) for value in data.keys if value.text
         ]
         if kind and kind.text == "Secret" and values and not any(map(has_placeholder, values)):
-            return True
-    return False
+            name = "/".join(part.text for key in ("namespace", "name") if (part := root.get("metadata", key)))
+            yield f"Secret {name}" if name and not has_placeholder(name) else "a Secret"

@@ -14,11 +14,11 @@ from talos_stacks.topology.types import (
     AnyAddress,
     Flag,
     Host,
-    Https,
     Name,
     Text,
     distinct,
     matching,
+    parse_https,
     parse_proxy,
     typed,
 )
@@ -26,10 +26,19 @@ from talos_stacks.topology.types import (
 _REGISTRY = r"(?!index\.docker\.io$)(\*|[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?)"
 _REGISTRY_HINT = "use the name as it appears in image references, such as docker.io"
 
+
+def _parse_mirror(raw: object) -> str:
+    if isinstance(raw, str) and raw.startswith("http://"):
+        hint = "set a mirror without TLS in a patch instead (docs/how-to/patch-recipes.md#mirror-with-a-path)"
+        reject("is not an https:// URL", hint, hidden="@" in raw)
+    return parse_https(raw)
+
+
+MirrorUrl = Annotated[str, *typed(_parse_mirror, "https://example.net", r"https://.+")]
 ProxyUrl = Annotated[str, *typed(parse_proxy, "http://proxy.example.net:3128")]
 Registry = Annotated[str, *typed(matching(_REGISTRY, "a registry name", _REGISTRY_HINT), "", _REGISTRY)]
 """A registry name as used in image references, or ``*`` for all other registries."""
-Mirrors = dict[Registry, Annotated[tuple[Https, ...], Field(min_length=1), AfterValidator(distinct)]]
+Mirrors = dict[Registry, Annotated[tuple[MirrorUrl, ...], Field(min_length=1), AfterValidator(distinct)]]
 
 
 def path_of(mirror: str) -> str:

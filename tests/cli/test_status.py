@@ -16,6 +16,7 @@ from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
+from talos_stacks.pulumi_cli.lock_holders import LockHolder
 from tests.cli.machines import Commands
 from tests.cli.support import ROOT
 from tests.compatibility.pins import assert_pinned_keys
@@ -152,6 +153,9 @@ async def test_staged_config_is_distinguished_from_manual_edit(commands: Command
     try:
         result = await commands.json("status", code=2)
         assert {row["name"]: row["configuration"] for row in result["nodes"]}["w1"] == "differs"
+        assert "was changed outside Pulumi" in str(result["findings"])
+        commands.lock_holders.append(LockHolder("ci-runner", 1, ""))
+        assert "while an update is running" in str((await commands.json("status", code=2))["findings"])
         applied = state.read(None).configurations  # type: ignore[arg-type]
         before, applied["w1"] = applied["w1"], changed  # type: ignore[index]
         result = await commands.json("status", code=2)

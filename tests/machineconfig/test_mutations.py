@@ -411,3 +411,8 @@ def test_unrelated_json_patch_is_not_a_machine_secret(tmp_path: Path) -> None:
 def test_patch_may_add_accepted_cas(tmp_path: Path) -> None:
     text = "machine: {acceptedCAs: [{crt: aHVudGVyMg==}]}\ncluster: {acceptedCAs: [{crt: aHVudGVyMg==}]}\n"
     assert plan_errors(tmp_path, {"all/70-x.yaml": text}) == ()
+
+
+def test_plaintext_warning_names_the_secret_object(tmp_path: Path) -> None:
+    (line,) = warned(tmp_path, {"controlplane/70-x.yaml": f"cluster: {PLAINTEXT_IN_MANIFESTS[0]}\n"})
+    assert ": Secret a contains a plaintext secret; " in line

@@ -81,6 +81,14 @@ def pulumi_executable() -> Path:
         raise CliError(str(error)) from None
 
 
+def is_updating(stack: StackRef) -> bool:
+    """Return whether a process that may still run holds the stack's lock. False if only Pulumi can read the lock."""
+    from talos_stacks.pulumi_cli.lock_holders import current_holders  # slow to import, and rarely needed
+
+    holders = current_holders(PulumiStack(pulumi_executable(), stack.name, stack.folder))
+    return any(holder.is_alive() is not False for holder in holders)
+
+
 def run_in_project(folder: Path, *arguments: str) -> Result:
     """Run a Pulumi command in a project, whatever its exit code. This never builds Pulumi."""
     executable = find_tool(PULUMI)

@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import lru_cache
 
-from talos_stacks.findings import Finding
+from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.documents import Entry, parse
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
-from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets
+from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets, plaintext_secret_objects
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.fields import document_paths_of
 from talos_stacks.talos_features import uses_documents
@@ -56,7 +56,9 @@ def check_plaintext_secrets(node_patches: NodePatches) -> Iterator[Finding]:
     """Warn when a patch has a plaintext value that looks like a secret, judging by its key, name or format."""
     for part in node_patches.parts:
         for entry in _plaintext_secrets(part.patch.text)[part.index]:
-            message = f"{format_config_path(part.document.qualified_name, entry.path)} contains a plaintext secret"
+            path = format_config_path(part.document.qualified_name, entry.path)
+            subjects = list(plaintext_secret_objects(entry)) or [path]
+            message = f"{join_names(subjects)} {'contains' if len(subjects) == 1 else 'contain'} a plaintext secret"
             hint = (
                 'this file is under version control, so use {{ secret("...") }} in a file ending in .j2'
                 " (inside a manifest, add | flow)"

@@ -4,6 +4,7 @@ import json
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 import yaml
@@ -11,11 +12,13 @@ import yaml
 from talos_stacks.clients.kubernetes import Client, inventory
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.health.conditions import API_RESPONDS, KUBELET, Condition, Unmet
 from talos_stacks.health.polling import Backoff
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.run import sync_manifests
 from talos_stacks.lifecycle.manifests.secrets import write_secrets
 from talos_stacks.lifecycle.manifests.spec import Manifests, Secrets
+from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.provider import refresh
 from tests.clients.kubernetes.store import Json, Store
@@ -306,3 +309,19 @@ async def test_rejected_secret_is_named_without_its_value(cluster: Cluster) -> N
     with pytest.raises(OperationError, match=r"Secret web/key: .* is immutable") as caught:
         await write(cluster, NAMESPACE)
     assert "hunter2" not in str(caught.value)
+
+
+async def test_wait_for_an_api_server_names_what_the_best_control_plane_lacks(cluster, monkeypatch):
+    async def unmet(condition, _, node):
+        is_unmet = condition is (API_RESPONDS if node.name == "cp1" else KUBELET)
+        return Unmet("it is down", "see its log", condition.name) if is_unmet else None
+
+    cluster.control_planes["cp2"] = cluster.control_planes["cp1"]
+    monkeypatch.setattr(Condition, "unmet", unmet)
+    monkeypatch.setattr("talos_stacks.lifecycle.manifests.run.ready_api", ready_api)
+    monkeypatch.setattr(ClientPool, "kubernetes_context", AsyncMock(side_effect=TimeoutError))
+    with pytest.raises(OperationError, match="it is down; see its log"):
+        await cluster.sync()
+    assert cluster.messages == [
+        "cp1 (cp1): waiting for a ready Kubernetes API server, which needs kubelet to be healthy on cp2"
+    ]

@@ -40,15 +40,15 @@ def show(options: argparse.Namespace, stack: StackFile, resources: Future[backen
         secrets = backend.secret_config(stack) if needs_secrets and stack.may_have_secrets else {}
         context = ClusterContext.of(stack, plan.topology, state.from_resources(stack, resources.result(), secrets))
     desired = DesiredState.of(context, plan, errors)
-    return run_async(lambda: _poll_and_print(options, desired, stack.name, context.credentials))
+    return run_async(lambda: _poll_and_print(options, desired, stack, context.credentials))
 
 
 async def _poll_and_print(
-    options: argparse.Namespace, desired: DesiredState, stack: str, credentials: Credentials
+    options: argparse.Namespace, desired: DesiredState, stack: StackFile, credentials: Credentials
 ) -> int:
     while True:
         observed = await observe_cluster(desired.topology, credentials, desired.state.config if desired.state else {})
-        status = Status.of(stack, desired, observed)
+        status = Status.of(stack.name, desired, observed, lambda: backend.is_updating(stack))
         if options.watch and options.output == "text" and supports_color(sys.stdout):
             sys.stdout.write("\x1b[H\x1b[2J")
         if options.output == "json":
@@ -63,7 +63,7 @@ async def _poll_and_print(
             break
         await asyncio.sleep(options.interval)
     if all(report.unknown and not report.maintenance for report in observed.machines.values()):
-        raise CliError(f"no node of {stack} is reachable")
+        raise CliError(f"no node of {stack.name} is reachable")
     return 2 if status.findings or status.todo else 0
 
 

@@ -1,6 +1,6 @@
 """Turn a cluster's observed state into table rows, findings and pending changes."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -34,8 +34,14 @@ class Status:
     notes: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, stack: str, desired: DesiredState, observed: ClusterObservation) -> "Status":
-        """Evaluate the observed state against the desired state."""
+    def of(
+        cls,
+        stack: str,
+        desired: DesiredState,
+        observed: ClusterObservation,
+        is_updating: Callable[[], bool] = lambda: False,
+    ) -> "Status":
+        """Evaluate the observed state against the desired state. ``is_updating`` is called only if a config differs."""
         topology = desired.topology
         nodes = tuple(_node_row(node, observed, desired) for node in topology.nodes)
         expiries = desired.certificate_expiries()
@@ -54,7 +60,7 @@ class Status:
             *_file_findings(desired),
             *_node_findings(topology, observed),
             *gateway.findings(stack, topology, observed.open_ports, observed.machines),
-            *_row_findings(nodes),
+            *_row_findings(nodes, is_updating),
             *_cluster_findings(topology, observed),
             *_expiry_findings(expiries),
         )
@@ -164,10 +170,13 @@ def _readiness_problem(report: NodeReport) -> str:
     return f"{status.stage.name.lower()} and not ready" + (f" ({reasons})" if reasons else "")
 
 
-def _row_findings(nodes: tuple[Mapping[str, Any], ...]) -> Iterator[str]:
+def _row_findings(nodes: tuple[Mapping[str, Any], ...], is_updating: Callable[[], bool]) -> Iterator[str]:
+    problems = dict(_CONFIG_PROBLEMS)
+    if any(row["configState"] == DIFFERS for row in nodes) and is_updating():
+        problems[DIFFERS] = "differs from the state while an update is running; check again when it has finished"
     for row in nodes:
         if row["configState"] not in (None, APPLIED):
-            yield f"{row['name']}: its machine config {_CONFIG_PROBLEMS[row['configState']]}"
+            yield f"{row['name']}: its machine config {problems[row['configState']]}"
         if row["kubernetesReady"] is False:
             yield f"{row['name']}: its Node is not ready"
         if row["cordoned"]:
