@@ -66,8 +66,6 @@ registers_worker_taints = Since(14)
 """A worker registers with the taints in its config."""
 restarts_containerd_for_credentials = Since(14)
 """Source: controllers/cri/service.go."""
-restarts_scheduler_alone = Since(14)
-"""A new scheduler image does not restart the API server."""
 sets_node_cidr_masks = Since(14)
 """kube-controller-manager gets the node CIDR mask size of each IP family, whatever the contract."""
 

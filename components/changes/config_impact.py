@@ -8,7 +8,7 @@ import pulumi
 
 from talos_stacks.machineconfig.immutable_fields import immutable_changes, parse_pair
 from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
-from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try, subject_of
+from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try, subject_of, trial_seconds
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.topology import Topology
 
@@ -27,7 +27,7 @@ class ConfigImpactReporter:
         self._warned: set[str] = set()
         self._nodes_by_effect: defaultdict[Effect, list[str]] = defaultdict(list)
         # What changes in each node's network, by the reason why it cannot be tried. The reason is empty if it can.
-        self._network_changes: defaultdict[str, dict[str, Iterable[str]]] = defaultdict(dict)
+        self._network_changes: defaultdict[tuple[str, int], dict[str, Iterable[str]]] = defaultdict(dict)
         self.hook = pulumi.ResourceHook(
             "report config impact", self._compare, pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)
         )
@@ -50,7 +50,9 @@ class ConfigImpactReporter:
                 self._nodes_by_effect[effect].append(args.name)
         if subjects := dict.fromkeys(map(subject_of, network_changes(*parsed))):
             reason = reason_not_to_try(self._topology.rollout, node_effects)
-            self._network_changes[reason][args.name] = subjects
+            is_control_plane = self._topology.node(args.name).is_controlplane
+            seconds = trial_seconds(self._topology.rollout, node_effects, is_control_plane=is_control_plane)
+            self._network_changes[reason, 0 if reason else seconds][args.name] = subjects
         for field in immutable_changes(*parsed):
             if self._is_rotated(field.path):
                 continue
@@ -72,14 +74,14 @@ class ConfigImpactReporter:
             line = f"{effect.path}: {effect.impact.value} ({name_list(sorted(names))})"
             outage = api_outage_suffix(self._topology, names) if effect.impact is Impact.REBOOT else ""
             (pulumi.log.warn if outage or effect.impact is Impact.REJECTED else pulumi.log.info)(f"{line}{outage}")
-        for reason, nodes in sorted(self._network_changes.items()):
+        for (reason, seconds), nodes in sorted(self._network_changes.items()):
             subjects = name_list(sorted({subject for subjects in nodes.values() for subject in subjects}))
             change = f"the network change of {name_list(sorted(nodes))} ({subjects})"
             if reason:
                 pulumi.log.warn(f"{change} is not protected by try mode, and could lock you out: {reason}")
             else:
                 pulumi.log.info(
-                    f"{change} is protected by try mode: Talos reverts it after {self._topology.rollout.try_timeout} s"
+                    f"{change} is protected by try mode: Talos reverts it after {seconds} s"
                     " unless the node is reachable and healthy"
                 )
 

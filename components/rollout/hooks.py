@@ -237,6 +237,7 @@ class Rollout:
     async def report_faults(self) -> None:
         """Warn about each part of a config that is not in effect. Call this once every node has finished."""
         await self._effects.report()
+        await (await self.probe.leases()).finish(self._topology.nodes)
 
     async def _before_machine_change(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
@@ -332,12 +333,12 @@ class Rollout:
         await self._end_provider_step(node)
         try:
             ready = self._apply.must_become_ready(node) or self._machine.must_become_ready(node)
-            installed = self.probe.wait_until_installed if is_joining else None
+            settled = self.probe.wait_until_installed if is_joining else self._network.settle
             await self._scheduler.release_when_healthy(
                 node,
                 ready=ready,
                 reconfigured=reconfigured,
-                before=installed,
+                before=settled,
                 after=partial(self._verify, was_ready=ready),
             )
             is_healthy = True
@@ -370,7 +371,7 @@ class Rollout:
     async def _on_error(self, args: pulumi.ErrorHookArgs | pulumi.ResourceHookArgs) -> bool:
         node = self._topology.node(args.name)
         await self._end_provider_step(node)
-        self._scheduler.release(node, failed=True)
+        await self._scheduler.fail(node)
         await self._uncordon(node, wait=False)
         return False  # Do not retry.
 

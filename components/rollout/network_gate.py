@@ -1,20 +1,24 @@
 """The gate that applies a node's network change in try mode, before the Talos provider applies the config."""
 
+import asyncio
+import math
 from functools import partial
 
 import pulumi
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.findings import join_names
+from talos_stacks.health.lease import renewal_timeout
 from talos_stacks.health.polling import label
 from talos_stacks.health.try_mode import trial_end
+from talos_stacks.lifecycle.node import config_trial
 from talos_stacks.lifecycle.node.config_trial import ConfigTrial, Gate, TrialError
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.diff import Change, parse_documents
 from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.impact import effects_of_texts
-from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try, subject_of
+from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try, subject_of, trial_seconds
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.topology import Node
 
@@ -35,6 +39,7 @@ class NetworkGate(RolloutPart):
         super().__init__(context)
         self._probe, self._effects, self._causes = probe, effects, context.causes
         self._running: dict[str, str] = {}
+        self._untried: set[str] = set()
 
     async def record(self, node: Node) -> None:
         """Note a running node's config, once the trial of an interrupted update is over. Call this before any apply."""
@@ -42,13 +47,22 @@ class NetworkGate(RolloutPart):
 
     async def try_change(self, node: Node, config: str, *, has_cluster: bool = True) -> None:
         """Try a config that changes the network of a recorded node, and keep it if it works. Raises RunError."""
-        if not self._needs_trial(node, self._running.pop(node.name, ""), config):
+        recorded, leases = self._running.pop(node.name, ""), await self._probe.leases()
+        if recorded and _changes(recorded, config):
+            self._untried.add(node.name)
+            if node.is_controlplane:  # Its own kubelet needs no network to reach its API server.
+                await leases.record_dependents(node, self._topology.workers)
+        if not self._needs_trial(node, recorded, config):
             return
         running = await self._probe.wait_for_config(node)  # The node may have rebooted into the config meanwhile.
         if not self._needs_trial(node, running, config):
             return
         gate = await self._choose_gate(node) if has_cluster else None
-        seconds = self._topology.rollout.try_timeout
+        effects = effects_of_texts(running, config, self._topology.talos_of(node).minor)
+        seconds = trial_seconds(self._topology.rollout, effects, is_control_plane=node.is_controlplane)
+        if leases.is_required(node):
+            seconds = max(seconds, math.ceil(config_trial.SETTLE + renewal_timeout(config)))
+        self._untried.discard(node.name)
         try:
             await ConfigTrial(node, config, seconds, await self._credentials(), self._wait_options).run(gate)
         except TrialError as error:
@@ -57,6 +71,12 @@ class NetworkGate(RolloutPart):
                 f"{label(node)}: the network change from {causes} was not kept: {error}. Correct the change and run"
                 f" `up` again, or see {_MANUAL}#if-a-correct-change-is-reverted"
             ) from None
+
+    async def settle(self, node: Node) -> None:
+        """Let a network change without a trial take effect, so that the health gate does not see the old network."""
+        if node.name in self._untried:
+            self._untried.remove(node.name)
+            await asyncio.sleep(config_trial.SETTLE)
 
     def _needs_trial(self, node: Node, running: str, config: str) -> bool:
         """A tried config whose timer was stopped is still unproven, even if it equals the new one."""
@@ -71,11 +91,18 @@ class NetworkGate(RolloutPart):
             await self._probe.wait_until_healthy(node, timeout=min(_RECOVERY_SECONDS, self._wait_options.timeout))
         except NotReady:
             pulumi.log.warn(f"{node.name}: is unhealthy already, so its network change is kept even if it stays so")
-            return lambda seconds: self._effects.wait(node, timeout=seconds)
+            return partial(self._wait_for_effects, node)
         return partial(self._wait_for_health, node)
 
     async def _wait_for_health(self, node: Node, seconds: float) -> None:
+        clock = asyncio.get_running_loop().time
+        deadline = clock() + seconds
         await self._probe.wait_until_healthy(node, timeout=seconds)
+        await self._wait_for_effects(node, max(deadline - clock(), 1))
+
+    async def _wait_for_effects(self, node: Node, seconds: float) -> None:
+        """The Lease comes first, so that its wait ends before the revert lets the kubelet renew it."""
+        await (await self._probe.leases()).wait(node, timeout=seconds)
         await self._effects.wait(node, timeout=seconds)
 
     def _describe_causes(self, node: Node, running: str, config: str) -> list[str]:

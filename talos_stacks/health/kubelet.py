@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import TalosError
+from talos_stacks.clients.talos.gen.kubernetes_pb2 import NodenameSpec
 from talos_stacks.clients.talos.gen.resources_pb2 import KubeletSpecSpec
 from talos_stacks.clients.talos.kubernetes_images import KUBELET
 from talos_stacks.clients.talos.models import Service
@@ -33,6 +34,13 @@ async def outdated(client: Client, kubelet: Service) -> Unmet | None:
             hint = f"`talosctl -n {client.address} dmesg` shows why if Talos cannot restart it"
             return Unmet("kubelet has not restarted with the new configuration yet", hint)
     return None
+
+
+async def node_name(client: Client) -> str | None:
+    """Return the name of the kubelet's Node: empty if not known yet, None if it registers none. Raises TalosError."""
+    resource = (await client.resources("k8s", "Nodenames.kubernetes.talos.dev")).get("nodename")
+    spec = NodenameSpec.FromString(resource.spec if resource else b"")
+    return None if spec.skip_node_registration else spec.nodename
 
 
 async def with_last_error(client: Client, kubelet: Service, unmet: Unmet) -> Unmet:

@@ -16,10 +16,10 @@ from google.protobuf.json_format import MessageToDict
 from talos_stacks.clients.talos import kubernetes
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import CredentialsError
-from talos_stacks.clients.talos.gen.kubernetes_pb2 import NodenameSpec, StaticPodStatusSpec
+from talos_stacks.clients.talos.gen.kubernetes_pb2 import StaticPodStatusSpec
 from talos_stacks.clients.talos.models import Container
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.health import crashes
+from talos_stacks.health import crashes, kubelet
 from talos_stacks.health.desired_pods import DesiredPod, desired_pods, versions_of
 from talos_stacks.health.unmet import Unmet
 
@@ -51,7 +51,7 @@ async def unmet(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     for pod in pods:
         container = running[pod.name]
         problem = _mirror_problem(pod, container, mirrors.get(container.pod))
-        if problem and await _skips_node_registration(client):
+        if problem and await kubelet.node_name(client) is None:  # Without a Node, mirror pods are missing or stale.
             problem = await _status_problem(client, pod, container)
         if problem:
             return _pod_unmet(client, pod, problem)
@@ -74,12 +74,6 @@ def _mirror_problem(pod: DesiredPod, container: Container, mirror: Json | None) 
     if versions_of(mirror) != pod.versions:
         return "has not restarted with the new configuration yet"
     return "" if _is_ready(mirror.get("status") or {}, container) else "is not ready"
-
-
-async def _skips_node_registration(client: Client) -> bool:
-    """Return whether the kubelet runs without Kubernetes. Its mirror pods are then missing, or stale."""
-    names = (await client.resources("k8s", "Nodenames.kubernetes.talos.dev")).values()
-    return any(NodenameSpec.FromString(name.spec).skip_node_registration for name in names)
 
 
 async def _status_problem(client: Client, pod: DesiredPod, container: Container) -> str:

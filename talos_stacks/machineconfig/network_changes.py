@@ -43,6 +43,16 @@ def reason_not_to_try(rollout: Rollout, effects: Iterable[Effect]) -> str:
     return ""
 
 
+def trial_seconds(rollout: Rollout, effects: Iterable[Effect], *, is_control_plane: bool) -> int:
+    """Return the length of a trial. Static pods that may restart get as long as they do without one.
+
+    The length is fixed in advance, because a second apply in try mode would revert to the first one's config.
+    """
+    if is_control_plane and any(effect.impact in (Impact.SERVICE, Impact.IDENTITY) for effect in effects):
+        return max(rollout.try_timeout, rollout.timeout)
+    return rollout.try_timeout
+
+
 def _network_of(side: Documents) -> Documents:
     network = get(side.get(MAIN), "machine", "network")
     fields = {"interfaces": get(network, "interfaces") or [], "kubespan": get(network, "kubespan") or {}}

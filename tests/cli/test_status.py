@@ -1,12 +1,14 @@
 """`talos-stacks status` against simulated nodes with real etcd: healthy, unhealthy and unknown states."""
 
+import json
 import re
 import shutil
+import time
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 import pytest_asyncio
@@ -95,6 +97,14 @@ async def test_healthy_cluster_has_every_column_filled(commands: Commands) -> No
         *("NAME", "ROLE", "VERSION", "SCHEMATIC", "STAGE", "READY", "ETCD", "TIME", "KUBELET", "CORDONED"),
         *("CONFIGURATION", "CERTIFICATE", "UNTIL"),
     ]
+
+
+async def test_node_with_an_overdue_lease_is_not_ready(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
+    renewals = dict.fromkeys(MACHINES, time.time() + 3600) | {"w1": time.time() - 30}
+    monkeypatch.setattr("talos_stacks.clients.kubernetes.nodes.last_heartbeats", AsyncMock(return_value=renewals))
+    result = json.loads((await commands.run("status", "--output", "json"))[1])
+    assert [(row["name"], row["kubernetesReady"]) for row in result["nodes"] if not row["ready"]] == [("w1", True)]
+    assert result["findings"][0].startswith("w1: its kubelet does not renew its Lease")
 
 
 async def test_html_page_shows_the_node_status(commands: Commands) -> None:

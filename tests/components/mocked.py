@@ -112,6 +112,7 @@ def run_program(
             patch("talos_stacks.clients.scaleway.client.API", "nowhere:"),  # never contact the real API
             patch.object(Session, "log_in", AsyncMock(side_effect=CloudError("OpenStack is not mocked"))),
             patch.object(HealthProbe, "etcd_exists", AsyncMock(return_value=None)),  # no control plane responds
+            patch.object(HealthProbe, "leases", AsyncMock()),
         ):
             asyncio.run(run())
     finally:

@@ -103,9 +103,18 @@ async def node_at(client: Client, address: str, name: str) -> Node | None:
 
 async def last_heartbeat(client: Client, name: str) -> float:
     """Return when a Node's kubelet last renewed its Lease, as Unix time on the kubelet's clock; 0 if it never has."""
-    renewed = None
     with unless_not_found():
-        renewed = (await client.get(f"{_LEASES}/{name}"))["spec"].get("renewTime")
+        return _renew_time(await client.get(f"{_LEASES}/{name}"))
+    return 0.0
+
+
+async def last_heartbeats(client: Client) -> dict[str, float]:
+    """Return the `last_heartbeat` of each Node that has a Lease, by name."""
+    return {lease["metadata"]["name"]: _renew_time(lease) for lease in (await client.get(_LEASES))["items"]}
+
+
+def _renew_time(lease: Mapping[str, Any]) -> float:
+    renewed = lease["spec"].get("renewTime")
     return datetime.fromisoformat(renewed).timestamp() if renewed else 0.0
 
 

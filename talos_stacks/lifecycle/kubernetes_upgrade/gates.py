@@ -12,8 +12,8 @@ from talos_stacks.health.conditions import RUNS_KUBERNETES, Unmet, first_unmet
 from talos_stacks.health.polling import WaitOptions, wait
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
+from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.talos_features import restarts_scheduler_alone
 from talos_stacks.versions import read_version
 
 _VARIANTS = ("-fat", "-slim")
@@ -29,6 +29,7 @@ class Gates:
         self._machines = [member.machine for member in control_planes]
         self._client_pool = client_pool
         self._wait_options = wait_options
+        self.leases = LeaseGate(self._machines, client_pool.credentials, wait_options)
 
     async def wait_for_other_api_servers(self, member: NodeImages) -> None:
         """Wait until all other API servers are ready, because this one may restart. Raises NotReady."""
@@ -37,8 +38,11 @@ class Gates:
             await wait(checks, self._client_pool.credentials, wait_options=self._wait_options)
 
     async def hand_off_vip(self, member: NodeImages, component: Component) -> None:
-        """Move the VIP to another control plane if this step restarts the API server."""
-        if (peers := self._peers(member)) and await self._restarts_api_server(member, component):
+        """Move the VIP to another control plane if this step can restart the API server.
+
+        Up to Talos v1.14.0-rc.1, a new scheduler image does so too (render_config_static_pods.go).
+        """
+        if (peers := self._peers(member)) and component in (API_SERVER, SCHEDULER):
             await vip.hand_off(self._client_pool, member.machine, self._wait_options, peers)
 
     async def unmet(self, member: NodeImages, component: Component, image: str) -> Unmet | None:
@@ -55,12 +59,6 @@ class Gates:
         if member.is_control_plane and (unmet := await first_unmet(self._client_pool, member.machine, RUNS_KUBERNETES)):
             return replace(unmet, waiting_for=waiting_for)
         return None
-
-    async def _restarts_api_server(self, member: NodeImages, component: Component) -> bool:
-        if component is not SCHEDULER:
-            return component is API_SERVER
-        release = read_version((await (await self._client_pool.client(member.machine)).version()).tag)
-        return release is None or not restarts_scheduler_alone(release)  # None for a prerelease
 
     def _peers(self, member: NodeImages) -> list[NodeRef]:
         return [machine for machine in self._machines if machine != member.machine]

@@ -105,9 +105,15 @@ class _Upgrade:
         async def upgrade(config: NodeConfig, *, is_first: bool = False) -> None:
             await self._pull_kubelet_again(config)
             async with self._soaked(config.member, is_due=is_first or config.member.machine.name in unfinished):
+                machine = config.member.machine
+                if machine.name in outdated:
+                    await gates.leases.record(machine)
                 await self._change(config.member, KUBELET, gates)
+                await gates.leases.wait(machine, has_restarted=True)
 
         await all_of(upgrade(config) for config in configs if config.member.machine.name not in outdated)
+        upgraded = (config.member.machine for config in configs if config.member.machine.name not in outdated)
+        await gates.leases.wait_for_unverified(upgraded)
         for batch in self._order.batches(outdated):
             await all_of(upgrade(outdated[name], is_first=bool(batch.soak)) for name in batch.nodes)
 

@@ -1,4 +1,4 @@
-"""The Node annotations that record an upgrade in progress, our own cordon and an unfinished soak. See ADR 30."""
+"""The Node annotations that record an upgrade in progress, our own cordon and unfinished checks. See ADR 30."""
 
 import json
 from collections.abc import Mapping
@@ -8,6 +8,7 @@ from enum import Enum
 ANNOTATION = "talos-stacks.dev/release"
 CORDON = "talos-stacks.dev/cordoned"
 SOAK = "talos-stacks.dev/soak"
+UNVERIFIED = "talos-stacks.dev/unverified"
 
 
 class Phase(Enum):

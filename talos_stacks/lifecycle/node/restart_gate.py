@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from talos_stacks.health.conditions import WORKER, control_plane_checks
 from talos_stacks.health.polling import WaitOptions, wait
 from talos_stacks.health.propagation import SETTLE
+from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater
 
@@ -25,6 +26,7 @@ class RollingRestart:
         self._workers = workers
         self._machines = machines
         self._wait_options = wait_options
+        self._leases = LeaseGate(control_planes, machines.newest_credentials, wait_options)
 
     async def change_control_planes(self, change: Change, message: str) -> None:
         """Change each control plane while all are healthy, including one that an interrupted run has changed."""
@@ -33,12 +35,14 @@ class RollingRestart:
         for machine in self._machines.running(self._control_planes):
             if await self._apply(machine, change, message):
                 await self._wait_for_control_planes()
+            await self._wait_for_lease(machine)
 
     async def change_worker(self, worker: NodeRef, change: Change, message: str) -> None:
         """Change a worker and wait for its new kubelet, also if an interrupted run has changed it."""
         await self._apply(worker, change, message)
         checks = [(machine, WORKER) for machine in self._machines.running([worker])]
         await wait(checks, self._machines.newest_credentials, wait_options=self._wait_options)
+        await self._wait_for_lease(worker)
 
     async def change_all(self, change: Change, message: str) -> None:
         """Change the control planes, then the workers."""
@@ -47,10 +51,16 @@ class RollingRestart:
             await self.change_worker(worker, change, message)
 
     async def _apply(self, machine: NodeRef, change: Change, message: str) -> bool:
+        await self._leases.record(machine)
         changed = await self._machines.apply_change(machine, change, message)
         if changed:
             await asyncio.sleep(SETTLE)
         return changed
+
+    async def _wait_for_lease(self, machine: NodeRef) -> None:
+        if self._machines.running([machine]):
+            await self._leases.wait(machine, has_restarted=True)
+            await self._leases.wait_for_unverified([machine])
 
     async def _wait_for_control_planes(self) -> None:
         checks = control_plane_checks(self._machines.running(self._control_planes))

@@ -5,6 +5,7 @@ import math
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
@@ -22,6 +23,9 @@ from talos_stacks.health.polling import Backoff, Report, WaitOptions, not_ready,
 from talos_stacks.health.quorum import Decision, MemberOperation
 from talos_stacks.health.try_mode import settled_configs
 from talos_stacks.topology import KubeadmNode, Node, Topology
+
+if TYPE_CHECKING:
+    from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 
 GetCredentials = Callable[[], Awaitable[Credentials]]
 """Returns the os:admin credentials, once Pulumi has resolved them."""
@@ -58,6 +62,15 @@ class HealthProbe:
         self._credentials = credentials
         self._wait_options = wait_options
         self._shared_pool: contextlib.AbstractAsyncContextManager[ClientPool] | None = None
+        self._leases: LeaseGate | None = None
+
+    async def leases(self) -> "LeaseGate":
+        """Return the Lease gate of this rollout."""
+        from talos_stacks.lifecycle.node.lease_gate import LeaseGate  # not needed in a preview
+
+        credentials = await self._credentials()
+        self._leases = self._leases or LeaseGate(self._members, credentials, self._wait_options)
+        return self._leases
 
     async def etcd_exists(self) -> bool | None:
         """Return whether any control plane runs etcd, or None if none does and some did not respond."""
@@ -73,7 +86,7 @@ class HealthProbe:
             return await API_RESPONDS.unmet(client_pool, node) is None
 
     async def find_unhealthy(self, nodes: Sequence[Node]) -> frozenset[str]:
-        """Return the names of the nodes that are unhealthy now.
+        """Return the names of the nodes that are unhealthy now, or cut off from the API servers.
 
         Unhealthy nodes skip gates, so a slow node must not count. Each suspect gets one more try with a long timeout.
         """
@@ -83,7 +96,9 @@ class HealthProbe:
         suspects = await not_ready(checks, credentials, wait_options=QUICK_PROBE)
         rechecks = [(node, checked) for node, checked in checks if node.name in suspects]
         one_try = WaitOptions(timeout=self._wait_options.timeout, attempts=1, backoff=Backoff(first=math.inf))
-        return frozenset(await not_ready(rechecks, credentials, wait_options=one_try))
+        unhealthy = frozenset(await not_ready(rechecks, credentials, wait_options=one_try))
+        others = [node for node in nodes if node.name not in unhealthy]
+        return unhealthy | await (await self.leases()).find_cut_off(others)
 
     async def wait_for_response(self, node: Node) -> bool:
         """Wait until the node responds, and return whether it is in maintenance mode.

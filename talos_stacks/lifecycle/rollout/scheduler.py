@@ -99,6 +99,7 @@ class RolloutScheduler:
             NotReady: The other nodes did not become healthy in time.
             OperationError: A node failed the soak that an earlier rollout left unfinished.
         """
+        leases = await self._probe.leases()
         await self.wait_for_predecessors(node, interrupted)
         priority = _JOINING if is_joining else await self._priority(node, interrupted)
         if priority == _IN_ORDER and change.wait_until_done:
@@ -112,11 +113,19 @@ class RolloutScheduler:
                 self.release(node)
                 await take_slot()
             if priority > _UNHEALTHY:
+                # A control plane skips the workers, whose fix comes after it.
+                await leases.wait_for_unverified(
+                    self._topology.controlplanes if node.is_controlplane else self._topology.nodes
+                )
                 await self._finish_soaks(node)
             if self._soak and node.name in self._soaking:
                 await self._soak.begin(node)
+            await leases.record(node)
             if prepare:
                 await prepare(node)
+        except Exception:
+            await self.fail(node)
+            raise
         except BaseException:
             self.release(node, failed=True)
             raise
@@ -131,6 +140,8 @@ class RolloutScheduler:
         after: NodeStep | None = None,
     ) -> None:
         """If the node holds a slot, wait until the node is healthy, soak it if it is first, and release the slot.
+
+        A node that worked in the cluster before its change must also renew its Lease.
 
         Args:
             node: The node that has changed.
@@ -151,6 +162,7 @@ class RolloutScheduler:
             if before:
                 await before(node)
             await self._probe.wait_until_healthy(node)
+            await (await self._probe.leases()).wait(node)
             if ready:
                 await self._probe.wait_until_ready(node)
             if after:
@@ -163,6 +175,11 @@ class RolloutScheduler:
             self.release(node, failed=True)
             raise
         self.release(node)
+
+    async def fail(self, node: Node) -> None:
+        """Stop the rollout, because the node's change could not be made."""
+        self.release(node, failed=True)
+        await (await self._probe.leases()).abandon(node)
 
     def release(self, node: Node, *, failed: bool = False) -> None:
         """Release the node's slot, if it holds one, without a health check. ``failed`` stops the rollout."""

@@ -3,11 +3,13 @@
 import asyncio
 from collections.abc import Sequence
 from typing import Any
+from unittest.mock import AsyncMock
 
 import yaml
 
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health.quorum import Decision
+from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.topology import Topology, load
 from tests.e2e.support.rehearsal import CHECKOUT
@@ -57,6 +59,10 @@ class FakeProbe(HealthProbe):
         self.control_plane_checks: list[str] = []
         """The nodes that waited for the health of the control planes."""
         self.awaited_workers: list[str] = []
+        self.lease_gate = AsyncMock(LeaseGate)
+
+    async def leases(self):
+        return self.lease_gate
 
     async def etcd_exists(self):
         return self.has_etcd

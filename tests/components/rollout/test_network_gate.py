@@ -177,3 +177,9 @@ async def test_only_live_network_changes_are_tried(site):
     assert not site.health.called
     await site.update(ROUTE, needs_reboot, applyMode="no_reboot")  # The provider's apply reports the rejection.
     assert site.runs(site.before) and site.modes == []
+
+
+async def test_trial_that_restarts_static_pods_lasts_for_the_rollout_timeout(site):
+    patches = ROUTE, "cluster: {apiServer: {extraArgs: {v: '2'}}}"
+    await site.update(*patches, timeout=300)
+    assert "Talos reverts it after 300 s" in site.messages[0] and site.runs(site.config(*patches))

@@ -1,6 +1,7 @@
 """Query a running cluster concurrently: every node, etcd, and Kubernetes through its endpoint."""
 
 import asyncio
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
@@ -12,6 +13,7 @@ from talos_stacks.clients.talos import Code, Credentials, CredentialsError, Talo
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health import etcd_maintenance, node_status
 from talos_stacks.health.etcd_maintenance import EtcdReport
+from talos_stacks.health.lease import Heartbeat, renewal_timeout
 from talos_stacks.health.node_status import NodeReport
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.effects import Inspection, inspect_node
@@ -41,6 +43,8 @@ class ClusterObservation:
     """Set if the endpoint was not queried, because no control plane returned a kubeconfig."""
     inspections: Mapping[str, Inspection] = field(default_factory=dict)
     """What is not in effect on each node that responds."""
+    cut_off: frozenset[str] = frozenset()
+    """The names of the nodes that respond, but whose kubelet has stopped renewing its Lease."""
 
 
 @dataclass(frozen=True)
@@ -69,11 +73,16 @@ async def observe_cluster(
             gateway.query_open_ports(topology, secrets),
         )
         reports = dict(zip((node.name for node in topology.nodes), machines, strict=True))
-        matched = _match_nodes(topology.nodes, kubernetes) if isinstance(kubernetes, list) else None
+        heartbeats = {beat.node.name: beat for beat in kubernetes} if isinstance(kubernetes, list) else {}
+        listed = [heartbeat.node for heartbeat in heartbeats.values()]
+        matched = _match_nodes(topology.nodes, listed) if isinstance(kubernetes, list) else None
+        cut_off = set[str]()
 
         async def inspect(node: Node) -> tuple[str, Inspection]:
             async with slots:
                 found = (matched or {}).get(node.name)
+                if found and await _is_cut_off(client_pool, node, reports[node.name], heartbeats[found.name]):
+                    cut_off.add(node.name)
                 return node.name, await _inspect(client_pool, topology, node, reports[node.name], found)
 
         responding = (node for node in topology.nodes if not reports[node.name].unknown)
@@ -83,7 +92,19 @@ async def observe_cluster(
         return replace(observed, kubernetes_error=kubernetes.reason, unchecked=kubernetes)
     if isinstance(kubernetes, str):
         return replace(observed, kubernetes_error=kubernetes)
-    return replace(observed, foreign=frozenset(node.name for node in kubernetes if "Talos" not in node.system))
+    foreign = frozenset(node.name for node in listed if "Talos" not in node.system)
+    return replace(observed, foreign=foreign, cut_off=frozenset(cut_off))
+
+
+async def _is_cut_off(client_pool: ClientPool, node: Node, report: NodeReport, heartbeat: Heartbeat) -> bool:
+    """Return whether a Lease is overdue. The node's clock decides; the local one only saves the calls to read it."""
+    if not heartbeat.node.is_reporting:
+        return True
+    timeout = renewal_timeout(report.active or "")
+    if not heartbeat.renewed or abs(time.time() - heartbeat.renewed) < timeout:
+        return False
+    age = await heartbeat.age(await client_pool.client(node))
+    return age is not None and age > timeout
 
 
 async def _inspect(
@@ -104,10 +125,8 @@ async def _inspect(
     return await inspect_node(RunningNode(topology, node, client, config, read_node if found else None))
 
 
-async def _list_kubernetes_nodes(
-    client_pool: ClientPool, topology: Topology
-) -> list[KubernetesNode] | str | NoKubeconfig:
-    """Return the Nodes from the endpoint, or the reason why that failed."""
+async def _list_kubernetes_nodes(client_pool: ClientPool, topology: Topology) -> list[Heartbeat] | str | NoKubeconfig:
+    """Return the Nodes and their Leases from the endpoint, or the reason why that failed."""
     last_error = ""
     for control_plane in topology.controlplanes:  # any of them can issue a kubeconfig
         try:
@@ -123,7 +142,8 @@ async def _list_kubernetes_nodes(
                 context,
                 timeout=_QUICK_PROBE.call_timeout,
             ) as client:
-                return list(await nodes.nodes(client))
+                renewals = await nodes.last_heartbeats(client)
+                return [Heartbeat(node, renewals.get(node.name, 0.0)) for node in await nodes.nodes(client)]
         except KubernetesError as error:
             return str(error)
     return NoKubeconfig(last_error)
@@ -131,7 +151,8 @@ async def _list_kubernetes_nodes(
 
 def _match_nodes(machines: Sequence[Node], kubernetes_nodes: Sequence[KubernetesNode]) -> dict[str, KubernetesNode]:
     """Match Nodes by address, then by name."""
-    by_address = {address: node for node in kubernetes_nodes for address in node.addresses}
+    stale_first = sorted(kubernetes_nodes, key=lambda node: node.is_reporting)  # A new hostname leaves the old Node.
+    by_address = {address: node for node in stale_first for address in node.addresses}
     by_name = {node.name: node for node in kubernetes_nodes}
     matched = {machine.name: by_address.get(str(machine.address)) or by_name.get(machine.name) for machine in machines}
     return {name: node for name, node in matched.items() if node}

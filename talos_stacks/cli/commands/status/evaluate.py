@@ -102,6 +102,9 @@ def _node_row(node: Node, observed: ClusterObservation, desired: DesiredState) -
     report = observed.machines[node.name]
     kubernetes = (observed.kubernetes or {}).get(node.name)
     status = report.status
+    is_ready = status.ready if status else None
+    if report.maintenance or node.name in observed.cut_off:
+        is_ready = False
     return {
         "name": node.name,
         "role": node.role,
@@ -109,7 +112,7 @@ def _node_row(node: Node, observed: ClusterObservation, desired: DesiredState) -
         "version": report.version,
         "schematic": report.schematic,
         "stage": status.stage.name.lower() if status else "maintenance" if report.maintenance else None,
-        "ready": status.ready if status else False if report.maintenance else None,
+        "ready": is_ready,
         "etcd": _etcd_role(node, observed) if node.is_controlplane else "none",
         "time": report.time,
         "kubelet": kubernetes.kubelet if kubernetes else None,
@@ -149,6 +152,11 @@ def _node_findings(topology: Topology, observed: ClusterObservation) -> Iterator
             yield f"{node.name} is {'not configured' if report.maintenance else 'unknown'}: {report.unknown}"
         elif problem := _readiness_problem(report):
             yield f"{node.name} is {problem}"
+        elif node.name in observed.cut_off:
+            yield (
+                f"{node.name}: its kubelet does not renew its Lease, so the node is cut off from the cluster; see"
+                f" `talosctl -n {node.address} logs kubelet`"
+            )
         if report.status and report.schematic is None:
             yield f"{node.name}: it did not report its schematic, so a pending installation is unknown; try again"
         if report.installation:

@@ -1,0 +1,179 @@
+"""The gate that a changed node passes only if its kubelet still renews its Lease.
+
+Its Node has an annotation from before the change until the renewal. Pulumi records a change even if its gate fails, so
+only the annotation tells the next rollout that a change has cut the node off, and must not reach more nodes.
+"""
+
+import asyncio
+import contextlib
+import math
+import time
+from collections.abc import AsyncIterator, Iterable, Sequence
+from dataclasses import replace
+
+from talos_stacks.clients.kubernetes import KubernetesError, nodes
+from talos_stacks.clients.talos import Credentials, NotReady, TalosError
+from talos_stacks.clients.talos.pool import Addressable
+from talos_stacks.health.conditions import in_maintenance
+from talos_stacks.health.lease import renewal_timeout
+from talos_stacks.health.polling import WaitOptions, all_of, label, warn
+from talos_stacks.lifecycle.node.annotations import UNVERIFIED
+from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS, LeaseReader, describe_error
+from talos_stacks.lifecycle.node.spec import NodeRef
+
+_STALE = "its kubelet does not renew its Lease"
+
+
+class LeaseGate:
+    """The Lease checks of one operation. Call `record` before a node's change, and `wait` once it has settled."""
+
+    def __init__(
+        self, control_planes: Sequence[Addressable], credentials: Credentials, wait_options: WaitOptions
+    ) -> None:
+        self._control_planes = tuple(map(NodeRef.of, control_planes))
+        self._credentials = credentials
+        self._wait_options = replace(wait_options, shared_pool=None)
+        self._started = time.monotonic()
+        self._required: dict[str, list[Addressable]] = {}  # the nodes that must renew after each node's change
+        self._node_names: dict[str, str] = {}  # from before the change, which may rename the node
+        self._stale: dict[str, float] = {}  # the last renewal of each node that was watched in vain
+        self._annotated: set[str] | None = None  # the names and addresses of the Nodes that earlier operations left
+
+    async def record(self, machine: Addressable) -> None:
+        """Note whether the node works in the cluster. If not, warn and require nothing: the change may be its fix."""
+        self._required.pop(machine.name, None)
+        async with self._connect() as reader:
+            problem = await self._find_problem(reader, machine, max_age=time.monotonic() - self._started)
+            if problem:
+                if not await in_maintenance(reader.client_pool, machine):
+                    self._warn(machine, f"skipping the Lease check after its change, because {problem}")
+                return
+            self._required[machine.name] = [machine]
+            await self._find_unverified(reader, ())  # before this operation adds its own annotations
+            try:
+                await nodes.annotate(await reader.api(), self._node_names[machine.name], {UNVERIFIED: "true"})
+            except CLIENT_ERRORS as error:
+                self._warn(machine, f"an interrupted Lease check will not be repeated, because {describe_error(error)}")
+
+    async def record_dependents(self, machine: Addressable, dependents: Sequence[Addressable]) -> None:
+        """Also require a renewal of those ``dependents`` that work now, because this node's change can cut them off."""
+        if self.is_required(machine):
+            problems = await self._find_problems(dependents)
+            self._required[machine.name] += [node for node in dependents if not problems[node.name]]
+
+    def is_required(self, machine: Addressable) -> bool:
+        """Return whether `wait` requires a renewal."""
+        return machine.name in self._required
+
+    async def wait(self, machine: Addressable, *, timeout: float | None = None, has_restarted: bool = False) -> None:
+        """Wait for a renewal from now on, if the node worked before. Raises NotReady.
+
+        With ``has_restarted``, the change took effect with a restart of the kubelet, so any renewal since then counts.
+        """
+        if not (required := self._required.get(machine.name)):
+            return
+        async with self._connect() as reader:
+            await all_of(reader.wait_for_renewal(node, timeout, has_restarted=has_restarted) for node in required)
+            del self._required[machine.name]
+            await self._clear(reader, machine)
+
+    async def abandon(self, machine: Addressable) -> None:
+        """Remove the annotation after a change that failed or was reverted, if the node still works."""
+        if self._required.pop(machine.name, None):
+            await self._find_problems([machine])
+
+    async def find_cut_off(self, machines: Sequence[Addressable]) -> frozenset[str]:
+        """Return the names of the nodes whose running kubelet does not renew its Lease; none if Kubernetes is down."""
+        problems = await self._find_problems(machines)
+        return frozenset(name for name, problem in problems.items() if problem == _STALE)
+
+    async def wait_for_unverified(self, machines: Iterable[Addressable]) -> None:
+        """Wait for those of the nodes that an earlier operation has changed and cut off. Raises NotReady."""
+        async with self._connect() as reader:
+            for machine in await self._find_broken(reader, machines):
+                try:
+                    await reader.wait_for_renewal(machine)
+                except NotReady as error:
+                    hint = (
+                        "revert that node's last change and run `up` again; if the change is not the cause, run"
+                        f" `kubectl annotate node {machine.name} {UNVERIFIED}-` first"
+                    )
+                    raise NotReady(error.node, error.waiting_for, error.seen, hint, waited=error.waited) from None
+                await self._clear(reader, machine)
+
+    async def finish(self, machines: Iterable[Addressable]) -> None:
+        """Remove the annotations that earlier operations left, and warn about each node that is still cut off."""
+        self._stale.clear()  # This operation may just have repaired them.
+        async with self._connect() as reader:
+            for machine in await self._find_broken(reader, machines):
+                self._warn(machine, f"{_STALE} since an earlier change; revert that change")
+
+    async def _find_broken(self, reader: LeaseReader, machines: Iterable[Addressable]) -> list[Addressable]:
+        unverified = await self._find_unverified(reader, machines)
+        cut_off = await self.find_cut_off(unverified)
+        return [machine for machine in unverified if machine.name in cut_off]
+
+    async def _find_unverified(self, reader: LeaseReader, machines: Iterable[Addressable]) -> list[Addressable]:
+        if self._annotated is None:
+            try:
+                found = [node for node in await nodes.nodes(await reader.api()) if UNVERIFIED in node.annotations]
+            except CLIENT_ERRORS:
+                return []
+            self._annotated = {key for node in found for key in (node.name, *node.addresses)}
+        return [machine for machine in machines if self._annotated & {machine.name, str(machine.address)}]
+
+    async def _find_problems(self, machines: Sequence[Addressable]) -> dict[str, str]:
+        async with self._connect() as reader:
+            problems = await asyncio.gather(*(self._find_problem(reader, machine) for machine in machines))
+        return {machine.name: problem for machine, problem in zip(machines, problems, strict=True)}
+
+    async def _find_problem(self, reader: LeaseReader, machine: Addressable, max_age: float = math.inf) -> str:
+        """Return why a node is not known to work, or "" if it works. One lost call must not decide that."""
+        with contextlib.suppress(NotReady, KubernetesError):
+            return await self._probe(reader, machine, max_age)
+        try:
+            return await self._probe(reader, machine, max_age)
+        except (NotReady, KubernetesError) as error:
+            return describe_error(error)
+
+    async def _probe(self, reader: LeaseReader, machine: Addressable, max_age: float) -> str:
+        """Accept a recent renewal, or else watch for the next: an API server may just have come back."""
+        client = await reader.client_pool.client(machine)
+        try:
+            service = (await client.services()).get("kubelet")
+            if not (service and service.up):
+                return "its kubelet is not healthy"
+            heartbeat = await reader.heartbeat(machine)
+            timeout = renewal_timeout(await client.machine_configuration())
+        except TalosError as error:
+            return describe_error(error)
+        if heartbeat is None:
+            return "it has no Node"
+        if not self.is_required(machine):
+            self._node_names[machine.name] = heartbeat.node.name
+        if self._stale.get(machine.name) == heartbeat.renewed:
+            return _STALE
+        age = await heartbeat.age(client)
+        is_recent = age is not None and 0 <= age <= min(max_age, timeout / 2 + 2)  # one interval and its jitter
+        is_unverified = UNVERIFIED in heartbeat.node.annotations
+        needs_proof = is_unverified or not is_recent or not heartbeat.node.is_reporting
+        if needs_proof and not await reader.is_renewed_within(machine, timeout):
+            self._stale[machine.name] = heartbeat.renewed
+            return _STALE
+        if is_unverified and not self.is_required(machine):
+            await self._clear(reader, machine)
+        return ""
+
+    async def _clear(self, reader: LeaseReader, machine: Addressable) -> None:
+        if self._annotated:
+            self._annotated -= {machine.name, str(machine.address)}
+        with contextlib.suppress(*CLIENT_ERRORS):  # Then the next update removes it.
+            await nodes.annotate(await reader.api(), self._node_names[machine.name], {UNVERIFIED: None})
+
+    @contextlib.asynccontextmanager
+    async def _connect(self) -> AsyncIterator[LeaseReader]:
+        async with self._wait_options.client_pool(self._credentials) as client_pool:
+            yield LeaseReader(self._control_planes, client_pool, self._wait_options)
+
+    def _warn(self, machine: Addressable, message: str) -> None:
+        warn(self._wait_options.report, f"{label(machine)}: {message}")

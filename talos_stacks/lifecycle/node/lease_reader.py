@@ -1,0 +1,108 @@
+"""Watch the Leases of nodes, through any API server that is ready. No two clocks are compared."""
+
+import asyncio
+import contextlib
+import math
+from collections.abc import Sequence
+from dataclasses import replace
+
+from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
+from talos_stacks.clients.talos import NotReady, TalosError
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
+from talos_stacks.health import kubelet
+from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.lease import Heartbeat, renewal_timeout
+from talos_stacks.health.polling import Backoff, WaitOptions, poll_until
+from talos_stacks.lifecycle.node.kubernetes_node import ready_api
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.once import Once
+
+CLIENT_ERRORS = (NotReady, KubernetesError, TalosError)
+_BACKOFF = Backoff(first=0.05, longest=1.0)
+_ONE_TRY = WaitOptions(timeout=40, backoff=Backoff(first=math.inf))
+_CONCURRENCY = 20
+_WAITING_FOR = "its kubelet to renew its Lease"
+
+
+class LeaseReader:
+    """Keeps one API server until a request to it fails."""
+
+    def __init__(self, control_planes: Sequence[NodeRef], client_pool: ClientPool, wait_options: WaitOptions) -> None:
+        self._control_planes = control_planes
+        self.client_pool = client_pool
+        self._wait_options = replace(wait_options, backoff=_BACKOFF)
+        self._api = Once(self._find_api)
+        self._slots = asyncio.Semaphore(_CONCURRENCY)
+
+    async def api(self) -> Client:
+        """Return the client of a ready API server. Raises NotReady without waiting for one."""
+        try:
+            return await self._api()
+        except NotReady:
+            self._api = Once(self._find_api)
+            raise
+
+    async def heartbeat(self, machine: Addressable) -> Heartbeat | None:
+        """Read the Lease under the node's current name, or return None if it has no Node. Raises CLIENT_ERRORS."""
+        name = await kubelet.node_name(await self.client_pool.client(machine))
+        if name is None:
+            return None
+        api = await self.api()
+        try:
+            async with self._slots:
+                node = await nodes.node_at(api, str(machine.address), name or machine.name)
+                return Heartbeat(node, await nodes.last_heartbeat(api, node.name)) if node else None
+        except KubernetesError:
+            self._api = Once(self._find_api)
+            raise
+
+    async def wait_for_renewal(
+        self, machine: Addressable, timeout: float | None = None, *, has_restarted: bool = False
+    ) -> None:
+        """Wait for the next renewal, or with ``has_restarted`` for one since the kubelet's start. Raises NotReady."""
+        client, renewals = await self.client_pool.client(machine), set[float]()
+        hint = (
+            "if a change caused this, revert it and run `up` again;"
+            f" `talosctl -n {machine.address} logs kubelet` shows why"
+        )
+
+        async def find_problem() -> str:
+            heartbeat = await self.heartbeat(machine)
+            if heartbeat is None:
+                return "" if await kubelet.node_name(client) is None else f"{machine.name} has no Node"
+            renewals.add(heartbeat.renewed)
+            if heartbeat.renewed and len(renewals) > 1:
+                return ""
+            service = (await client.services()).get("kubelet") if has_restarted else None
+            if service and heartbeat.renewed > service.started:
+                return ""
+            return f"the kubelet of {machine.name} has not renewed its Lease, so the node is cut off from the cluster"
+
+        async def probe() -> Unmet | None:
+            try:
+                problem = await find_problem()
+            except CLIENT_ERRORS as error:
+                problem = describe_error(error)
+            return Unmet(problem, hint, _WAITING_FOR) if problem else None
+
+        if timeout is None:
+            timeout = self._wait_options.timeout
+            with contextlib.suppress(TalosError):
+                timeout = max(timeout, renewal_timeout(await client.machine_configuration()))
+        await poll_until(machine, probe, replace(self._wait_options, timeout=timeout))
+
+    async def is_renewed_within(self, machine: Addressable, seconds: float) -> bool:
+        """Return whether the node renews its Lease in this time."""
+        try:
+            await self.wait_for_renewal(machine, seconds)
+        except NotReady:
+            return False
+        return True
+
+    async def _find_api(self) -> Client:
+        return await ready_api(self.client_pool, self._control_planes, self._control_planes[-1], _ONE_TRY)
+
+
+def describe_error(error: Exception) -> str:
+    """Describe one of the CLIENT_ERRORS."""
+    return f"no API server is ready: {error.seen}" if isinstance(error, NotReady) else f"a request failed: {error}"
