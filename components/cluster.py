@@ -415,9 +415,10 @@ def bring_up(parent: BringUpParent, change: CheckedChange, shared: SharedResourc
 
     async def finish_rollout() -> None:
         if previous.deployed.is_bootstrapped:
+            await machines.rollout.remove_leftover_cordons(is_early=True)
             await machines.rollout.workload.warn_about_unchecked_systems()
         await admin.kubeconfig.future()
-        if previous.machines and previous.deployed.is_bootstrapped:
+        if previous.deployed.is_bootstrapped:
             await machines.rollout.remove_leftover_cordons()
         await machines.rollout.report_faults()
         await machines.rollout.workload.finish()

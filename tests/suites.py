@@ -72,6 +72,7 @@ INTEGRATION = (
     "tests/health/test_etcd.py",
     "tests/health/test_running_configuration.py",
     "tests/lifecycle/node/test_health_checks.py",
+    "tests/lifecycle/node/test_outage.py",
     "tests/lifecycle/node/test_staged_config.py",
     "tests/lifecycle/node/test_uncordon.py",
     "tests/migration/talos/test_layout.py",

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 import pulumi
 
 from talos_stacks.health import vip
-from talos_stacks.lifecycle.node.spec import NodeRef, Outage
+from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
@@ -61,12 +61,14 @@ class ConfigApplySteps(RolloutPart):
         talos = topology.talos_of(node)
         if mode in _REBOOTING_MODES and not await change.reboot_if_needed(talos, for_any_change=mode == "reboot"):
             await self._probe.wait_until_safe_to_reboot(node)
+            if not is_new:
+                pulumi.log.warn(f"{node.name}: may reboot without a drain, because its dry run of the config failed")
         if node.is_controlplane and mode != "staged":
             await self._hand_off_vip(node, config)
 
-    def must_become_ready(self, node: Node) -> bool:
-        """Return whether `prepare` rebooted the node while it was ready."""
-        return node.name in self._changes and self._changes[node.name].must_become_ready
+    def prior_state(self, node: Node) -> PriorState:
+        """Return the node's state before `prepare` rebooted it."""
+        return self._changes[node.name].prior if node.name in self._changes else PriorState()
 
     async def uncordon(self, node: Node, *, wait: bool) -> None:
         """Remove a cordon that `prepare` did not remove. ``wait`` gives the Kubernetes API the full timeout."""

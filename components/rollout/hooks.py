@@ -19,6 +19,7 @@ import pulumi
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.polling import WaitOptions, label, report_heartbeats
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutScheduler
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
@@ -118,6 +119,7 @@ class Rollout:
         self._etcd_exists = Once(self.probe.etcd_exists)
         self._firewalls = FirewallAccess(context)
         self._cluster_prepared = Once(self._prepare_cluster)
+        self._uncordoning = asyncio.Lock()
         self._has_started_upgrades = False
         self._quorum_locks: dict[str, AsyncExitStack] = {}
         self._heartbeats: dict[str, asyncio.Task[None]] = {}
@@ -230,9 +232,20 @@ class Rollout:
         interrupted = await self._preflight.interrupted()
         return await self._scheduler.goes_first(node, interrupted) or not await self.probe.is_configured(node)
 
-    async def remove_leftover_cordons(self) -> None:
-        """Uncordon the nodes that an earlier update left drained. Call this once every node has finished."""
-        await self._machine.remove_leftover_cordons()
+    async def remove_leftover_cordons(self, *, is_early: bool = False) -> None:
+        """Uncordon the nodes that an earlier run left drained. Call this early, and once every node has finished."""
+        from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
+
+        async with self._uncordoning:
+            if is_early and not await self._preflight.interrupted():  # which also remembers who goes first
+                return
+            await remove_leftover_cordons(
+                {str(node.address) for node in self._topology.nodes},
+                [NodeRef.of(node) for node in self._context.control_planes],
+                await self._credentials(),
+                self._wait_options.report,
+                Occasion.BEFORE_UPDATE if is_early else Occasion.AFTER_UPDATE,
+            )
 
     async def report_faults(self) -> None:
         """Warn about each part of a config that is not in effect. Call this once every node has finished."""
@@ -332,23 +345,23 @@ class Rollout:
         node, is_healthy = self._topology.node(args.name), False
         await self._end_provider_step(node)
         try:
-            ready = self._apply.must_become_ready(node) or self._machine.must_become_ready(node)
+            prior = self._machine.prior_state(node) or self._apply.prior_state(node)
             settled = self.probe.wait_until_installed if is_joining else self._network.settle
             await self._scheduler.release_when_healthy(
                 node,
-                ready=ready,
+                ready=prior.was_ready,
                 reconfigured=reconfigured,
                 before=settled,
-                after=partial(self._verify, was_ready=ready),
+                after=partial(self._verify, was_serving=prior.was_serving),
             )
             is_healthy = True
         finally:
             await self._uncordon(node, wait=is_healthy)
 
-    async def _verify(self, node: Node, *, was_ready: bool) -> None:
-        """Wait for the config's effects. If a ready node was taken down, also wait for the workload to recover."""
+    async def _verify(self, node: Node, *, was_serving: bool) -> None:
+        """Wait for the config's effects. If a ready Node was taken down, also wait for the workload to recover."""
         await self._effects.wait(node)
-        if was_ready and (self._topology.rollout.health_checks or self._topology.rollout.soak):
+        if was_serving and (self._topology.rollout.health_checks or self._topology.rollout.soak):
             await self._uncordon(node, wait=True)  # storage pods are bound to their node, and a soak needs pods
             await self.workload.wait_for_recovery(node)
 
@@ -405,7 +418,7 @@ class Rollout:
 
     async def _prepare_machine(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
         await self._effects.record(node)
-        await self._machine.prepare(args, node)
+        await self._machine.prepare(args, node, holds_quorum_lock=node.name in self._quorum_locks)
 
     async def _prepare_upgrade(self, node: Node) -> None:
         await self._effects.record(node)
@@ -425,7 +438,8 @@ class Rollout:
 
     async def _prepare_cluster(self) -> None:
         """Run the steps that precede the first rollout slot."""
-        await self._firewalls.open_all()
+        async with self._uncordoning:  # waits for the early removal of leftover cordons
+            await self._firewalls.open_all()
         await self._remove_dead_nodes()
 
     async def _remove_dead_nodes(self) -> None:

@@ -36,7 +36,7 @@ class WorkloadGate(RolloutPart):
         """Wait until the workload is healthy again. The node must be back and uncordoned. Raises NotReady."""
         if self._topology.rollout.health_checks:
             async with self._machine_node(node) as machine_node:
-                await machine_node.wait_for_recovery()
+                await machine_node.wait_for_workload()
 
     async def wait_for_replacements(self, node: Node) -> None:
         """Hold a worker back until the replaced workers of its group have rejoined, for at most ``rollout.timeout``.

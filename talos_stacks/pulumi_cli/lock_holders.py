@@ -14,7 +14,7 @@ from talos_stacks.pulumi_cli.stack_errors import LOCK_ENTRY, LOCK_ENTRY_FORMAT
 from talos_stacks.pulumi_cli.statefiles import SCHEME, StateFiles
 
 _UNCHANGED = "nothing was changed"
-_HOLDER_COMMAND = re.compile(r"pulumi|talos.stacks\b.* reboot\b")
+_HOLDER_COMMAND = re.compile(r"pulumi|talos.stacks\b.* (reboot|wipe|reset|recover)\b")
 """Matches the command lines of the programs that take a stack's lock."""
 
 

@@ -3,7 +3,7 @@
 import argparse
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -247,10 +247,13 @@ def main(executable: Path, arguments: Sequence[str]) -> int:
     return run(PulumiStack(executable, options.stack), options.force, options.restore)
 
 
-def run(stack: PulumiStack, force: bool, restore: str) -> int:
-    """Recover a stack and print the actions. Return 0 if it is ready for the next update, and 1 otherwise."""
+def run(stack: PulumiStack, force: bool, restore: str, recover_nodes: Callable[[], list[str]] = list) -> int:
+    """Recover a stack and print the actions. Return 0 if it is ready for the next update, and 1 otherwise.
+
+    ``recover_nodes`` runs before a gateway's ports are closed, and returns further actions.
+    """
     try:
-        actions = recover(stack, force, restore)
+        actions = recover(stack, force, restore) + recover_nodes()
     except PulumiError as error:
         sys.stderr.write(f"{explain_error(str(error), stack.name) or error}\n")
         return 1

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 
-from talos_stacks.pulumi_cli.lock_holders import holders_in_files, require_unlocked
+from talos_stacks.pulumi_cli.lock_holders import LockHolder, current_holders, holders_in_files, require_unlocked
 from talos_stacks.pulumi_cli.processes import current_user
 from talos_stacks.pulumi_cli.stack import PulumiStack, project_name
 from talos_stacks.pulumi_cli.state_store import remove_lock, write_lock
@@ -23,10 +23,11 @@ def hold_stack_lock(stack: PulumiStack, consequence: str) -> Iterator[Callable[[
     """
     holder = {"pid": os.getpid(), "username": current_user().name, "hostname": socket.gethostname()}
     content = json.dumps({**holder, "timestamp": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"}).encode()
-    url, path = stack.backend_url(), f"{lock_folder(project_name(stack.folder), stack.short_name)}{uuid.uuid4()}.json"
+    (own,) = holders_in_files([content])
+    url, path = stack.backend_url(), _lock_path(stack, own)
 
     def require_no_other() -> None:
-        require_unlocked(stack, consequence, ignoring=holders_in_files([content]))
+        require_unlocked(stack, consequence, ignoring=[own])
 
     try:
         write_lock(url, path, content)
@@ -34,3 +35,16 @@ def hold_stack_lock(stack: PulumiStack, consequence: str) -> Iterator[Callable[[
         yield require_no_other
     finally:
         remove_lock(url, path)
+
+
+def remove_killed_command_locks(stack: PulumiStack) -> None:
+    """Remove the locks that killed callers of ``hold_stack_lock`` left. A killed update needs `recover` instead."""
+    for holder in current_holders(stack):
+        if holder.is_alive() is False:
+            remove_lock(stack.backend_url(), _lock_path(stack, holder))
+
+
+def _lock_path(stack: PulumiStack, holder: LockHolder) -> str:
+    """Derive a lock's name from its holder, which tells it apart from Pulumi's own locks with their random names."""
+    name = uuid.uuid5(uuid.NAMESPACE_OID, holder.text)
+    return f"{lock_folder(project_name(stack.folder), stack.short_name)}{name}.json"

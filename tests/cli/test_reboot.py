@@ -2,18 +2,26 @@
 
 import asyncio
 import json
+import os
 import re
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from talos_stacks.cli.deployed import state
-from talos_stacks.lifecycle.node.annotations import ANNOTATION, SOAK, Marker, Phase
+from talos_stacks.lifecycle.node import losses
+from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, SOAK, Marker, Phase
 from talos_stacks.lifecycle.rollout import soak
+from talos_stacks.pulumi_cli.lock_holders import LockHolder
 from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock
 from talos_stacks.pulumi_cli.statefiles import lock_folder
+from talos_stacks.pulumi_state import DeployedCluster
 from tests.cli.machines import Commands
+from tests.clients.kubernetes.server import pod
 from tests.lifecycle.kubernetes_upgrade.support import MACHINES, api
 from tests.simulator.machine.lab import Lab, until
 
@@ -82,6 +90,38 @@ async def test_update_that_starts_stops_the_reboot_before_the_next_node(commands
     assert "no further node is rebooted" in err and len(lock_files(commands)) == 1
     assert code == 1 and "demo is locked" in err and "talos-stacks reboot w1 --stack demo" in err
     assert reboots(lab)[since:] == ["cp2"] and not (await node(lab, "cp2"))["spec"].get("unschedulable")
+
+
+@pytest.mark.parametrize(
+    "command", [("reboot", "w1"), ("wipe", "w1", "/dev/sdb"), ("reset", "w1")], ids=lambda it: it[0]
+)
+async def test_command_lists_its_losses_before_it_asks_and_needs_the_lock(commands, monkeypatch, command) -> None:
+    monkeypatch.setattr(losses, "pods_to_evict", AsyncMock(return_value=[pod("debug", "w1", owner="")]))
+    code, _, err = await commands.run(*command)
+    assert code == 1 and re.search(r"w1: pods that no controller recreates: default/debug\n.*nothing was done", err)
+    lock_stack(commands)
+    code, _, err = await commands.run(*command, "--yes")
+    assert code == 1 and "demo is locked" in err
+
+
+async def test_lock_of_a_killed_command_is_removed_but_not_that_of_a_killed_update(commands, monkeypatch) -> None:
+    monkeypatch.setattr(LockHolder, "is_alive", lambda _: False)
+    with hold_stack_lock(PulumiStack(Path("pulumi"), "demo", commands.folder), ""):
+        lock_stack(commands)
+        _, _, err = await commands.run("reboot", "w1", "--yes")
+        assert [file.name for file in lock_files(commands)] == ["lock.json"] and "talos-stacks recover" in err
+
+
+async def test_recover_removes_our_cordon(commands: Commands, monkeypatch) -> None:
+    monkeypatch.setattr("os.environ", dict(os.environ))
+    monkeypatch.setattr("talos_stacks.pulumi_cli.recover.recover", lambda *_: [])
+    monkeypatch.setattr(PulumiStack, "deployment", lambda _: {})
+    monkeypatch.setattr(DeployedCluster, "of", lambda _: SimpleNamespace(is_bootstrapped=True))
+    cordon = {"metadata": {"annotations": {CORDON: "true"}}, "spec": {"unschedulable": True}}
+    await (await api(commands.lab)).nodes.patch("w1", cordon)
+    code, out, err = await commands.run("recover")
+    assert code == 0 and "w1: removed the cordon" in out, err
+    assert not (await node(commands.lab, "w1"))["spec"].get("unschedulable")
 
 
 async def start_soak(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> asyncio.Task:

@@ -2,15 +2,12 @@
 
 import argparse
 import asyncio
-import hashlib
-import tempfile
-from collections.abc import Callable, Collection, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from collections.abc import Collection
 from functools import partial
-from pathlib import Path
 
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.deployed.outages import CommandLock, loss_lines
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
 from talos_stacks.cli.output.batches import format_batches
@@ -19,17 +16,13 @@ from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.findings import did_you_mean, plural
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.reboot import RollingReboot
-from talos_stacks.pulumi_cli import locks
-from talos_stacks.pulumi_cli.lock_holders import can_read_locks, require_unlocked
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
-from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock
 
 _ABOUT = """Reboot nodes in the order of a rollout and through its gates: control planes one at a time, if etcd
 keeps quorum, then the workers zone by zone. Each node is drained first, and must be healthy again before
 the next one starts. The settings under `rollout` apply, including the health checks and the soak.
 
 The command holds the stack's lock in a directory or S3 backend, so no update runs beside it. After a
-failure or an interruption, it names the nodes that are left."""
+failure, it names the nodes that are left. After an interruption, the same command resumes."""
 _EPILOG = """examples:
   talos-stacks reboot talos-worker-01 talos-worker-02 --stack homelab
   talos-stacks reboot --all --stack homelab --yes"""
@@ -54,22 +47,14 @@ def run(options: argparse.Namespace) -> int:
     context = load_context(options)
     deployed = context.state.applied if context.state else {}
     names = _select_nodes(context, options.nodes, deployed)
-    target = PulumiStack(pulumi_executable(), context.stack.name, context.stack.folder)
-    with _as_cli_error():
-        require_unlocked(target, _STOPPED)
-    if not can_read_locks(target.backend_url()):
-        print_progress(f"warning: only Pulumi can take this backend's lock; make sure that {target.name} has no update")
+    lock = CommandLock(context, _STOPPED, pulumi_executable())
     cluster, batches = context.topology.name, list(RolloutOrder.of(context.topology).batches(names))
     lines = format_batches(batches) or names
-    confirm(options, "\n  ".join([f"{plural(len(names), 'node')} of {cluster} will be rebooted:", *lines]), cluster)
+    plan = "\n  ".join([f"{plural(len(names), 'node')} of {cluster} will be rebooted:", *lines])
+    confirm(options, "\n".join([plan, *loss_lines(context, names)]), cluster)
     reboot = RollingReboot(context.topology, deployed, context.credentials, context.wait_options)
-    lock = Path(tempfile.gettempdir(), f"talos-stacks-{hashlib.sha256(context.credentials.ca).hexdigest()[:16]}.reboot")
     try:
-        with (
-            locks.hold(lock, lambda: print_progress(f"waiting for another reboot of {cluster} to finish")),
-            _as_cli_error(),
-            _stack_lock(target) as check,
-        ):
+        with lock.held() as check:
             run_async(lambda: reboot.run(names, partial(asyncio.to_thread, check)))
     finally:
         if left := [name for name in names if name not in reboot.rebooted]:
@@ -95,15 +80,3 @@ def _select_nodes(context: ClusterContext, requested: list[str], deployed: Colle
     if errors:
         raise CliError("\n".join(errors))
     return [name for name in known if name in requested or not requested]
-
-
-def _stack_lock(target: PulumiStack) -> AbstractContextManager[Callable[[], None]]:
-    return hold_stack_lock(target, _STOPPED) if can_read_locks(target.backend_url()) else nullcontext(lambda: None)
-
-
-@contextmanager
-def _as_cli_error() -> Iterator[None]:
-    try:
-        yield
-    except PulumiError as error:
-        raise CliError(str(error)) from None

@@ -7,6 +7,7 @@ from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option
+from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex
 
@@ -58,6 +59,11 @@ def run(options: argparse.Namespace) -> int:
             " nodes too; repeat without --yes to review that, or first run"
             f" `talos-stacks pulumi refresh --stack {stack.name}`"
         )
+    if deployed.is_bootstrapped:
+        from talos_stacks.cli.deployed.outages import stack_loss_lines  # slow to import
+
+        for line in stack_loss_lines(stack, [options.node], [options.node]):
+            print_progress(line)
     pulumi.migrate_state(stack)
     if options.yes:
         # Only a preview can tell that the platform would reject the new VM while the old one still exists.

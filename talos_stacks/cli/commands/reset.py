@@ -3,6 +3,7 @@
 import argparse
 
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.deployed.outages import CommandLock, loss_lines
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
@@ -56,14 +57,16 @@ def run(options: argparse.Namespace) -> int:
     wiped = f"{join_names(labels) or 'its whole system disk'} will be wiped"
     if not labels or "EPHEMERAL" in labels:
         wiped += "\nthis erases all of /var, including local volumes (hostPath, local-path, Longhorn)"
-    step = f"reset of {node.name}"
+    lock, step = CommandLock(context), f"reset of {node.name}"
     if node.is_controlplane and context.topology.backup is None:
         warn(print_progress, describe_missing_backup(step))
-    confirm(options, f"{node.name} ({node.address}) will leave {context.topology.name}, and {wiped}", node.name)
-    if node.is_controlplane:
-        _back_up(context, step)
-    membership = removal_spec(context.topology, node, labels)
-    run_async(lambda: remove_node(membership, context.credentials, print_progress))
+    plan = f"{node.name} ({node.address}) will leave {context.topology.name}, and {wiped}"
+    confirm(options, "\n".join([plan, *loss_lines(context, [node.name], [node.name])]), node.name)
+    membership = Membership(**task_fields(context.topology, node, context.members), labels=labels, reboot=True)
+    with lock.held():
+        if node.is_controlplane:
+            _back_up(context, step)
+        run_async(lambda: remove_node(membership, context.credentials, print_progress))
     print_result(
         f"{node.name} was reset; run `talos-stacks up --refresh --stack {context.stack.name}` to configure it again"
     )
@@ -83,8 +86,3 @@ def find_node(topology: Topology, name: str) -> Node:
     if name not in nodes:
         raise CliError(f"there is no node {name} in {topology.name}; available nodes: {', '.join(nodes)}")
     return nodes[name]
-
-
-def removal_spec(topology: Topology, node: Node, labels: tuple[str, ...]) -> Membership:
-    """Return the inputs for removing a node. ``labels`` are the system partitions to wipe."""
-    return Membership(**task_fields(topology, node, topology.members), labels=labels, reboot=True)

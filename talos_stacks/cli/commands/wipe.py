@@ -4,6 +4,7 @@ import argparse
 
 from talos_stacks.cli.commands.reset import find_node
 from talos_stacks.cli.deployed.cluster_context import load_context, run_async
+from talos_stacks.cli.deployed.outages import CommandLock, loss_lines
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
@@ -16,7 +17,7 @@ All data on the named disks is lost.
 
 The node is drained within its PodDisruptionBudgets, and the disks are wiped while it reboots. A control
 plane reboots only if etcd keeps quorum without it. The node is uncordoned once it is healthy again.
-After an interruption, running the same command wipes the disks again."""
+After an interruption, run the same command again to resume."""
 _EPILOG = """examples:
   talos-stacks wipe talos-worker-01 /dev/sdb --stack homelab
   talos-stacks wipe talos-worker-01 /dev/sdb /dev/sdc --stack homelab --yes"""
@@ -41,11 +42,14 @@ def run(options: argparse.Namespace) -> int:
     context = load_context(options)
     node = find_node(context.topology, options.node)
     disks = join_names(options.disks)
-    confirm(options, f"{node.name} ({node.address}) will reboot, and {disks} will be wiped", node.name)
+    lock = CommandLock(context)
+    plan = f"{node.name} ({node.address}) will reboot, and {disks} will be wiped"
+    confirm(options, "\n".join([plan, *loss_lines(context, [node.name], [node.name])]), node.name)
     spec = Wipe(
-        **outage_fields(context.topology, node, context.topology.controlplanes),
+        **outage_fields(context.topology, node, context.members),
         disks=tuple(options.disks),
     )
-    run_async(lambda: wipe(spec, context.credentials, print_progress))
+    with lock.held():
+        run_async(lambda: wipe(spec, context.credentials, print_progress))
     print_result(f"{node.name}: wiped {disks}; the node is schedulable again")
     return 0

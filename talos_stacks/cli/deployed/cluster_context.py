@@ -15,6 +15,8 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError, address_map
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.node.task_inputs import possible_members
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.topology import Node, Topology, TopologyError, load, port_forwards
 
@@ -36,6 +38,11 @@ class ClusterContext:
         if isinstance(identity, Credentials):
             return cls(stack, topology, identity, None)
         return cls(stack, topology, accepted_credentials(topology.nodes, identity), identity)
+
+    @property
+    def members(self) -> tuple[NodeRef, ...]:
+        """The nodes that may be etcd members, including kubeadm and retiring control planes."""
+        return tuple(map(NodeRef.of, possible_members(self.topology, self.state.applied if self.state else None)))
 
     @property
     def wait_options(self) -> WaitOptions:

@@ -1,7 +1,11 @@
-"""Find the CSI volumes that are still attached to a drained Node."""
+"""Find the PersistentVolumes that are attached to a Node, or stored on it."""
+
+from collections.abc import Mapping
+from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client, unless_not_found
 from talos_stacks.clients.kubernetes.drain import is_finished
+from talos_stacks.clients.kubernetes.nodes import Node
 
 _ATTACHMENTS = "/apis/storage.k8s.io/v1/volumeattachments"
 
@@ -26,3 +30,29 @@ async def volumes_to_detach(client: Client, node: str) -> list[str]:
                     path = f"/api/v1/namespaces/{metadata['namespace']}/persistentvolumeclaims/{claim}"
                     attached.discard((await client.get(path))["spec"].get("volumeName"))
     return sorted(attached)
+
+
+async def local_volumes(client: Client, node: Node) -> list[str]:
+    """Name the PersistentVolumes whose data is on a Node, each with its claim. Raises KubernetesError."""
+    names = []
+    with unless_not_found():
+        for volume in (await client.get("/api/v1/persistentvolumes"))["items"]:
+            if _is_stored_on(volume["spec"], node):
+                name, claim = volume["metadata"]["name"], volume["spec"].get("claimRef")
+                names.append(f"{name} ({claim.get('namespace')}/{claim.get('name')})" if claim else name)
+    return names
+
+
+def _is_stored_on(spec: Mapping[str, Any], node: Node) -> bool:
+    """A path is on every Node that its affinity allows. A CSI volume is local if its affinity names only this Node."""
+    is_path = "local" in spec or "hostPath" in spec
+    terms = ((spec.get("nodeAffinity") or {}).get("required") or {}).get("nodeSelectorTerms") or ()
+    labels = {"metadata.name": node.name, "kubernetes.io/hostname": node.name, **node.labels}
+    for term in terms:
+        requirements = (*term.get("matchExpressions", ()), *term.get("matchFields", ()))
+        allowed = {item["key"]: item["values"] for item in requirements if item["operator"] == "In"}
+        if [node.name] in allowed.values() or [labels["kubernetes.io/hostname"]] in allowed.values():
+            return True
+        if is_path and all(labels.get(key) in values for key, values in allowed.items()):
+            return True
+    return is_path and not terms

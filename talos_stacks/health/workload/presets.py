@@ -10,14 +10,14 @@ from dataclasses import dataclass, replace
 
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.kubernetes.objects import Object, Reference
-from talos_stacks.health.workload.selection import CheckError, field_of, reference, select
+from talos_stacks.health.workload.selection import CheckError, field_of, reference, select, true_condition
 from talos_stacks.health.workload.spec import Check
 
 Problems = dict[Reference, str]
 """What is wrong with each object. It is empty or missing for a healthy one."""
 UNPROVEN = "its status may be older than its pods"
 """The problem of a healthy object without evidence. It passes once it has stayed healthy for a while."""
-_LONGHORN = "longhorn.io/v1beta2"
+LONGHORN = "longhorn.io/v1beta2"
 
 
 @dataclass(frozen=True)
@@ -71,7 +71,7 @@ async def _check_longhorn(client: Client, volumes: Sequence[Object]) -> Problems
         is_built = bool(field_of(replica, "spec.healthyAt"))  # Longhorn clears it before a rebuild
         return bool(pod and is_running and is_built and healthy_at >= _started_at(pod))
 
-    replicas = await select(client, Check(api_version=_LONGHORN, kind="Replica"))
+    replicas = await select(client, Check(api_version=LONGHORN, kind="Replica"))
     current = Counter(field_of(replica, "spec.volumeName") for replica in replicas if is_current(replica))
     return {reference(volume): _volume_problem(volume, current[reference(volume).name]) for volume in volumes}
 
@@ -102,7 +102,7 @@ async def _check_postgres(client: Client, clusters: Sequence[Object]) -> Problem
 
 def _postgres_problem(cluster: Object, pods: Mapping[tuple[str, str], Object]) -> str:
     status, wanted = cluster.get("status") or {}, field_of(cluster, "spec.instances")
-    if _condition(cluster, "cnpg.io/hibernation"):
+    if true_condition(cluster, "cnpg.io/hibernation"):
         return ""
     if status.get("readyInstances", 0) != wanted:
         return f"status.readyInstances is {status.get('readyInstances', 0)}, not {wanted}"
@@ -119,7 +119,7 @@ def _postgres_problem(cluster: Object, pods: Mapping[tuple[str, str], Object]) -
         if pod is None:
             return f"its status is healthy, but pod {name} is not ready"
         if not state.get("ip"):
-            is_proven &= _condition(cluster, "Ready").get("lastTransitionTime", "") >= _started_at(pod)
+            is_proven &= true_condition(cluster, "Ready").get("lastTransitionTime", "") >= _started_at(pod)
         elif state["ip"] != field_of(pod, "status.podIP"):
             return f"its status is older than pod {name}"
     return "" if is_proven else UNPROVEN  # an operator that was down with the pod has not seen it restart
@@ -131,14 +131,8 @@ async def _ready_pods(client: Client, labels: Mapping[str, str]) -> dict[tuple[s
     return {
         (pod["metadata"]["namespace"], pod["metadata"]["name"]): pod
         for pod in listed["items"]
-        if _condition(pod, "Ready") and not field_of(pod, "metadata.deletionTimestamp")
+        if true_condition(pod, "Ready") and not field_of(pod, "metadata.deletionTimestamp")
     }
-
-
-def _condition(obj: Object, kind: str) -> Mapping[str, str]:
-    """Return a condition if it is true, and otherwise nothing."""
-    conditions = field_of(obj, "status.conditions") or ()
-    return next((item for item in conditions if item.get("type") == kind and item.get("status") == "True"), {})
 
 
 def _started_at(pod: Object) -> str:
@@ -149,7 +143,7 @@ def _started_at(pod: Object) -> str:
 
 PRESETS: Mapping[str, Preset] = {
     "rook-ceph": Preset("Rook-Ceph", "ceph.rook.io/v1", "CephCluster", _check_ceph, "status.ceph.lastChecked"),
-    "longhorn": Preset("Longhorn", _LONGHORN, "Volume", _check_longhorn, installation_kind="Node"),
+    "longhorn": Preset("Longhorn", LONGHORN, "Volume", _check_longhorn, installation_kind="Node"),
     "cloudnative-pg": Preset("CloudNativePG", "postgresql.cnpg.io/v1", "Cluster", _check_postgres),
 }
 

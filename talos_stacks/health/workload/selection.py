@@ -45,5 +45,11 @@ def field_of(obj: Object, path: str) -> Any:
     return value
 
 
+def true_condition(obj: Object, kind: str) -> Mapping[str, str]:
+    """Return a condition if it is true, and otherwise nothing."""
+    conditions = field_of(obj, "status.conditions") or ()
+    return next((item for item in conditions if item.get("type") == kind and item.get("status") == "True"), {})
+
+
 def _selector(check: Check) -> str:
     return ",".join(f"{key}={value}" for key, value in check.labels.items())

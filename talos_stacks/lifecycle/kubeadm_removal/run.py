@@ -2,6 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
+from functools import partial
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.openstack import Cloud, Session
@@ -16,6 +17,7 @@ from talos_stacks.lifecycle.kubeadm_removal.steps import KubeadmObservation, Kub
 from talos_stacks.lifecycle.kubeadm_removal.verify import wait_until_interoperable
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
+from talos_stacks.lifecycle.node.outage import Action, Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 _JOIN_HINT = (
@@ -52,15 +54,16 @@ class _Removal:
         self._machine = removal.machine
         self._client_pool = client_pool
         self._wait_options = wait_options
-        self._node = MachineNode(removal, client_pool, wait_options)
+        self._outage = NodeOutage(removal, client_pool, wait_options)
+        self._node = self._outage.node
         self._successor = MachineNode(replace(removal, machine=removal.successor), client_pool, wait_options)
         self._membership = EtcdMembership(removal, client_pool, wait_options)
         session = Session(Cloud.of(cloud)) if cloud else None
         self._power = Power(removal, self._node, wait_options, session)
         self._network = ServerNetwork(session, self._machine, removal.server, wait_options) if session else None
         self._steps: Mapping[KubeadmRemovalStep, Callable[[], Awaitable[None]]] = {
-            KubeadmRemovalStep.POWER_OFF: self._drain_and_power_off,
-            KubeadmRemovalStep.LEAVE: self._drain_and_leave_etcd,
+            KubeadmRemovalStep.POWER_OFF: partial(self._take_down, self._power.power_off),
+            KubeadmRemovalStep.LEAVE: partial(self._take_down, self._membership.force_remove),
             KubeadmRemovalStep.REMOVE: self._membership.force_remove,
             KubeadmRemovalStep.DELETE_NODE: self._node.delete,
         }
@@ -103,16 +106,6 @@ class _Removal:
 
         return await poll_until(self._machine, probe, self._wait_options)
 
-    async def _drain_and_power_off(self) -> None:
-        await self._drain()
-        if self._removal.is_control_plane and await self._membership.is_member():
-            await self._membership.forfeit_leadership()
-        await self._power.power_off()
-
-    async def _drain_and_leave_etcd(self) -> None:
-        await self._drain()
-        await self._membership.force_remove()
-
     async def _release_network(self) -> None:
         """Release the machine's OpenStack resources, even if the operator powered it off."""
         if self._network:
@@ -120,8 +113,8 @@ class _Removal:
             if self._removal.address_is_kept:
                 await self._network.free_address()
 
-    async def _drain(self) -> None:
-        """Drain the Node once the cluster can do without it, and check quorum again afterwards."""
+    async def _take_down(self, stop: Action) -> None:
+        """Drain the Node once the cluster can do without it, and ``stop`` its machine or its etcd member."""
         if not self._removal.address_is_kept:
             await self._wait_for_successor()
         is_member = self._removal.is_control_plane and await self._membership.is_member()
@@ -129,13 +122,13 @@ class _Removal:
             await self._membership.wait_until_safe_to_leave()
             if talos_nodes := [node for node in self._removal.control_planes if has_talos(node)]:
                 await wait_until_interoperable(self._machine, talos_nodes[-1], self._client_pool, self._wait_options)
-        async with self._node.uncordon_on_error():
-            if await self._node.read() is not None:
-                await self._node.drain()
-            if is_member:
-                await self._membership.wait_until_safe_to_leave()
+
+        async def leave_pool() -> None:
             if self._network:
                 await self._network.leave_pool()
+
+        # If the operator is slow to power the machine off, its Node stays cordoned.
+        await self._outage.take_down(Disruption.MEMBER_REMOVAL if is_member else Disruption.REMOVAL, leave_pool, stop)
 
     async def _wait_for_successor(self) -> None:
         """Wait for the successor's Node to be ready. A healthy kubelet does not prove that it has joined."""

@@ -1,6 +1,7 @@
-"""The Node annotations that record an upgrade in progress, our own cordon and unfinished checks. See ADR 30."""
+"""The Node annotations that record our own cordon, and an unfinished upgrade, command or check. See ADR 30."""
 
 import json
+import time
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from enum import Enum
@@ -9,6 +10,9 @@ ANNOTATION = "talos-stacks.dev/release"
 CORDON = "talos-stacks.dev/cordoned"
 SOAK = "talos-stacks.dev/soak"
 UNVERIFIED = "talos-stacks.dev/unverified"
+COMMAND = "talos-stacks.dev/command"
+_COMMAND_LIFETIME = 24 * 3600
+"""Seconds after which the same command is a new request, and no longer resumes an interrupted one."""
 
 
 class Phase(Enum):
@@ -29,6 +33,8 @@ class Marker:
     phase: Phase
     boot: str
     image: str
+    unmet: tuple[str, ...] = ()
+    """The conditions of Talos's machine status that were unmet before, and so may be unmet afterwards."""
 
     @property
     def text(self) -> str:
@@ -40,6 +46,31 @@ def marker_in(annotations: Mapping[str, str]) -> Marker | None:
     """Return the marker in a Node's annotations, or None if it is missing or invalid."""
     try:
         fields = json.loads(annotations[ANNOTATION])
-        return Marker(Phase(fields["phase"]), str(fields["boot"]), str(fields["image"]))
+        return Marker(Phase(fields["phase"]), str(fields["boot"]), str(fields["image"]), tuple(fields.get("unmet", ())))
+    except (LookupError, ValueError, TypeError):
+        return None
+
+
+@dataclass(frozen=True)
+class CommandMarker:
+    """A command that began to end the boot with the ID ``boot`` at the Unix time ``at``, and the node's state then."""
+
+    command: str
+    boot: str
+    at: float
+    was_ready: bool
+    was_serving: bool
+
+    @property
+    def text(self) -> str:
+        """The annotation's value."""
+        return json.dumps(asdict(self), sort_keys=True)
+
+
+def command_marker_in(annotations: Mapping[str, str]) -> CommandMarker | None:
+    """Return the command's marker in a Node's annotations, or None if it is missing, invalid or expired."""
+    try:
+        marker = CommandMarker(**json.loads(annotations[COMMAND]))
+        return marker if time.time() - marker.at < _COMMAND_LIFETIME else None
     except (LookupError, ValueError, TypeError):
         return None

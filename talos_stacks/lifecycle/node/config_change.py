@@ -7,7 +7,8 @@ from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import NO_RESPONSE
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, label, poll_until
-from talos_stacks.lifecycle.node.spec import NodeRef, Outage
+from talos_stacks.lifecycle.node.reboot import GOING_DOWN
+from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts, with_apply_mode
 from talos_stacks.versions import Version, parse_tag
@@ -24,8 +25,8 @@ class ConfigChange:
         self._credentials = credentials
         self._wait_options = wait_options
         self._is_uncordoned = False
-        self.must_become_ready = False
-        """Whether the node was rebooted while it was ready, and so has to be ready again afterwards."""
+        self.prior = PriorState()
+        """The node's state before its reboot, if it was rebooted."""
 
     async def reboot_if_needed(self, talos: Version, *, for_any_change: bool) -> bool:
         """Stage the config and reboot the node if that is needed. The apply that follows then changes nothing.
@@ -43,7 +44,7 @@ class ConfigChange:
         if reasons:
             report = self._wait_options.report
             report(f"{label(self._task.machine)}: its configuration needs a reboot: {', '.join(reasons)}")
-            self.must_become_ready = await stage_and_reboot(self._task, self._config, self._credentials, report)
+            self.prior = await stage_and_reboot(self._task, self._config, self._credentials, report)
         # Without a reboot, do not wait for the Kubernetes API: this config may be what repairs it.
         await self.uncordon(wait=bool(reasons))
         return True
@@ -69,8 +70,7 @@ class ConfigChange:
             client = await client_pool.client(machine)
             try:
                 if (await client.machine_status()).stage.is_going_down:
-                    hint = "check its console; if it hangs, power-cycle it"
-                    return Unmet("the node is shutting down", hint, "the node to finish rebooting")
+                    return GOING_DOWN
                 dry_run = await client.apply(self._config, mode=ApplyMode.AUTO, dry_run=True)
                 running = parse_tag((await client.version()).tag) or talos
                 effects = effects_of_texts(await client.machine_configuration(), self._config, running.minor)

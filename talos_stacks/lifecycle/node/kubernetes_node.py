@@ -2,7 +2,8 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+import math
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from http import HTTPStatus
 from typing import TypeVar
@@ -23,9 +24,11 @@ from talos_stacks.health.polling import (
     WaitOptions,
     label,
     poll_until,
+    warn,
 )
+from talos_stacks.health.workload.last_replicas import find_last_replicas, moves_replicas_on_cordon
 from talos_stacks.health.workload.probe import WorkloadProbe
-from talos_stacks.health.workload.spec import SKIP, is_skipped
+from talos_stacks.health.workload.spec import is_skipped
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, marker_in
 from talos_stacks.lifecycle.node.spec import NodeRef, Task
@@ -33,8 +36,12 @@ from talos_stacks.lifecycle.node.spec import NodeRef, Task
 T = TypeVar("T")
 
 _RETRYABLE = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
-_QUICK_PROBE = WaitOptions(timeout=10)
-"""For the uncordon after an error. It is short, so that the original error is reported soon."""
+QUICK_PROBE = WaitOptions(timeout=10)
+"""For a query that must not hold up a repair, or the report of an error."""
+ONE_TRY = WaitOptions(timeout=10, backoff=Backoff(first=math.inf))
+"""For a query whose result is only advice."""
+_DRAINS = 3
+"""How often to drain a Node that someone uncordons meanwhile, which lets pods return."""
 _READYZ_TIMEOUT = 10.0
 """The most seconds to wait for one API server's /readyz."""
 _TALOS_DRAIN = 300.0
@@ -53,79 +60,77 @@ class MachineNode:
         self._client_pool = client_pool
         self._wait_options = wait_options
         self._has_pods_left = False
-        self._has_checked_workload = False
-        self._was_down = False
         self._runs_workload = not task.is_control_plane or task.health_checks.has_schedulable_control_planes
 
     async def read(self, wait_options: WaitOptions | None = None) -> Node | None:
         """Return the Node, or None if the machine has none."""
         return await self._with_retries(self._find, wait_options)
 
+    async def read_if_reachable(self, wait_options: WaitOptions = QUICK_PROBE) -> Node | None:
+        """Return the Node, or None if the machine has none or Kubernetes cannot tell."""
+        try:
+            return await self.read(wait_options)
+        except (NotReady, KubernetesError):
+            return None
+
     async def set_marker(self, marker: Marker) -> None:
         """Record the progress of an installation in the Node's annotations."""
+        await self.annotate({ANNOTATION: marker.text})
+
+    async def annotate(self, annotations: Mapping[str, str | None], wait_options: WaitOptions | None = None) -> None:
+        """Set annotations on the Node. A value of None removes the annotation."""
 
         async def annotate(client: Client) -> None:
             node = await self._require_node(client)
-            await nodes.annotate(client, node.name, {ANNOTATION: marker.text})
+            await nodes.annotate(client, node.name, annotations)
 
-        await self._with_retries(annotate)
+        await self._with_retries(annotate, wait_options)
 
     async def drain(self) -> None:
-        """Wait for the health checks, then cordon and drain the Node. Call this inside ``uncordon_on_error``.
+        """Cordon and drain the Node. Call this inside ``uncordon_on_error``.
 
         If pods remain after the timeout, raise DrainError unless the stack file says to continue.
         """
-        await self.wait_for_workload()
+        report = self._wait_options.report
+        if not self._task.drain_timeout and not self._has_pods_left:
+            warn(report, f"{label(self._task.machine)}: goes down without a drain, because rollout.drain.timeout is 0")
         self._has_pods_left = not self._task.drain_timeout
         try:
             await self._cordon_and_drain()
         except DrainError as error:
             if not self._task.go_on_undrained:
                 raise
-            self._wait_options.report(f"{error}; continuing anyway, as the stack file allows")
+            warn(report, f"{error}; continuing anyway, as the stack file allows")
             self._has_pods_left = True
 
-    async def wait_for_workload(self, *, is_unhealthy: bool = False) -> None:
-        """Wait until the health checks allow the node to go down. Only the first call waits.
+    async def require_other_replicas(self, *, before_drain: bool = False) -> None:
+        """Raise OperationError if erasing the machine would destroy a Longhorn volume.
 
-        A node that is already down does not wait, because its change may be the repair. Neither does one that
-        ``is_unhealthy`` according to Talos, if Kubernetes cannot tell.
+        ``before_drain`` lets a volume pass if Longhorn is going to move it during the drain.
         """
-        if self._has_checked_workload or not self._task.health_checks:
-            return
-        name, report = label(self._task.machine), self._wait_options.report
-        if is_skipped():
-            report(f"{name}: skipping the health checks, because {SKIP} is set")
-        elif not await self.is_up(is_unhealthy=is_unhealthy):
-            self._was_down = True
-            report(f"{name}: skipping the health checks, because its Node is not ready")
-        else:
-            await self.release_cordon()  # After an interrupted drain, the evicted pods may need this Node to recover.
-            await self._wait_for_checks()
-        self._has_checked_workload = True
 
-    async def wait_for_recovery(self) -> None:
-        """Wait for the health checks once the node is back and uncordoned, unless it was down before its change."""
-        if self._task.health_checks and not self._was_down and not is_skipped():
-            await self._wait_for_checks()
+        async def find(client: Client) -> list[str]:
+            node = await self._find(client)
+            volumes = await find_last_replicas(client, [(node or self._task.machine).name])
+            return [] if volumes and before_drain and await moves_replicas_on_cordon(client) else volumes
+
+        if volumes := await self._with_retries(find):
+            raise OperationError(
+                f"{label(self._task.machine)}: was not erased, because it has the last replica of these Longhorn"
+                f" volumes: {join_names(volumes, limit=10)}; attach each volume until Longhorn has rebuilt it on"
+                " another node, request this node's eviction in Longhorn, or delete a volume that you no longer need"
+            )
 
     async def find_workload_problem(self) -> Unmet | None:
         """Poll the health checks once, however old the status is, and return what fails."""
         probe = WorkloadProbe(self._task.health_checks.checks, needs_proof=False)
         return None if is_skipped() else await probe.poll(await self._api())
 
-    async def is_up(self, *, is_unhealthy: bool) -> bool:
-        """Return whether the Node is ready. If Kubernetes cannot tell, a node that ``is_unhealthy`` is not."""
-        try:
-            node = await self.read(_QUICK_PROBE if is_unhealthy else None)
-        except (NotReady, KubernetesError):
-            if is_unhealthy:
-                return False
-            raise
-        return bool(node and node.ready)
-
-    async def _wait_for_checks(self) -> None:
+    async def wait_for_workload(self) -> None:
+        """Wait for the health checks, if the node runs a workload. The Node should be uncordoned."""
         checks = self._task.health_checks
+        if not checks or is_skipped():
+            return
         # Remembered, because the pods are gone after the drain.
         self._runs_workload = self._runs_workload or await self._with_retries(self._has_workload_pods)
         if not self._runs_workload:
@@ -157,11 +162,15 @@ class MachineNode:
             yield
         except (NotReady, TalosError, KubernetesError, DrainError, OperationError):
             try:
-                await self.release_cordon(_QUICK_PROBE)
+                await self.release_cordon(QUICK_PROBE)
             except (NotReady, KubernetesError) as error:
-                name = self._task.machine.name
-                self._wait_options.report(f"{name}: may still be cordoned ({error}); run `kubectl uncordon {name}`")
+                warn(self._wait_options.report, self.describe_leftover_cordon(error))
             raise
+
+    def describe_leftover_cordon(self, error: Exception) -> str:
+        """Describe an uncordon that has failed."""
+        name = self._task.machine.name
+        return f"{name}: may still be cordoned ({error}); run `kubectl uncordon {name}` or `talos-stacks up`"
 
     async def _cordon_and_drain(self) -> None:
         async def cordon(client: Client) -> tuple[Client, Node]:
@@ -171,9 +180,15 @@ class MachineNode:
             return client, node
 
         client, node = await self._with_retries(cordon)
-        if self._task.drain_timeout:
+        if not self._task.drain_timeout:
+            return
+        for _ in range(_DRAINS):
             await drain(client, node.name, timeout=self._task.drain_timeout, report=self._wait_options.report)
             await self._wait_for_detach(client, node.name)
+            client, node = await self._with_retries(cordon)
+            if node.unschedulable:
+                return
+        raise OperationError(f"{node.name}: something uncordons the Node during each drain; stop that, and try again")
 
     async def _wait_for_detach(self, client: Client, name: str) -> None:
         """Let the CSI volumes detach, so that their pods can start elsewhere while the node is down.
@@ -194,7 +209,7 @@ class MachineNode:
                 self._task.machine, probe, replace(self._wait_options, timeout=timeout, backoff=_WORKLOAD_BACKOFF)
             )
         except NotReady as error:
-            self._wait_options.report(f"{error}; continuing")
+            warn(self._wait_options.report, f"{error}; continuing")
 
     async def finish(self) -> None:
         """Remove the upgrade marker, and the cordon if this provider set it."""
@@ -282,6 +297,15 @@ async def operation_context(
             yield client_pool, wait_options
     except (NotReady, TalosError, CredentialsError, KubernetesError, DrainError) as error:
         raise OperationError(str(error)) from None
+
+
+@contextlib.asynccontextmanager
+async def any_api(
+    control_planes: Sequence[NodeRef], credentials: Credentials, wait_options: WaitOptions = QUICK_PROBE
+) -> AsyncIterator[Client]:
+    """Yield the client of any API server that is ready within seconds. Raises NotReady."""
+    async with wait_options.client_pool(credentials) as client_pool:
+        yield await ready_api(client_pool, control_planes, control_planes[-1], wait_options)
 
 
 async def ready_api(

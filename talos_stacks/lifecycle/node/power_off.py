@@ -1,49 +1,53 @@
 """Prepare a node for a change for which its platform powers the machine off."""
 
-from talos_stacks.clients.kubernetes import KubernetesError
-from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.clients.talos.models import Stage
+from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.conditions import API_RESPONDS
-from talos_stacks.health.polling import FAST_BACKOFF, Report, WaitOptions, label, not_ready
-from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+from talos_stacks.health.polling import FAST_BACKOFF, Report, WaitOptions, label, not_ready, warn
+from talos_stacks.lifecycle.node.annotations import CORDON
+from talos_stacks.lifecycle.node.kubernetes_node import ONE_TRY, QUICK_PROBE, MachineNode
+from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import NodeReboot, PowerProbe
-from talos_stacks.lifecycle.node.spec import Outage
-
-_QUICK_PROBE = WaitOptions(timeout=10)
+from talos_stacks.lifecycle.node.spec import Outage, PriorState
 
 
 async def prepare_power_off(
-    task: Outage, credentials: Credentials, report: Report, *, shut_down: bool, is_running: PowerProbe | None = None
-) -> bool:
-    """Drain the node, and return whether it was ready before. With ``shut_down``, also shut its machine down.
+    task: Outage,
+    credentials: Credentials,
+    report: Report,
+    *,
+    shut_down: bool,
+    is_running: PowerProbe | None = None,
+    holds_quorum_lock: bool = False,
+) -> PriorState:
+    """Drain the node, and return its state before. With ``shut_down``, also shut its machine down.
 
-    A node that is down or not ready is not drained, because the change may be its fix.
     Raises NotReady, TalosError, KubernetesError, DrainError and OperationError.
     """
     name = label(task.machine)
-    if await not_ready([(task.machine, [API_RESPONDS])], credentials, wait_options=_QUICK_PROBE):
-        report(f"{name}: does not respond, so its machine is changed without a drain")
-        return False
+    responds = not await not_ready([(task.machine, [API_RESPONDS])], credentials, wait_options=QUICK_PROBE)
     wait_options = WaitOptions(timeout=task.timeout, backoff=FAST_BACKOFF, report=report)
     async with wait_options.client_pool(credentials) as client_pool:
-        node = MachineNode(task, client_pool, wait_options)
-        node_reboot = NodeReboot(task, node, client_pool, wait_options)
-        status = await (await client_pool.client(task.machine)).machine_status()
-        is_booted = status.stage is Stage.RUNNING
-        can_drain = is_booted and (status.ready or await _has_ready_node(node))
-        steps = "draining it first" if can_drain else "it is not ready, so it is not drained"
-        report(f"{name}: its machine is powered off for this change; {steps}")
-        async with node_reboot.drained(drain_pods=can_drain):
-            await node_reboot.forfeit_leadership()
-            if shut_down:
-                await node_reboot.shut_down(is_running)
-    return is_booted and status.ready
+        outage = NodeOutage(task, client_pool, wait_options, holds_quorum_lock=holds_quorum_lock)
+        if not responds and await _is_down(outage.node, is_running):
+            warn(report, f"{name}: does not respond, so its machine is changed without a drain")
+            return PriorState()
+        report(f"{name}: its machine is powered off for this change; draining it first")
+        disruption = Disruption.SHUTDOWN if shut_down and responds else Disruption.POWER_CUT
+
+        async def stop() -> None:
+            if disruption is Disruption.SHUTDOWN:
+                await NodeReboot(task, outage.node, client_pool, wait_options).shut_down(is_running)
+
+        await outage.take_down(disruption, stop)
+    return outage.prior
 
 
-async def _has_ready_node(node: MachineNode) -> bool:
-    """Return whether the kubelet can evict pods. Talos also calls a machine unready while a static pod restarts."""
-    try:
-        registered = await node.read(_QUICK_PROBE)
-    except (NotReady, KubernetesError):
-        return False
-    return bool(registered and registered.ready)
+async def _is_down(node: MachineNode, is_running: PowerProbe | None) -> bool:
+    """Return whether a machine without a Talos API runs no pods either.
+
+    A Node stays ready for a while after its machine has stopped, for example in an update that was interrupted.
+    """
+    if is_running and await is_running() is False:
+        return True
+    registered = await node.read_if_reachable(ONE_TRY)
+    return registered is None or not registered.ready or CORDON in registered.annotations

@@ -1,26 +1,26 @@
-"""Reboot a node safely: check etcd quorum, drain, reboot, and wait for a new boot ID."""
+"""The Talos calls that reboot a node or shut it down. They take no precaution: pass them to ``NodeOutage``."""
 
-import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
 from talos_stacks.clients.talos import ApplyMode, Client, RebootMode, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health import etcd
 from talos_stacks.health.conditions import Unmet, rebooted
 from talos_stacks.health.polling import WaitOptions, poll_until, wait
-from talos_stacks.health.quorum import MemberOperation
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import Outage
 
 T = TypeVar("T")
 PowerProbe = Callable[[], Awaitable[bool | None]]
 """Returns whether the platform reports a machine as running, or None if the platform does not answer."""
+GOING_DOWN = Unmet(
+    "the node is shutting down", "check its console; if it hangs, power-cycle it", "the node to finish rebooting"
+)
 
 
 class NodeReboot:
-    """Takes one node down and waits for its next boot."""
+    """Ends one node's boot, and waits for its next boot."""
 
     def __init__(self, task: Outage, node: MachineNode, client_pool: ClientPool, wait_options: WaitOptions) -> None:
         self._task = task
@@ -29,42 +29,28 @@ class NodeReboot:
         self._client_pool = client_pool
         self._wait_options = wait_options
 
-    @contextlib.asynccontextmanager
-    async def drained(self, *, drain_pods: bool = True) -> AsyncIterator[None]:
-        """Prepare the node to go down inside the block: check quorum and workload, and with ``drain_pods`` drain it.
+    async def current_boot(self) -> str:
+        """Return the boot ID, once any reboot that an interrupted run has started is over."""
 
-        Quorum is checked before any change, and again after the drain, which can take long. If a check or the block
-        fails, the Node is uncordoned.
-        """
-        async with self._node.uncordon_on_error():
-            await self._wait_for_quorum()
-            if drain_pods:
-                await self._node.drain()
-            else:
-                await self._node.wait_for_workload(is_unhealthy=True)
-            if drain_pods or self._task.health_checks:
-                await self._wait_for_quorum()
-            yield
+        async def probe() -> str | Unmet:
+            try:
+                if not (await self._call_with_retry(Client.machine_status)).stage.is_going_down:
+                    return await self._call_with_retry(Client.boot_id)
+            except TalosError as error:
+                if error.code not in INTERRUPTED:
+                    raise
+                return Unmet(error.message, error.hint, "the Talos API to respond")
+            return GOING_DOWN
 
-    async def _wait_for_quorum(self) -> None:
-        if self._task.is_control_plane:
-            await etcd.wait_for_quorum_check(
-                MemberOperation.GOES_DOWN,
-                self._machine,
-                self._task.control_planes,
-                self._client_pool.credentials,
-                wait_options=self._wait_options,
-                accept_loss=self._task.accept_quorum_loss,
-            )
+        return await poll_until(self._machine, probe, self._wait_options)
 
     async def reboot(self, boot: str) -> None:
-        """Request a reboot, unless the boot with the ID ``boot`` is already ending. Call this inside ``drained``."""
-        await self.forfeit_leadership()
+        """Request a reboot, unless the boot with the ID ``boot`` is already ending."""
         mode = RebootMode.POWERCYCLE if self._task.power_cycle else RebootMode.DEFAULT
         await self.call_until_accepted(lambda client: client.reboot(mode), unless=boot)
 
     async def shut_down(self, is_running: PowerProbe | None = None) -> None:
-        """Shut Talos down, and wait until the platform reports the machine as off. Call this inside ``drained``.
+        """Shut Talos down, and wait until the platform reports the machine as off.
 
         The machine runs on for seconds after the Talos API is gone. A provider that found it running then would not
         start it. Without ``is_running``, the wait ends with the API. Raises NotReady.
@@ -88,12 +74,6 @@ class NodeReboot:
             return Unmet(seen, hint, "the machine to power off")
 
         await poll_until(self._machine, probe, self._wait_options)
-
-    async def forfeit_leadership(self) -> None:
-        """Transfer etcd leadership to another member."""
-        if self._task.is_control_plane and len(self._task.control_planes) > 1:
-            with contextlib.suppress(TalosError):  # best effort: etcd also elects a new leader by itself
-                await (await self._client_pool.client(self._machine)).forfeit_leadership()
 
     async def call_until_accepted(self, call: Callable[[Client], Awaitable[object]], *, unless: str = "") -> None:
         """Retry a call until it succeeds, or until the boot ``unless`` ends, which shows that the call arrived."""

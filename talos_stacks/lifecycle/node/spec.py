@@ -113,3 +113,13 @@ class Outage(Task):
 
     accept_quorum_loss: bool = field(metadata=wire("acceptQuorumLoss", bool))
     power_cycle: bool = field(default=False, kw_only=True, metadata=wire("powerCycle", bool, optional=True))
+
+
+@dataclass(frozen=True)
+class PriorState:
+    """A node before its outage. Afterwards, it only has to be as healthy as it was."""
+
+    was_ready: bool = False
+    """Talos reported the machine as ready."""
+    was_serving: bool = False
+    """Its Node was ready, so it was drained, and the workload has to recover."""

@@ -2,31 +2,32 @@
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.clients.talos.models import Stage
 from talos_stacks.health.polling import FAST_BACKOFF, Report, WaitOptions
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import NodeReboot
-from talos_stacks.lifecycle.node.spec import Outage, Task
+from talos_stacks.lifecycle.node.spec import Outage, PriorState, Task
 
 
-async def stage_and_reboot(task: Outage, configuration: str, credentials: Credentials, report: Report) -> bool:
-    """Drain the node, stage the config and reboot. Return whether the node was healthy before.
+async def stage_and_reboot(task: Outage, configuration: str, credentials: Credentials, report: Report) -> PriorState:
+    """Drain the node, stage the config and reboot. Return the node's state before.
 
     This succeeds once the node has rebooted, healthy or not: a bad config must reach the Pulumi state, or reverting it
-    would be no change. An unhealthy node is not drained, because the new config may be its fix.
+    would be no change.
     Raises NotReady, TalosError, KubernetesError, DrainError and OperationError.
     """
     wait_options = WaitOptions(timeout=task.timeout, backoff=FAST_BACKOFF, report=report)
     async with wait_options.client_pool(credentials) as client_pool:
-        node_reboot = NodeReboot(task, MachineNode(task, client_pool, wait_options), client_pool, wait_options)
-        client = await client_pool.client(task.machine)
-        boot, status = await client.boot_id(), await client.machine_status()
-        was_healthy = status.stage is Stage.RUNNING and status.ready
-        async with node_reboot.drained(drain_pods=was_healthy):
+        outage = NodeOutage(task, client_pool, wait_options)
+        node_reboot = NodeReboot(task, outage.node, client_pool, wait_options)
+        boot = await node_reboot.current_boot()
+
+        async def reboot() -> None:
             await node_reboot.stage_config(configuration)
             await node_reboot.reboot(boot)
-        await node_reboot.wait_for_reboot(boot)
-    return was_healthy
+
+        await outage.take_down(Disruption.REBOOT, reboot, lambda: node_reboot.wait_for_reboot(boot))
+    return outage.prior
 
 
 async def uncordon_node(task: Task, credentials: Credentials, wait_options: WaitOptions) -> bool:

@@ -1,6 +1,6 @@
 """Build the settings that all node operations share from the topology."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Any
 
 from talos_stacks.health.workload.spec import Check, HealthChecks
@@ -8,6 +8,12 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 ControlPlanes = Iterable[Node | KubeadmNode | NodeRef]
+
+
+def possible_members(topology: Topology, deployed: Collection[str] | None) -> tuple[Node | KubeadmNode, ...]:
+    """Return the nodes that may be etcd members. ``deployed`` names the nodes in the state, if that is known."""
+    retiring = (node for node in topology.retiring if deployed is None or node.name in deployed)
+    return (*topology.members, *(node for node in retiring if node.is_controlplane))
 
 
 def task_fields(topology: Topology, node: Node | KubeadmNode, control_planes: ControlPlanes) -> dict[str, Any]:

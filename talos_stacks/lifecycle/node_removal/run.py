@@ -18,7 +18,7 @@ from talos_stacks.health.polling import Report, WaitOptions, label, poll_until
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
-from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
+from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import KubeadmMachine
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.node_removal.steps import RemovalObservation, RemovalState, RemovalStep, next_step
@@ -61,7 +61,8 @@ async def remove_node(membership: Membership, credentials: Credentials, report: 
 async def is_up(membership: Membership, credentials: Credentials) -> bool:
     """Return whether the machine's Node is ready. If Kubernetes cannot tell, it is not."""
     async with _QUICK_PROBE.client_pool(credentials) as client_pool:
-        return await MachineNode(membership, client_pool, _QUICK_PROBE).is_up(is_unhealthy=True)
+        node = await MachineNode(membership, client_pool, _QUICK_PROBE).read_if_reachable()
+    return bool(node and node.ready)
 
 
 async def remove_old_name(membership: Membership, credentials: Credentials, report: Report) -> None:
@@ -99,11 +100,11 @@ class _Removal:
         self._client_pool = client_pool
         self._wait_options = wait_options
         self._alone = alone
-        self._node = MachineNode(membership, client_pool, wait_options)
+        self._outage = NodeOutage(membership, client_pool, wait_options)
+        self._node = self._outage.node
         self._etcd_member = EtcdMembership(membership, client_pool, wait_options)
         self._reset_boot_id = ""  # the boot ID at the time of the reset request
         self._resets = 0
-        self._has_drained = False
         self._reset_wait = wait_options
         self._steps: Mapping[RemovalStep, Callable[[], Awaitable[None]]] = {
             RemovalStep.LEAVE: self._leave,
@@ -119,6 +120,8 @@ class _Removal:
         while True:
             try:
                 observed = await self._observe()
+                if observed.state is RemovalState.UNREACHABLE and not (self._alone or self._resets):
+                    await self._node.require_other_replicas()  # Its VM is deleted next, or its disk installed over.
                 step = next_step(observed)
                 if step is RemovalStep.NOTHING:
                     break
@@ -128,12 +131,12 @@ class _Removal:
                 attempts -= 1
                 if not attempts or not _was_interrupted(error):
                     raise
-        if self._has_drained and self._machine.name in self._membership.retiring:
+        if self._outage.prior.was_serving and self._machine.name in self._membership.retiring:
             await self._wait_for_recovery()
 
     async def _wait_for_recovery(self) -> None:
         try:
-            await self._node.wait_for_recovery()
+            await self._node.wait_for_workload()
         except NotReady as error:
             raise OperationError(
                 f"{self._machine.name} was removed, but the workload has not recovered: {error}"
@@ -206,12 +209,9 @@ class _Removal:
             if await self._was_reset_aborted():
                 await self._wait_for_etcd_recovery()
         if await self._etcd_member.is_healthy():
-            return await self._reset(leaves=True)
-        async with self._uncordon_on_error():
-            await self._drain(leaves=True)
-            await self._etcd_member.wait_until_safe_to_leave()
-            await self._etcd_member.force_remove()
-        return None
+            await self._reset(leaves=True)
+        else:
+            await self._outage.take_down(Disruption.MEMBER_REMOVAL, self._etcd_member.force_remove)
 
     async def _was_reset_aborted(self) -> bool:
         """Return whether the machine aborted its reset and rebooted. A retry may succeed if etcd was only busy.
@@ -241,30 +241,34 @@ class _Removal:
         await poll_until(self._machine, probe, self._wait_options)
 
     async def _reset(self, *, leaves: bool = False) -> None:
-        async with contextlib.AsyncExitStack() as stack:
-            async with self._uncordon_on_error():
-                await self._was_reset_aborted()
-                client = await self._client_pool.client(self._machine)
-                boot = await client.boot_id()
-                is_config_in_memory = await awaits_installation(client)
-                labels = await labels_to_wipe(client, self._membership.labels)
-                await self._drain(leaves=leaves)
-                if leaves:
-                    await stack.enter_async_context(
-                        quorum_lock(self._machine, self._client_pool.credentials, self._wait_options)
-                    )
-                    await self._etcd_member.wait_until_safe_to_leave()
-                    await self._etcd_member.forfeit_leadership()
-                    self._reset_wait = self._node.allow_for_talos_drain(self._wait_options)
-                self._reset_boot_id = boot
-                self._resets += 1
-                if is_config_in_memory:
-                    await self._drop_config(client)
-                else:
-                    await client.reset(graceful=leaves, reboot=self._membership.reboot, labels=labels)
+        async with self._uncordon_on_error():
+            await self._was_reset_aborted()
+            client = await self._client_pool.client(self._machine)
+            boot = await client.boot_id()
+            is_config_in_memory = await awaits_installation(client)
+            labels = await labels_to_wipe(client, self._membership.labels)
+
+        async def reset() -> None:
+            if leaves:
+                self._reset_wait = self._node.allow_for_talos_drain(self._wait_options)
+            self._reset_boot_id = boot
+            self._resets += 1
+            if is_config_in_memory:
+                await self._drop_config(client)
+            else:
+                await client.reset(graceful=leaves, reboot=self._membership.reboot, labels=labels)
+
+        async def wait_for_start() -> None:
             await self._wait_for(
                 "the reset to start", lambda state, now: state is not RemovalState.RUNNING or now != boot
             )
+
+        if self._alone:
+            await reset()
+            await wait_for_start()
+        else:
+            disruption = Disruption.MEMBER_REMOVAL if leaves else Disruption.REMOVAL
+            await self._outage.take_down(disruption, reset, wait_for_start)
 
     async def _drop_config(self, client: Client) -> None:
         """Talos cannot reset a machine without STATE, but that machine loses its config when it goes down."""
@@ -289,14 +293,6 @@ class _Removal:
 
     def _uncordon_on_error(self) -> AbstractAsyncContextManager[None]:
         return contextlib.nullcontext() if self._alone else self._node.uncordon_on_error()
-
-    async def _drain(self, *, leaves: bool) -> None:
-        """Drain the Node, unless no cluster remains. If it ``leaves`` etcd, check quorum first."""
-        if leaves:
-            await self._etcd_member.wait_until_safe_to_leave()
-        if not self._alone and await self._node.read() is not None:
-            await self._node.drain()
-            self._has_drained = True
 
 
 def _was_interrupted(error: KubernetesError | TalosError) -> bool:

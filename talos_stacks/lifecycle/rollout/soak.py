@@ -110,7 +110,7 @@ class Soak:
         node = self._node(client_pool, machine, self._wait_options)
         try:
             await node.release_cordon()
-            await node.wait_for_recovery()
+            await node.wait_for_workload()
         except KubernetesError as error:
             raise OperationError(f"{label(machine)}: cannot repeat its soak: {error}") from None
         self._checks_passed[machine.name] = True

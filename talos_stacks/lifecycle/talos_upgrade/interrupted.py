@@ -4,18 +4,14 @@ from collections.abc import Sequence
 
 from talos_stacks.clients.kubernetes import KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.health.polling import WaitOptions
-from talos_stacks.lifecycle.node.kubernetes_node import marker_and_cordon, ready_api
+from talos_stacks.lifecycle.node.kubernetes_node import any_api, marker_and_cordon
 from talos_stacks.lifecycle.node.spec import NodeRef
-
-_QUICK_PROBE = WaitOptions(timeout=10)
 
 
 async def nodes_by_address(control_planes: Sequence[NodeRef], credentials: Credentials) -> dict[str, Node] | None:
     """Return all Nodes by address, or None if Kubernetes is unreachable."""
     try:
-        async with _QUICK_PROBE.client_pool(credentials) as client_pool:
-            api = await ready_api(client_pool, control_planes, control_planes[-1], _QUICK_PROBE)
+        async with any_api(control_planes, credentials) as api:
             all_nodes = await nodes.nodes(api)
     except (NotReady, KubernetesError):
         return None

@@ -5,7 +5,7 @@ from dataclasses import replace
 import yaml
 
 from talos_stacks.clients.talos import Client, Code, NotReady, TalosError
-from talos_stacks.clients.talos.pool import ClientPool
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import READY, Unmet, in_maintenance
 from talos_stacks.health.polling import WaitOptions, label, poll_until
 from talos_stacks.health.reconfigure import reconfigure_hint
@@ -13,7 +13,7 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import Marker
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, marker_and_cordon
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
-from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation
+from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, is_ready
 from talos_stacks.talos_features import has_lifecycle_service
 from talos_stacks.versions import parse_tag
 
@@ -61,12 +61,17 @@ class Observer:
 
         return await poll_until(self._machine, probe, self._wait_options)
 
-    async def wait_until_ready(self) -> None:
-        """Wait until the node has finished booting and is ready."""
+    async def wait_until_ready(self, marker: Marker | None) -> None:
+        """Wait until the node has finished booting, and is as ready as before the marker's installation."""
         rollback = "if the new version is the cause, run `talosctl rollback` on the node, then `up --refresh`"
 
+        async def check(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
+            if is_ready(await (await self._client()).machine_status(), marker):
+                return None
+            return await READY.check(client_pool, machine)
+
         async def probe() -> Unmet | None:
-            unmet = await READY.unmet(self._client_pool, self._machine)
+            unmet = await replace(READY, check=check).unmet(self._client_pool, self._machine)
             return unmet and replace(unmet, hint=f"{unmet.hint}; {rollback}")
 
         await poll_until(self._machine, probe, self._wait_options)
@@ -95,8 +100,9 @@ class Observer:
         if lifecycle and not is_target:
             lifecycle = not await client.passes_kernel_arguments()
         can_stage = is_target or not self._release.staged or _can_stage(await client.machine_configuration())
+        ready, unmet = is_ready(status, marker), tuple(name for name, _ in status.unmet)
         return UpgradeObservation(
-            tag, schematic, boot, status.stage, status.ready, marker, cordoned, lifecycle, can_stage
+            tag, schematic, boot, status.stage, ready, marker, cordoned, lifecycle, can_stage, unmet
         )
 
     async def _read_annotations(self, *, fail_fast: bool) -> tuple[Marker | None, bool]:

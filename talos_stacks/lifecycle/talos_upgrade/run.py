@@ -12,7 +12,8 @@ from talos_stacks.health.polling import Report, WaitOptions, label, report_heart
 from talos_stacks.health.pulling import explain_failed_pull, registry_hint
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import Marker, Phase
-from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
+from talos_stacks.lifecycle.node.kubernetes_node import operation_context
+from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.talos_upgrade.observe import Observer
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
@@ -45,7 +46,8 @@ class _Upgrade:
         self._machine = release.machine
         self._client_pool = client_pool
         self._report = wait_options.report
-        self._node = MachineNode(release, client_pool, wait_options)
+        self._outage = NodeOutage(release, client_pool, wait_options)
+        self._node = self._outage.node
         self._node_reboot = NodeReboot(release, self._node, client_pool, wait_options)
         self._observer = Observer(release, client_pool, self._node, wait_options, adopt=adopt)
         self._lost_installer = False  # this update has already lost its connection to an installer once
@@ -86,8 +88,8 @@ class _Upgrade:
         self._report(f"{label(self._machine)}: {message}")
         return installed
 
-    async def _wait(self, _: UpgradeObservation) -> None:
-        await self._observer.wait_until_ready()
+    async def _wait(self, observed: UpgradeObservation) -> None:
+        await self._observer.wait_until_ready(observed.marker)
 
     async def _install(self, observed: UpgradeObservation) -> None:
         """Install only after the quorum check and the drain, because any power failure would boot the new version."""
@@ -99,13 +101,13 @@ class _Upgrade:
             )
         client = await self._client()
         await self._pull(client)
-        async with self._node_reboot.drained():
+        async with self._outage.drained(Disruption.UPGRADE):
             await self._pull(client)  # Talos deletes an image an hour after its first pull, which may be during a drain
             await self._install_with(client, observed)
 
     async def _install_with(self, client: Client, observed: UpgradeObservation) -> None:
         self._has_started = True
-        await self._node.set_marker(Marker(Phase.INSTALLING, observed.boot, self._release.image))
+        await self._mark(Phase.INSTALLING, observed)
         try:
             async with self._heartbeat(f"installing {self._release.version}"):
                 installed = await client.install(self._release.image, timeout=self._release.timeout)
@@ -124,7 +126,7 @@ class _Upgrade:
                 f"{label(self._machine)}: {_describe_failure(installed)}; the node still runs {observed.version};"
                 " fix the cause and run `up` again"
             )
-        await self._node.set_marker(Marker(Phase.INSTALLED, observed.boot, self._release.image))
+        await self._mark(Phase.INSTALLED, observed)
 
     def _on_lost_installer(self, error: TalosError) -> None:
         """Tolerate a lost connection to the installer. The reboot shows whether it has succeeded.
@@ -150,9 +152,11 @@ class _Upgrade:
         await self._reboot(observed)
 
     async def _reboot(self, observed: UpgradeObservation) -> None:
-        async with self._node_reboot.drained():
-            await self._node_reboot.reboot(observed.boot)
-        await self._node_reboot.wait_for_reboot(observed.boot)
+        await self._outage.take_down(
+            Disruption.UPGRADE,
+            lambda: self._node_reboot.reboot(observed.boot),
+            lambda: self._node_reboot.wait_for_reboot(observed.boot),
+        )
 
     async def _legacy_upgrade(self, observed: UpgradeObservation) -> None:
         """Use the legacy Upgrade call, which installs and reboots. Its response guarantees neither."""
@@ -160,14 +164,18 @@ class _Upgrade:
         staged = is_staged(self._release, observed)
         if observed.marker is None:  # otherwise an interrupted run has pulled, and the node may be about to reboot
             await self._pull(await self._client())  # the call pulls too, but only after the Node is drained
-        async with self._node_reboot.drained():
-            await self._node_reboot.forfeit_leadership()
-            await self._request_upgrade(observed.boot, staged=staged)
-        await self._node_reboot.wait_for_reboot(observed.boot, talos_drains=not staged)
+        await self._outage.take_down(
+            Disruption.UPGRADE,
+            lambda: self._request_upgrade(observed, staged=staged),
+            lambda: self._node_reboot.wait_for_reboot(observed.boot, talos_drains=not staged),
+        )
 
-    async def _request_upgrade(self, boot: str, *, staged: bool) -> None:
+    async def _mark(self, phase: Phase, observed: UpgradeObservation) -> None:
+        await self._node.set_marker(Marker(phase, observed.boot, self._release.image, observed.unmet))
+
+    async def _request_upgrade(self, observed: UpgradeObservation, *, staged: bool) -> None:
         self._has_started = True
-        await self._node.set_marker(Marker(Phase.UPGRADING, boot, self._release.image))
+        await self._mark(Phase.UPGRADING, observed)
         force = self._release.accept_quorum_loss and sum(not node.retire for node in self._release.control_planes) == 2
 
         def upgrade(client: Client) -> Awaitable[str]:
@@ -178,12 +186,12 @@ class _Upgrade:
 
         try:
             async with self._heartbeat(f"upgrading to {self._release.version}"):
-                await self._node_reboot.call_until_accepted(upgrade, unless=boot)
+                await self._node_reboot.call_until_accepted(upgrade, unless=observed.boot)
         except TalosError:
             await self._node.finish()
             raise
         except NotReady as error:
-            if not await self._is_same_boot(boot):
+            if not await self._is_same_boot(observed.boot):
                 raise
             raise OperationError(
                 f"{label(self._machine)}: did not accept the upgrade within {self._release.timeout:.0f} s, although the"
@@ -201,7 +209,7 @@ class _Upgrade:
 
     async def _finish(self, _: UpgradeObservation) -> None:
         await self._node.finish()
-        await self._node.wait_for_recovery()
+        await self._node.wait_for_workload()
 
     async def _rolled_back(self, observed: UpgradeObservation) -> None:
         """Report a rollback. Raises OperationError, unless it was an earlier update's attempt, which is retried."""

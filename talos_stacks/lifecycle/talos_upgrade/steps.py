@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from enum import Enum
 
-from talos_stacks.clients.talos.models import Stage
+from talos_stacks.clients.talos.models import MachineStatus, Stage
 from talos_stacks.lifecycle.node.annotations import Marker, Phase
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 
@@ -29,9 +29,11 @@ class UpgradeObservation:
 
     Attributes:
         boot: Its boot ID.
+        ready: The result of ``is_ready``.
         cordoned: This provider has cordoned its Node.
         lifecycle: It can install with LifecycleService without losing kernel arguments.
         can_stage: Its next boot would install a staged upgrade.
+        unmet: The names of the unmet conditions in its machine status.
     """
 
     version: str
@@ -43,6 +45,20 @@ class UpgradeObservation:
     cordoned: bool
     lifecycle: bool
     can_stage: bool = True
+    unmet: tuple[str, ...] = ()
+
+
+def is_ready(status: MachineStatus, marker: Marker | None) -> bool:
+    """Return whether a node can start its upgrade or, with a marker, has come through it.
+
+    An unready static pod or unhealthy service stops no upgrade while the Node is ready, unless the upgrade caused it.
+    """
+    if status.stage is not Stage.RUNNING:
+        return False
+    unmet = {name for name, _ in status.unmet}
+    if not unmet or "nodeReady" in unmet:
+        return status.ready
+    return marker is None or unmet.issubset(marker.unmet)
 
 
 def next_step(target: TalosInstallation, observed: UpgradeObservation) -> UpgradeStep:

@@ -82,7 +82,7 @@ class Api:
                 return httpx.Response(200, json={"items": [p for p in self.pods if p["spec"]["nodeName"] == node_name]})
             case "GET", ["apis", "policy", "v1", "poddisruptionbudgets"]:
                 return httpx.Response(200, json={"items": self.budgets})
-            case "GET", ["apis", _, _, plural] if plural in self.others:
+            case "GET", ["apis", _, _, plural] | ["api", "v1", plural] if plural in self.others:
                 return httpx.Response(200, json={"items": self.others[plural]})
             case "GET", ["api", "v1", "namespaces", _, "pods"]:
                 self.selectors.append(request.url.params["labelSelector"])

@@ -6,12 +6,9 @@ from dataclasses import replace
 import pytest
 import pytest_asyncio
 
-from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.workload.spec import SKIP, Check, HealthChecks
-from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import kubernetes_node
-from talos_stacks.lifecycle.node.power_off import prepare_power_off
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.simulator.machine.storage import StorageLayout
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
@@ -60,19 +57,6 @@ async def test_next_update_waits_for_the_rebuild_that_an_interrupted_one_caused(
     assert await second.leftovers() == []
     assert second.count("node-uncordoned") == 2  # The drain that was interrupted is checked again.
     assert all(entry["replicas"] - entry["healthy"] < 2 for entry in lab.events("redundancy"))
-
-
-async def test_failing_check_stops_every_disruption_before_the_cordon(lab: Lab) -> None:
-    upgrade, credentials = TalosUpgrade(lab, "w1", health_checks=FAILING), lab.credentials()
-    for disruption in (
-        upgrade.run(),
-        stage_and_reboot(upgrade.release, changed(upgrade, "held"), credentials, print),
-        prepare_power_off(upgrade.release, credentials, print, shut_down=True),
-        Removal(lab, "w1", health_checks=FAILING).run(),
-    ):
-        with pytest.raises((OperationError, NotReady), match=f"no kind Missing in example.net/v1.*{SKIP}=1"):
-            await disruption
-    assert not any(map(upgrade.count, ("node-cordoned", "reboot", "reset", "power-off")))
 
 
 async def test_control_plane_without_workload_is_not_checked(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -167,7 +167,7 @@ async def test_blocked_drain_leaves_the_machine_running_and_uncordoned(cluster, 
     [
         ({CORDON: "true"}, []),
         ({}, ["unschedulable"]),
-        ({CORDON: "true", ANNOTATION: Marker(Phase.INSTALLED, "a", "b").text}, [CORDON, ANNOTATION, "unschedulable"]),
+        ({CORDON: "true", ANNOTATION: Marker(Phase.INSTALLED, "a", "b").text}, [ANNOTATION]),
     ],
     ids=["ours", "the operator's", "unfinished upgrade"],
 )

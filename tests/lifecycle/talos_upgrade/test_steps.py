@@ -5,9 +5,9 @@ from itertools import product
 
 import pytest
 
-from talos_stacks.clients.talos.models import Stage
-from talos_stacks.lifecycle.node.annotations import Marker, Phase
-from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, UpgradeStep, next_step
+from talos_stacks.clients.talos.models import MachineStatus, Stage
+from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase, marker_in
+from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, UpgradeStep, is_ready, next_step
 from tests.lifecycle.talos_upgrade.samples import AFTER, BEFORE, TARGET
 
 OTHER_IMAGE = "factory.example.net/metal-installer/other:v1.13.8"
@@ -63,6 +63,21 @@ def marker(phase: Phase, boot: str = THIS_BOOT, image: str = TARGET.image) -> Ma
 )
 def test_next_step_follows_from_observed_state(observed: UpgradeObservation, step: UpgradeStep) -> None:
     assert next_step(TARGET, observed) is step
+
+
+@pytest.mark.parametrize(
+    ("unmet", "before", "expected"),
+    [
+        ("staticPods", None, True),
+        ("nodeReady", None, False),
+        ("staticPods", ("staticPods",), True),
+        ("services", ("staticPods",), False),
+        ("services", (), False),
+    ],
+)
+def test_upgrade_tolerates_only_the_unmet_conditions_that_it_found(unmet, before, expected) -> None:
+    stored = None if before is None else marker_in({ANNOTATION: replace(marker(Phase.INSTALLED), unmet=before).text})
+    assert is_ready(MachineStatus(Stage.RUNNING, False, ((unmet, "a reason"),)), stored) is expected
 
 
 def test_staged_upgrade_uses_the_legacy_call() -> None:

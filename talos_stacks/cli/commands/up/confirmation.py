@@ -27,6 +27,10 @@ def confirm_change(stack: StackFile, flags: Sequence[str], *, yes: bool) -> Pulu
     lines = [*text.lines(changes)]
     if preview.steps and not changes.has_changes:  # in place of "no changes"
         lines[-1:] = [f"{step.op} {step.kind} {step.name}" for step in preview.steps]
+    if changes.drained_nodes:
+        from talos_stacks.cli.deployed.outages import stack_loss_lines  # slow to import
+
+        lines += stack_loss_lines(stack, changes.drained_nodes, changes.erased_nodes)
     for line in lines:
         print_result(line)
     if preview.steps and not yes:

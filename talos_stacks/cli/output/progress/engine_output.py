@@ -23,8 +23,8 @@ _CONSEQUENCES = re.compile(
     r"|.* was not changed because \S+ failed$"
 )
 """Errors that only follow from another one."""
-_NEEDS_ATTENTION = re.compile(r"ready for shutdown|keepalived|continuing anyway|may still be cordoned|without a drain")
-"""Progress messages that ask the user to act, or that report a skipped precaution."""
+_NEEDS_ATTENTION = re.compile(r"ready for shutdown|keepalived|removed the cordon")
+"""Progress messages that ask the user to act, or that report a change that no step shows."""
 
 
 @dataclass(frozen=True)

@@ -1,0 +1,80 @@
+"""What the commands that take nodes down share: the stack's lock, and the list of what will be lost."""
+
+import hashlib
+import tempfile
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from talos_stacks.cli.deployed import state
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.findings import WARNING_PREFIX
+from talos_stacks.lifecycle.node.losses import describe_losses
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.pulumi_cli import locks
+from talos_stacks.pulumi_cli.lock_holders import can_read_locks, require_unlocked
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock, remove_killed_command_locks
+from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
+
+
+class CommandLock:
+    """Keeps updates and other commands away from a cluster, as far as the backend allows. Raises CliError."""
+
+    def __init__(
+        self, context: ClusterContext, consequence: str = "nothing was changed", executable: Path | None = None
+    ) -> None:
+        """Check that the lock is free, so that nobody confirms in vain. ``consequence`` ends that error."""
+        self._context, self._consequence = context, consequence
+        executable = executable or find_tool(PULUMI)  # With --talosconfig, there may be no Pulumi.
+        target = PulumiStack(executable, context.stack.name, context.stack.folder) if executable else None
+        self._target = target if target and can_read_locks(target.backend_url()) else None
+        if not self._target:
+            name = context.stack.name
+            print_progress(f"warning: only Pulumi can take this backend's lock; make sure that {name} has no update")
+            return
+        with _as_cli_error():
+            remove_killed_command_locks(self._target)
+            require_unlocked(self._target, consequence)
+
+    @contextmanager
+    def held(self) -> Iterator[Callable[[], None]]:
+        """Hold the lock. Yields a function that raises if an update has started anyway."""
+        cluster = hashlib.sha256(self._context.credentials.ca).hexdigest()[:16]
+        waiting = f"waiting for another command on {self._context.topology.name} to finish"
+        with locks.hold(Path(tempfile.gettempdir(), f"talos-stacks-{cluster}.reboot"), lambda: print_progress(waiting)):
+            if not self._target:
+                yield lambda: None
+                return
+            with _as_cli_error(), hold_stack_lock(self._target, self._consequence) as check:
+                yield check
+
+
+def loss_lines(context: ClusterContext, drained: Collection[str], erased: Collection[str] = ()) -> list[str]:
+    """Return the lines that warn of what is lost when these nodes are drained and erased."""
+    topology = context.topology
+    kubeadm = topology.migration.kubeadm.nodes if topology.migration else ()
+    machines = {
+        node.name: NodeRef.of(node) for node in (*topology.nodes, *topology.retiring, *kubeadm) if node.name in drained
+    }
+    lines = run_async(lambda: describe_losses([*machines.values()], erased, context.members, context.credentials))
+    return [f"{WARNING_PREFIX}{lines[0]}", *lines[1:]] if lines else []
+
+
+def stack_loss_lines(stack: StackFile, drained: Collection[str], erased: Collection[str]) -> list[str]:
+    """Return ``loss_lines`` for a command that has not read the state. A failure does not stop that command."""
+    try:
+        return loss_lines(ClusterContext.of(stack, load_topology(stack), state.read(stack)), drained, erased)
+    except CliError as error:
+        return [f"{WARNING_PREFIX}it is unknown which pods and local volumes will be lost: {error}"]
+
+
+@contextmanager
+def _as_cli_error() -> Iterator[None]:
+    try:
+        yield
+    except PulumiError as error:
+        raise CliError(str(error)) from None

@@ -1,0 +1,64 @@
+"""List what draining and erasing nodes will destroy, so that a command can show it before it asks."""
+
+import asyncio
+from collections.abc import Collection, Sequence
+
+from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
+from talos_stacks.clients.kubernetes.drain import pods_to_evict
+from talos_stacks.clients.kubernetes.objects import Object
+from talos_stacks.clients.kubernetes.volumes import local_volumes
+from talos_stacks.clients.talos import Credentials, NotReady
+from talos_stacks.findings import join_names
+from talos_stacks.health.workload.last_replicas import find_last_replicas
+from talos_stacks.lifecycle.node.kubernetes_node import ONE_TRY, any_api
+from talos_stacks.lifecycle.node.spec import NodeRef
+
+_CONCURRENT_NODES = 8
+
+
+async def describe_losses(
+    drained: Sequence[NodeRef], erased: Collection[str], control_planes: Sequence[NodeRef], credentials: Credentials
+) -> list[str]:
+    """Return the lines of a warning, or none if nothing is lost. ``erased`` names some of the drained nodes."""
+    try:
+        async with any_api(control_planes, credentials, ONE_TRY) as api:
+            losses = await find_losses(api, drained, erased)
+    except (NotReady, KubernetesError):
+        return ["Kubernetes could not be queried, so it is unknown which pods and local volumes will be lost"]
+    return ["this will be lost:", *(f"  {loss}" for loss in losses)] if losses else []
+
+
+async def find_losses(api: Client, drained: Sequence[NodeRef], erased: Collection[str]) -> list[str]:
+    """Return one line for each node and kind of loss. Raises KubernetesError."""
+    limit = asyncio.Semaphore(_CONCURRENT_NODES)
+    scratch_pods: list[str] = []
+
+    async def describe(machine: NodeRef) -> list[str]:
+        async with limit:
+            node = await nodes.node_at(api, machine.address, machine.name)
+            node = node or Node.of({"metadata": {"name": machine.name}})  # volumes outlive a deleted Node
+            pods = await pods_to_evict(api, node.name)
+            lost = {"pods that no controller recreates": [_name(pod) for pod in pods if not _has_controller(pod)]}
+            if machine.name in erased:
+                lost["local volumes, if their disk is erased or leaves"] = await local_volumes(api, node)
+                last = await find_last_replicas(api, [node.name])
+                lost["last replicas of Longhorn volumes, which block the erasure"] = last
+        scratch_pods.extend(_name(pod) for pod in pods if _has_scratch_data(pod))
+        return [f"{machine.name}: {kind}: {', '.join(sorted(names))}" for kind, names in lost.items() if names]
+
+    lines = [line for lines in await asyncio.gather(*map(describe, drained)) for line in lines]
+    if scratch_pods:  # most clusters have many, and few of them matter
+        lines.append(f"the emptyDir data of {join_names(sorted(scratch_pods), limit=5)}")
+    return lines
+
+
+def _name(pod: Object) -> str:
+    return f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
+
+
+def _has_controller(pod: Object) -> bool:
+    return any(owner.get("controller") for owner in pod["metadata"].get("ownerReferences") or ())
+
+
+def _has_scratch_data(pod: Object) -> bool:
+    return any("emptyDir" in volume for volume in pod["spec"].get("volumes") or ())

@@ -1,0 +1,231 @@
+"""The one routine that takes a node down. Its callers supply only the action, such as a reboot or a reset.
+
+1. For a control plane, check that etcd keeps quorum without it.
+2. Reject the outage if it would boot an unfinished Talos upgrade.
+3. Wait for the health checks, then cordon and drain the Node. Only a Node that is not ready skips this.
+4. Before an erasure, check that the node has no last replica of a volume.
+5. For a control plane, take the quorum lock, check quorum again, and hand over the VIP and etcd leadership.
+6. Run the action. If anything up to here fails, uncordon the Node.
+7. Once the node is back, uncordon it, and wait for the health checks.
+"""
+
+import contextlib
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from dataclasses import replace
+from enum import Enum, auto
+
+from talos_stacks.clients.kubernetes import KubernetesError, Node
+from talos_stacks.clients.talos import NotReady, TalosError
+from talos_stacks.clients.talos.models import Stage
+from talos_stacks.clients.talos.pool import ClientPool, has_talos
+from talos_stacks.health import etcd, vip
+from talos_stacks.health.polling import WaitOptions, label, warn
+from talos_stacks.health.quorum import MemberOperation
+from talos_stacks.health.workload.spec import SKIP, is_skipped
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.annotations import COMMAND, CommandMarker, command_marker_in, marker_in
+from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
+from talos_stacks.lifecycle.node.kubernetes_node import QUICK_PROBE, MachineNode
+from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
+from talos_stacks.lifecycle.node.spec import Outage, PriorState, Task
+
+Action = Callable[[], Awaitable[None]]
+UNFINISHED_UPGRADE = "a Talos upgrade is unfinished; run `talos-stacks up --refresh` first"
+
+
+class Disruption(Enum):
+    """What takes a node down."""
+
+    REBOOT = auto()
+    UPGRADE = auto()
+    SHUTDOWN = auto()
+    """Talos shuts down for a change of its machine."""
+    POWER_CUT = auto()
+    """The platform stops the machine while Talos runs."""
+    WIPE = auto()
+    REMOVAL = auto()
+    """The node leaves the cluster, and is not an etcd member."""
+    MEMBER_REMOVAL = auto()
+
+
+_REMOVALS = (Disruption.REMOVAL, Disruption.MEMBER_REMOVAL)
+_ERASURES = (Disruption.WIPE, *_REMOVALS)
+
+
+class NodeOutage:
+    """One outage of one node. Methods raise NotReady, TalosError, KubernetesError, DrainError and OperationError."""
+
+    def __init__(
+        self, task: Task, client_pool: ClientPool, wait_options: WaitOptions, *, holds_quorum_lock: bool = False
+    ) -> None:
+        """Set ``holds_quorum_lock`` if the caller has the lock already, because the node goes down after the action."""
+        self.node = MachineNode(task, client_pool, wait_options)
+        self.prior = PriorState()
+        self._task, self._machine = task, task.machine
+        self._client_pool, self._wait_options = client_pool, wait_options
+        self._member = EtcdMembership(task, client_pool, wait_options)
+        self._holds_quorum_lock = holds_quorum_lock
+        self._has_checked_workload = False
+
+    async def take_down(self, disruption: Disruption, action: Action, until: Action | None = None) -> None:
+        """Take every precaution, and run the action.
+
+        ``until`` waits for the action's effect, so that the next holder of the quorum lock sees it. If that wait fails,
+        the Node stays cordoned.
+        """
+        async with contextlib.AsyncExitStack() as lock:
+            async with self.node.uncordon_on_error():
+                await self._prepare(disruption)
+                if self._is_member(disruption):
+                    if not self._holds_quorum_lock:
+                        credentials = self._client_pool.credentials
+                        await lock.enter_async_context(quorum_lock(self._machine, credentials, self._wait_options))
+                    await self._wait_for_quorum(disruption)
+                    await self._hand_over(disruption)
+                await action()
+            if until:
+                await until()
+
+    @contextlib.asynccontextmanager
+    async def drained(self, disruption: Disruption) -> AsyncIterator[None]:
+        """Take the precautions early, for a step that commits the node to going down, such as an installation."""
+        async with self.node.uncordon_on_error():
+            await self._prepare(disruption)
+            await self._wait_for_quorum(disruption)
+            yield
+
+    async def take_down_once(
+        self, command: str, boot: str, disruption: Disruption, action: Action, until: Action
+    ) -> None:
+        """End the boot with this ID, unless an interrupted run of the command has already rebooted the node.
+
+        Nothing else shows whether a plain reboot or a wipe has happened, so a marker on the Node records it. The
+        command removes that marker when it ends, with ``forgetting_command``.
+        """
+        # With fewer than three control planes, the API server that has the marker may still be starting.
+        serves_api = self._task.is_control_plane and len(self._task.control_planes) < 3
+        probe = replace(self._wait_options, timeout=self._wait_options.timeout / 4) if serves_api else QUICK_PROBE
+        node = await self.node.read_if_reachable(probe)
+        marker = command_marker_in(node.annotations) if node else None
+        if marker and marker.command == command and marker.boot != boot:
+            self.prior = PriorState(marker.was_ready, marker.was_serving)
+            self._wait_options.report(f"{label(self._machine)}: an interrupted `{command}` has already rebooted it")
+            return
+
+        async def mark_and_act() -> None:
+            if node or self.prior.was_serving:
+                started = CommandMarker(command, boot, time.time(), self.prior.was_ready, self.prior.was_serving)
+                try:
+                    await self.node.annotate({COMMAND: started.text}, QUICK_PROBE)
+                except (NotReady, KubernetesError) as error:
+                    self._warn(f"an interrupted `{command}` would start over, because it cannot be recorded: {error}")
+            await action()
+
+        await self.take_down(disruption, mark_and_act, until)
+
+    async def restore(self, prior: PriorState) -> None:
+        """Uncordon the node once it is back, and wait until the workload has recovered from its drain."""
+        try:
+            await self.node.release_cordon()
+        except (NotReady, KubernetesError) as error:
+            raise OperationError(self.node.describe_leftover_cordon(error)) from None
+        if prior.was_serving:
+            await self.node.wait_for_workload()
+
+    async def _prepare(self, disruption: Disruption) -> None:
+        await self._wait_for_quorum(disruption)
+        # A removal has just read the Node, and its machine may not run Talos.
+        is_ready = disruption in _REMOVALS or await self._is_machine_ready()
+        node, obstacle = await self._find_drain_obstacle(needs_api=is_ready)
+        self.prior = PriorState(self.prior.was_ready or is_ready, self.prior.was_serving or not obstacle)
+        await self._check_upgrade_marker(disruption, node)
+        if not obstacle:
+            await self._wait_for_workload()
+        if disruption in _ERASURES:
+            await self.node.require_other_replicas(before_drain=not obstacle)
+        if obstacle:
+            skipped = "a drain and without the health checks" if self._task.health_checks else "a drain"
+            self._warn(f"goes down without {skipped}, because {obstacle}")
+            return
+        await self.node.drain()
+        if disruption in _ERASURES:
+            await self.node.require_other_replicas()
+
+    async def _is_machine_ready(self) -> bool:
+        try:
+            status = await (await self._client_pool.client(self._machine)).machine_status()
+        except TalosError:
+            return False
+        return status.stage is Stage.RUNNING and status.ready
+
+    async def _find_drain_obstacle(self, *, needs_api: bool) -> tuple[Node | None, str]:
+        """Return the Node, and why it cannot be drained, or "" if it can.
+
+        Talos's own readiness is no such reason: any unready static pod or unhealthy service clears it. But an unready
+        machine does not wait long for an API server, because its change may be the repair.
+        """
+        try:
+            node = await self.node.read(None if needs_api else QUICK_PROBE)
+        except (NotReady, KubernetesError):
+            if needs_api:
+                raise
+            return None, "it is unhealthy and no API server is ready"
+        if node is None:
+            return None, "its Node is not registered"
+        return node, "" if node.ready else "its Node is not ready"
+
+    async def _check_upgrade_marker(self, disruption: Disruption, node: Node | None) -> None:
+        """Reject a reboot into another version, unless that would block a repair or the upgrade itself."""
+        marker = marker_in(node.annotations) if node else None
+        if node is None or marker is None or disruption in (Disruption.UPGRADE, *_REMOVALS):
+            return
+        if disruption in (Disruption.REBOOT, Disruption.WIPE):  # A machine change precedes the upgrade in an update.
+            is_unbooted = marker.boot == await (await self._client_pool.client(self._machine)).boot_id()
+            if is_unbooted or self.prior.was_ready:
+                raise OperationError(f"{self._machine.name}: {UNFINISHED_UPGRADE}")
+        self._warn("may boot another version, because a Talos upgrade is unfinished")
+
+    async def _wait_for_workload(self) -> None:
+        """Wait for the health checks before the first drain only: they need not pass while the node is drained."""
+        if self._has_checked_workload or not self._task.health_checks:
+            return
+        if is_skipped():
+            self._warn(f"skipping the health checks, because {SKIP} is set")
+        else:
+            await self.node.release_cordon()  # After an interrupted drain, the evicted pods may need this Node.
+            await self.node.wait_for_workload()
+        self._has_checked_workload = True
+
+    def _is_member(self, disruption: Disruption) -> bool:
+        return self._task.is_control_plane and disruption is not Disruption.REMOVAL
+
+    async def _wait_for_quorum(self, disruption: Disruption) -> None:
+        if disruption is Disruption.MEMBER_REMOVAL:
+            await self._member.wait_until_safe_to_leave()
+        elif self._is_member(disruption):
+            await etcd.wait_for_quorum_check(
+                MemberOperation.GOES_DOWN,
+                self._machine,
+                self._task.control_planes,
+                self._client_pool.credentials,
+                wait_options=self._wait_options,
+                accept_loss=isinstance(self._task, Outage) and self._task.accept_quorum_loss,
+            )
+
+    async def _hand_over(self, disruption: Disruption) -> None:
+        """Move etcd leadership and the VIP to the other control planes.
+
+        When Talos itself goes down, it gives the VIP up before it stops any pod (``stopAndRemoveAllPods`` waits for the
+        finalizer of operator/vip.go). After a power cut, the VIP would stay until its lease expires.
+        """
+        peers = [peer for peer in self._task.control_planes if peer != self._machine]
+        if not peers:
+            return
+        if disruption is Disruption.POWER_CUT:
+            talos_peers = [peer for peer in peers if has_talos(peer)]
+            await vip.hand_off(self._client_pool, self._machine, self._wait_options, talos_peers)
+        await self._member.forfeit_leadership()
+
+    def _warn(self, message: str) -> None:
+        warn(self._wait_options.report, f"{label(self._machine)}: {message}")
