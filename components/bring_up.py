@@ -373,8 +373,9 @@ class _Children:
     def _addresses(self, nodes: Iterable[Node]) -> pulumi.Output[list[str]]:
         return pulumi.Output.all(*(self._args.machines[node.name].address for node in nodes))
 
-    def _talos_options(self, **options: Any) -> pulumi.ResourceOptions:
-        return pulumi.ResourceOptions(parent=self._parent, provider=self._args.provider, **options)
+    def _talos_options(self, hooks: pulumi.ResourceHookBinding, **options: Any) -> pulumi.ResourceOptions:
+        hooks = _merge_hooks(hooks, self._endpoints.call_hooks)
+        return pulumi.ResourceOptions(parent=self._parent, provider=self._args.provider, hooks=hooks, **options)
 
     def _lifecycle_options(self, **options: Any) -> pulumi.ResourceOptions:
         return pulumi.ResourceOptions(parent=self._parent, provider=self._args.lifecycle_provider, **options)

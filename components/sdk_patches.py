@@ -1,13 +1,14 @@
 """Check the Pulumi CLI version, and wrap or patch internals of the pinned Pulumi SDK."""
 
+import asyncio
 import os
 import sys
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from types import TracebackType
 from typing import TypeVar
 
 import pulumi
-from pulumi.runtime import mocks, resource, settings
+from pulumi.runtime import mocks, resource, settings, stack
 from pulumi.runtime.proto.source_pb2 import StackTrace
 from pulumi.runtime.sync_await import _sync_await
 
@@ -19,6 +20,9 @@ REQUIRED_VERSION = ">=3.274.1"
 """The oldest tested Pulumi CLI. Every cluster registers state migrations, which versions up to 3.259 lack.
 
 Pulumi.yaml has the same range, but versions from 2025 and earlier ignore that key."""
+
+_CLEANUPS: dict[asyncio.AbstractEventLoop, list[Callable[[], Awaitable[None]]]] = {}
+"""The Automation API runs several programs in one process, each with its own event loop."""
 
 
 def require_pulumi_version() -> None:
@@ -41,6 +45,20 @@ def run_blocking(awaitable: Awaitable[T]) -> T:
     them, because the SDK expands it to the children that exist at that moment.
     """
     return _sync_await(awaitable)
+
+
+def at_end_of_run(cleanup: Callable[[], Awaitable[None]]) -> None:
+    """Await a function when the program has finished or failed, as the last thing that its event loop does."""
+    _CLEANUPS.setdefault(asyncio.get_running_loop(), []).append(cleanup)
+    vars(stack)["_shutdown_callbacks"] = _end_run
+
+
+async def _end_run() -> None:
+    try:
+        await settings._shutdown_callbacks()  # type: ignore[no-untyped-call]
+    finally:
+        for cleanup in _CLEANUPS.pop(asyncio.get_running_loop(), ()):
+            await cleanup()
 
 
 def parallel_steps() -> int:

@@ -13,6 +13,7 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.machinery.go_formats import parse_go_duration
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.pulumi_cli.replace_targets import is_targeted, replace_targets
 from talos_stacks.pulumi_state import StateResource, reveal
@@ -22,6 +23,7 @@ from ..state.deployed import DeployedState
 from .server import Relay
 from .trust import NodeTrust
 
+_PROVIDER_TIMEOUT = "10m"
 _KUBECONFIG_RENEWAL = timedelta(days=31)
 """The provider fetches a kubeconfig again 30 days before it expires. The extra day covers the update itself."""
 
@@ -39,6 +41,9 @@ class RelayEndpoints:
         guard = pulumi.ResourceHook("relay check", self._require_relay)
         self.apply_hooks = pulumi.ResourceHookBinding(before_create=[guard], before_update=[guard])
         self.kubeconfig_hooks = pulumi.ResourceHookBinding(before_create=[guard])
+        announce = pulumi.ResourceHook("announce call to relay", self._announce)
+        self.call_hooks = pulumi.ResourceHookBinding(before_create=[announce], before_update=[announce])
+        """For all three resource types. They must be the last hooks, after which the provider's call is certain."""
 
     def for_bootstrap(self) -> pulumi.Output[str]:
         """Return the endpoint of the Bootstrap, which ignores all changes."""
@@ -96,6 +101,12 @@ class RelayEndpoints:
                 f"{args.name}: the Talos provider would call {endpoint or 'the node'} without verifying it; run"
                 f" `talos-stacks up --replace {shlex.quote(args.urn)}`, which repeats the call and keeps the machine"
             )
+
+    async def _announce(self, args: pulumi.ResourceHookArgs) -> None:
+        inputs = await pulumi.Output.from_input(args.new_inputs).future() or {}
+        if inputs.get("endpoint") == await self._relay.address():  # most updates of the Kubeconfig make no call
+            timeout = (inputs.get("timeouts") or {}).get("create", _PROVIDER_TIMEOUT)  # an update has the same
+            self._relay.calls.expect(inputs["node"], (parse_go_duration(timeout) or 0) / 1e9)
 
 
 def _stored(resource: StateResource, name: str) -> Any:

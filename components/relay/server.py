@@ -4,13 +4,14 @@ The provider first connects without verification or a client certificate, and st
 answer (``talosClientOp`` in its pkg/talos/util.go). The relay rejects that attempt, as a configured node does.
 """
 
-import contextlib
 import io
 import ssl
 import tarfile
-from collections.abc import AsyncIterator
+import traceback
+from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
-from typing import Any
+from functools import partial
+from typing import Any, TypeVar
 
 import pulumi
 from cryptography.hazmat.primitives.asymmetric import ed25519
@@ -39,7 +40,11 @@ from talos_stacks.topology import Node, Topology
 from ..recovery import Recovery
 from .apply import apply_config
 from .bootstrap import bootstrap_once
+from .calls import ProviderCalls, StoppedError, retry
+from .shutdown import close_before_exit
 from .trust import NodeTrust
+
+T = TypeVar("T")
 
 _LOOPBACK = "127.0.0.1"
 _FINAL = Code.INVALID_ARGUMENT
@@ -66,6 +71,7 @@ class Relay:
         self._trust = trust
         self._recovery = recovery
         self._nodes: dict[str, Node] = {}
+        self.calls = ProviderCalls()
         self.address = Once(self._serve)
         """Starts the relay on first use, and returns its address."""
 
@@ -79,7 +85,12 @@ class Relay:
         self._server = Server([self], status_details_codec=NoDetails())
         await self._server.start(_LOOPBACK, 0, ssl=_server_context(authority))
         port = self._server._server.sockets[0].getsockname()[1]  # type: ignore[union-attr]
+        close_before_exit(self._close)
         return f"{_LOOPBACK}:{port}"
+
+    async def _close(self) -> None:
+        await self.calls.stop()
+        self._server.close()
 
     def __mapping__(self) -> dict[str, Handler]:
         """Return the gRPC handlers, as grpclib requires."""
@@ -92,47 +103,60 @@ class Relay:
         return {f"/machine.MachineService/{name}": handler for name, handler in handlers.items()}
 
     async def _apply(self, stream: Stream[ApplyConfigurationRequest, ApplyConfigurationResponse]) -> None:
-        async with self._call(stream) as (request, credentials):
-            config, mode = request.data.decode(), ApplyMode(request.mode)
-            await apply_config(self._target(stream), config, mode, credentials, self._trust)
+        request, credentials = await self._receive(stream)
+        node = self._target(stream)
+        attempt = partial(apply_config, node, request.data.decode(), ApplyMode(request.mode), credentials, self._trust)
+        await self._run(stream, partial(retry, node, attempt, "the node to accept its config"))
         await stream.send_message(ApplyConfigurationResponse(messages=[ApplyConfiguration()]))
 
     async def _bootstrap(self, stream: Stream[BootstrapRequest, BootstrapResponse]) -> None:
-        async with self._call(stream, is_retryable=False) as (_, credentials):
-            await bootstrap_once(self._topology, credentials, self._recovery)
+        _, credentials = await self._receive(stream)
+        await self._run(stream, lambda _: bootstrap_once(self._topology, credentials, self._recovery))
         await stream.send_message(BootstrapResponse(messages=[Bootstrap()]))
 
     async def _kubeconfig(self, stream: Stream[Empty, Data]) -> None:
-        async with self._call(stream) as (_, credentials):
-            node = self._target(stream)
-            async with Client(str(node.address), credentials, name=node.name, timeout=_KUBECONFIG_TIMEOUT) as client:
-                kubeconfig = await client.kubeconfig()
+        _, credentials = await self._receive(stream)
+        node = self._target(stream)
+        attempt = partial(_fetch_kubeconfig, node, credentials)
+        kubeconfig = await self._run(stream, partial(retry, node, attempt, "the kubeconfig"))
         await stream.send_message(Data(bytes=_archive(kubeconfig.encode())))
 
-    @contextlib.asynccontextmanager
-    async def _call(
-        self, stream: Stream[Any, Any], *, is_retryable: bool = True
-    ) -> AsyncIterator[tuple[Any, Credentials]]:
-        """Authorize a call, yield its request and the credentials, and convert errors, which have no secrets."""
+    async def _receive(self, stream: Stream[Any, Any]) -> tuple[Any, Credentials]:
+        """Authorize a call, and return its request and the credentials."""
         # The CA also signs the certificates of lesser roles, and the relay acts as os:admin.
         subject = ((stream.peer and stream.peer.cert()) or {}).get("subject", ())
         if not any(("organizationName", "os:admin") in names for names in subject):
             raise GRPCError(Code.PERMISSION_DENIED, "not authorized")
         credentials = await self._credentials.future()
         assert credentials is not None  # noqa: S101 - the machine secrets are always known in an update
+        return await stream.recv_message(), credentials
+
+    async def _run(self, stream: Stream[Any, Any], work: Callable[[float], Awaitable[T]]) -> T:
+        """Do the work of a call, and turn any failure into a final answer without secrets."""
         try:
-            yield await stream.recv_message(), credentials
-        except TalosError as error:
-            raise GRPCError(error.code if is_retryable else _FINAL, str(error)) from None
-        except (NotReady, CredentialsError, SnapshotError) as error:
+            return await self.calls.run(_address(stream), stream.peer._transport, work)
+        except (TalosError, NotReady, CredentialsError, SnapshotError, StoppedError) as error:
             raise GRPCError(_FINAL, str(error)) from None
+        except Exception as error:  # its text could quote the config
+            frame = traceback.extract_tb(error.__traceback__)[-1]
+            cause = f"{type(error).__name__} at {frame.filename}:{frame.lineno}"
+            raise GRPCError(_FINAL, f"{_address(stream)}: unexpected {cause}; run `up` again to resume") from None
 
     def _target(self, stream: Stream[Any, Any]) -> Node:
-        """Return the node that a call is for. Talos's client has two headers for it."""
-        address = str(stream.metadata and (stream.metadata.get("node") or stream.metadata.get("nodes")))
+        address = _address(stream)
         if address not in self._nodes:
             raise GRPCError(_FINAL, f"{address} is not a node that this update changes")
         return self._nodes[address]
+
+
+def _address(stream: Stream[Any, Any]) -> str:
+    """Return the address of the node that a call is for. Talos's client has two headers for it."""
+    return str(stream.metadata and (stream.metadata.get("node") or stream.metadata.get("nodes")))
+
+
+async def _fetch_kubeconfig(node: Node, credentials: Credentials) -> str:
+    async with Client(str(node.address), credentials, name=node.name, timeout=_KUBECONFIG_TIMEOUT) as client:
+        return await client.kubeconfig()
 
 
 def _archive(kubeconfig: bytes) -> bytes:

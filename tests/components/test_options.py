@@ -234,11 +234,11 @@ MACHINE_CHANGE = ("platform preflight", "report machine reboots", "health gate b
     ("kind", "moment", "hooks"),
     [
         ("Membership", "before_create", ["record new resource", "report machine replacement"]),
-        ("ConfigurationApply", "before_create", ["relay check", "health gate before join"]),
+        ("ConfigurationApply", "before_create", ["relay check", "health gate before join", "announce call to relay"]),
         (
             "ConfigurationApply",
             "before_update",
-            ["relay check", "report config impact", "health gate before config change"],
+            ["relay check", "report config impact", "health gate before config change", "announce call to relay"],
         ),
         ("ConfigurationApply", "after_create", ["health gate after join"]),
         ("ConfigurationApply", "after_update", ["health gate after config change"]),
@@ -259,8 +259,8 @@ MACHINE_CHANGE = ("platform preflight", "report machine reboots", "health gate b
         ("Instance", "before_update", [*MACHINE_CHANGE]),
         ("Instance", "after_update", ["health gate after machine change"]),
         ("Instance", "on_error", ["a server is in error", "a machine failed"]),
-        ("Bootstrap", "before_create", ["wait for installation"]),
-        ("Kubeconfig", "before_create", ["relay check", "wait for cluster health"]),
+        ("Bootstrap", "before_create", ["wait for installation", "announce call to relay"]),
+        ("Kubeconfig", "before_create", ["relay check", "wait for cluster health", "announce call to relay"]),
     ],
 )
 def test_health_gate_hooks_surround_each_change(kind: str, moment: str, hooks: list[str], resources: Requests) -> None:

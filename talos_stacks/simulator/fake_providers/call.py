@@ -1,6 +1,5 @@
-"""Cancellation and error handling for gRPC calls from Pulumi."""
+"""Error handling for gRPC calls from Pulumi."""
 
-import asyncio
 import traceback
 from typing import Any, NoReturn
 
@@ -27,24 +26,16 @@ class InitError(ProviderError):
 
 
 class Call:
-    """The context manager for one call. It makes the call cancellable, and turns an exception into a gRPC status."""
+    """The context manager for one call. It turns an exception into a gRPC status."""
 
-    def __init__(self, context: Context, running: set[asyncio.Task[Any]]) -> None:
-        """The call's task is in ``running`` for as long as the call lasts."""
+    def __init__(self, context: Context) -> None:
         self._context = context
-        self._running = running
-        self._task = asyncio.current_task()
 
     async def __aenter__(self) -> None:
-        if self._task is not None:
-            self._running.add(self._task)
+        pass
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, _: object) -> None:
         """Report an unexpected exception by type and location only, since its text could contain a secret."""
-        if self._task is not None:
-            self._running.discard(self._task)
-        if isinstance(error, asyncio.CancelledError):
-            await self._abort(grpc.StatusCode.CANCELLED, "the update was interrupted")
         if isinstance(error, InitError):
             self._context.set_trailing_metadata((("grpc-status-details-bin", error.status.SerializeToString()),))
         if isinstance(error, ProviderError):

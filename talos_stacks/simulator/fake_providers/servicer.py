@@ -4,9 +4,7 @@ Every failure becomes a one-line error. An unexpected exception is reported by t
 which could contain a secret.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Any
 
 from google.protobuf import empty_pb2
 from google.protobuf.struct_pb2 import Struct
@@ -49,10 +47,6 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         """``log`` takes a URN and a warning for the user."""
         self._provider = provider
         self._log = log
-        self._running: set[asyncio.Task[Any]] = set()
-
-    def _call(self, context: Context) -> Call:
-        return Call(context, self._running)
 
     def _resource(self, urn: str) -> Resource:
         async def warn(message: str) -> None:
@@ -68,7 +62,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
     async def Check(self, request: proto.CheckRequest, context: Context) -> proto.CheckResponse:  # noqa: N802
         """Check a resource's inputs."""
-        async with self._call(context):
+        async with Call(context):
             resource = self._resource(request.urn)
             inputs, declared = decode(request.news), resource.schema.inputs
             failures = check_properties(declared, bridge.without_marks(inputs))
@@ -83,7 +77,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
     async def Diff(self, request: proto.DiffRequest, context: Context) -> proto.DiffResponse:  # noqa: N802
         """Compute the changes and replacements."""
-        async with self._call(context):
+        async with Call(context):
             resource = self._resource(request.urn)
             state, inputs, planned = await plan_update(resource, request)
             replaced = resource.replacements(state, planned, changed_properties(state, planned))
@@ -93,7 +87,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
     async def Create(self, request: proto.CreateRequest, context: Context) -> proto.CreateResponse:  # noqa: N802
         """Create a resource, or preview its creation."""
-        async with self._call(context):
+        async with Call(context):
             resource = self._resource(request.urn)
             inputs = configuration(resource, decode(request.properties))
             planned = await resource.plan(None, inputs)
@@ -109,7 +103,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
     async def Read(self, request: proto.ReadRequest, context: Context) -> proto.ReadResponse:  # noqa: N802
         """Refresh a resource, or import one when no state is given."""
-        async with self._call(context):
+        async with Call(context):
             resource = self._resource(request.urn)
             resource_id, before = request.id, stored_state(resource, request.properties)
             state: Properties | None
@@ -131,7 +125,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
     async def Update(self, request: proto.UpdateRequest, context: Context) -> proto.UpdateResponse:  # noqa: N802
         """Update a resource, or preview its update."""
-        async with self._call(context):
+        async with Call(context):
             resource = self._resource(request.urn)
             _, inputs, planned = await plan_update(resource, request)
             if not request.preview:
@@ -141,14 +135,14 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
     async def Delete(self, request: proto.DeleteRequest, context: Context) -> empty_pb2.Empty:  # noqa: N802
         """Delete a resource."""
-        async with self._call(context):
+        async with Call(context):
             resource = self._resource(request.urn)
             await resource.delete(request.id, stored_state(resource, request.properties))
             return empty_pb2.Empty()
 
     async def Invoke(self, request: proto.InvokeRequest, context: Context) -> proto.InvokeResponse:  # noqa: N802
         """Call a function."""
-        async with self._call(context):
+        async with Call(context):
             if request.tok not in self._provider.functions:
                 raise ProviderError(f"{request.tok} is not simulated")
             result = self._provider.functions[request.tok](without_nulls(decode(request.args)))
@@ -159,7 +153,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
     async def CheckConfig(self, request: proto.CheckRequest, context: Context) -> proto.CheckResponse:  # noqa: N802
         """Check the provider's own configuration."""
-        async with self._call(context):
+        async with Call(context):
             config = without_nulls(decode(request.news))
             plain = plain_configuration(self._provider.configuration, config)
             failures = check_properties(self._provider.configuration, plain)
@@ -175,7 +169,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         self, request: proto.ConfigureRequest, context: Context
     ) -> proto.ConfigureResponse:
         """Apply the provider's configuration."""
-        async with self._call(context):
+        async with Call(context):
             config = without_nulls(decode(request.args))
             await self._provider.configure(plain_configuration(self._provider.configuration, config))
             return proto.ConfigureResponse(supportsPreview=True)
@@ -198,9 +192,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         return proto.GetSchemaResponse(schema=f'{{"name": "{name}", "version": "{version}"}}')
 
     async def Cancel(self, request: empty_pb2.Empty, context: Context) -> empty_pb2.Empty:  # noqa: N802
-        """Cancel all running calls, because Pulumi was interrupted."""
-        for task in self._running:
-            task.cancel()
+        """Do nothing, like both kinds of Pulumi's Terraform bridge. Pulumi then waits for the running calls."""
         return empty_pb2.Empty()
 
 

@@ -1,10 +1,13 @@
 """The relay, called as the Talos provider calls it."""
 
 import asyncio
+import signal
 from types import SimpleNamespace
 
 import pulumi
 import pytest
+from pulumi.runtime import stack
+from talos_stacks.components.relay.calls import StoppedError
 from talos_stacks.components.relay.server import Relay
 
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, TalosError
@@ -31,8 +34,13 @@ async def relay(lab):
     server = Relay(None, *secrets, SimpleNamespace(allows_unverified=allows_unverified), None)
     server.add_node(handle.node, NodeRef("a", handle.node))
     handle.endpoint = await server.address()
+    handle.calls = server.calls
     yield handle
-    server._server.close()
+    await end_run()
+
+
+async def end_run():
+    await stack._shutdown_callbacks()
 
 
 async def apply(lab, relay, config, mode=ApplyMode.AUTO):
@@ -51,6 +59,7 @@ async def test_impostor_gets_the_config_only_without_the_relay(lab, relay):
 
 async def test_impostor_cannot_provide_the_kubeconfig(lab, relay):
     relay.is_new = True
+    relay.calls.expect(relay.node, 2)
     async with impostor_at(relay.node) as impostor:
         with pytest.raises(TalosError):
             await call_in_any_mode(vars(relay), lab.credentials(), Client.kubeconfig)
@@ -83,6 +92,76 @@ async def test_rejection_does_not_quote_the_config(lab, relay):
     with pytest.raises(TalosError, match=r"immediate mode.*set rollout\.applyMode to auto or staged") as caught:
         await apply(lab, relay, changed, ApplyMode.NO_REBOOT)
     assert "hunter2" not in str(caught.value) and "[redacted]" not in str(caught.value)
+
+
+@pytest.fixture
+def waiting(monkeypatch):
+    """An event that is set when the relay reports a failed attempt."""
+    event = asyncio.Event()
+    monkeypatch.setattr(pulumi.log, "info", lambda _: event.set())
+    return event
+
+
+async def assert_final_answer(call, message):
+    with pytest.raises(TalosError, match=message) as caught:
+        await call
+    assert caught.value.code is Code.INVALID_ARGUMENT, "the provider would retry"
+
+
+async def test_one_call_lasts_until_the_node_accepts_its_config(lab, relay, waiting):
+    relay.is_new = True
+    call = asyncio.create_task(apply(lab, relay, lab.configuration("a")))
+    await waiting.wait()
+    await lab.in_maintenance("a", 11)
+    await call
+    assert len(lab.events("configuration")) == 1
+
+
+async def test_timeout_is_final_and_names_the_cause(lab, relay):
+    relay.calls.expect(relay.node, 4)
+    await assert_final_answer(apply(lab, relay, ""), "to accept its config; last seen: no connection")
+
+
+async def test_unexpected_error_is_final_and_hides_its_text(lab, relay, monkeypatch):
+    monkeypatch.setattr("talos_stacks.components.relay.server.apply_config", lambda _, config, *__: int(config))
+    await assert_final_answer(apply(lab, relay, "hunter2"), "^(?!.*hunter2).*unexpected ValueError")
+
+
+@pytest.mark.parametrize("operation", [Client.kubeconfig, lambda client: client.apply("")])
+async def test_end_of_the_run_answers_an_open_call_and_frees_the_port(lab, relay, waiting, operation):
+    call = asyncio.create_task(call_in_any_mode(vars(relay), lab.credentials(), operation))
+    await waiting.wait()
+    await end_run()
+    await assert_final_answer(call, "the update was stopped")
+    with pytest.raises(ConnectionRefusedError):
+        await asyncio.open_connection(*relay.endpoint.split(":"))
+
+
+async def test_end_of_the_run_waits_for_an_announced_call_and_allows_no_other(lab, relay):
+    relay.calls.expect(relay.node, 600)
+    end = asyncio.create_task(end_run())
+    await assert_final_answer(apply(lab, relay, ""), "the update was stopped")
+    with pytest.raises(StoppedError):
+        relay.calls.expect(relay.node, 600)
+    await end
+
+
+@pytest.fixture(params=[signal.SIGINT, signal.SIGTERM])
+def trapped(request):
+    """A signal whose usual effect is an entry in ``received``."""
+    received = []
+    previous = signal.signal(request.param, lambda number, _: received.append(number))
+    yield SimpleNamespace(number=request.param, received=received)
+    signal.signal(request.param, previous)
+
+
+async def test_signal_takes_effect_after_open_calls_are_answered(trapped, lab, relay, waiting):
+    call = asyncio.create_task(apply(lab, relay, ""))
+    await waiting.wait()
+    signal.raise_signal(trapped.number)
+    assert trapped.received == []
+    await assert_final_answer(call, "the update was stopped")
+    await until(lambda: trapped.received == [trapped.number], "the signal")
 
 
 @pytest.mark.skipif(not TALOSCTL, reason="talosctl is not on PATH")

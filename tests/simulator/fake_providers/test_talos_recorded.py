@@ -7,7 +7,6 @@ import grpc
 import pytest
 from pulumi.runtime.proto import provider_pb2 as proto
 
-from talos_stacks.clients.talos.models import ApplyMode
 from talos_stacks.machinery import kubeconfig
 from talos_stacks.simulator.fake_providers.talos import connect
 from talos_stacks.simulator.fake_providers.talos.provider import Talos
@@ -54,7 +53,7 @@ class Machine:
     async def disks(self) -> tuple[()]:
         return ()
 
-    async def apply(self, configuration: str, *, mode: ApplyMode = ApplyMode.AUTO, dry_run: bool = False) -> None:
+    async def apply(self, configuration: str, **_: Any) -> None:
         assert "machine:" in configuration
 
 
@@ -65,7 +64,7 @@ async def plugin(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Plugin]:
         "talos_stacks.simulator.fake_providers.talos.machine_secrets.generate_secrets", lambda _: secrets()
     )
 
-    async def bootstrap(_: Any) -> None:
+    async def bootstrap(_: Any, **__: Any) -> None:
         return None
 
     async def fetch(_: Any) -> str:

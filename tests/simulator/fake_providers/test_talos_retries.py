@@ -1,4 +1,4 @@
-"""The fake Talos provider's retries, timeouts and cancellation."""
+"""The fake Talos provider's retries and timeouts."""
 
 import asyncio
 
@@ -8,39 +8,6 @@ from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.errors import Code
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.talos import connect
-
-
-async def test_cancellation_lets_a_running_call_finish() -> None:
-    started, finish = asyncio.Event(), asyncio.Event()
-
-    async def call() -> str:
-        started.set()
-        await finish.wait()
-        return "applied"
-
-    task = asyncio.create_task(connect.retry(call, 60, "Error"))
-    await started.wait()
-    task.cancel()
-    await asyncio.sleep(0)
-    finish.set()
-    assert await task == "applied"
-
-
-async def test_cancellation_stops_retrying_after_a_failed_call() -> None:
-    started, finish = asyncio.Event(), asyncio.Event()
-
-    async def call() -> str:
-        started.set()
-        await finish.wait()
-        raise TalosError("cp-1", Code.UNAVAILABLE, "it reboots")
-
-    task = asyncio.create_task(connect.retry(call, 60, "Error"))
-    await started.wait()
-    task.cancel()
-    await asyncio.sleep(0)
-    finish.set()
-    with pytest.raises(asyncio.CancelledError):
-        await task
 
 
 @pytest.mark.parametrize("hangs", [True, False])

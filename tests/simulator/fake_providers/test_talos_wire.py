@@ -1,10 +1,12 @@
 """The fake Talos provider's calls to nodes, over real TLS."""
 
+import asyncio
 from collections.abc import AsyncIterator
 from typing import Any
 
 import grpc
 import pytest
+from google.protobuf.empty_pb2 import Empty
 from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
@@ -12,6 +14,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.simulator.fake_providers.talos import bundle, connect
 from talos_stacks.simulator.fake_providers.talos.provider import Talos
+from talos_stacks.simulator.fake_providers.values import UNKNOWN
 from tests.simulator.fake_providers.machine import Machine, Mode, running
 from tests.simulator.fake_providers.plugin import Plugin, serve
 
@@ -60,6 +63,38 @@ async def test_unavailable_node_is_retried(plugin: Plugin, configuration: str) -
     async with running(Machine(fail=fail), configured=True) as machine:
         await plugin.create(APPLY, machine.inputs(machineConfigurationInput=configuration))
     assert machine.calls == ["apply"] * 4
+
+
+async def test_cancel_does_not_end_the_retries(plugin: Plugin, configuration: str) -> None:
+    called, canceled = asyncio.Event(), asyncio.Event()
+
+    def fail(call: str, times: int) -> None:
+        called.set()
+        if not canceled.is_set():
+            raise GRPCError(Status.UNAVAILABLE, "apid is not ready")
+
+    async with running(Machine(fail=fail), configured=True) as machine:
+        creation = asyncio.create_task(plugin.create(APPLY, machine.inputs(machineConfigurationInput=configuration)))
+        await called.wait()
+        await plugin.stub.Cancel(Empty())
+        canceled.set()
+        await creation
+    assert machine.calls.count("apply") > 1
+
+
+async def test_bootstrap_first_connects_without_verification(plugin: Plugin) -> None:
+    async with running(Machine(), configured=False) as machine:
+        await plugin.create(BOOTSTRAP, machine.inputs(timeouts={"create": "20s"}))
+    assert machine.calls == ["disks", "bootstrap"]
+
+
+async def test_unknown_endpoint_hides_a_change_of_the_merged_config(plugin: Plugin, configuration: str) -> None:
+    async with running(Machine(), configured=True) as machine:
+        inputs = machine.inputs(machineConfigurationInput=configuration)
+        _, state = await plugin.create(APPLY, inputs)
+    changed = inputs | {"endpoint": UNKNOWN, "machineConfigurationInput": f"{configuration}# changed"}
+    response = await plugin.diff(APPLY, state, changed)
+    assert sorted(response.diffs) == ["endpoint", "machineConfigurationInput", "resolvedApplyMode"]
 
 
 async def test_config_rejected_by_the_node_fails_immediately(plugin: Plugin, configuration: str) -> None:

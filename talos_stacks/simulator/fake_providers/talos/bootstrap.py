@@ -1,5 +1,7 @@
 """``Bootstrap``: bootstraps etcd on one control plane node."""
 
+from functools import partial
+
 from talos_stacks.clients.talos import Client
 from talos_stacks.simulator.fake_providers.resource import Resource
 from talos_stacks.simulator.fake_providers.schema import Failure
@@ -32,8 +34,9 @@ class Bootstrap(Resource):
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Retry the bootstrap until it succeeds or times out. Only InvalidArgument fails immediately."""
         credentials = bundle.credentials(inputs)
+        bootstrap = partial(Client.bootstrap, timeout=connect.NO_DEADLINE)
         await connect.retry(
-            lambda: connect.call_authenticated(planned, credentials, Client.bootstrap),
+            lambda: connect.call_in_any_mode(planned, credentials, bootstrap),
             connect.timeout_of(planned, "create"),
             "Error bootstrapping node",
         )

@@ -55,8 +55,10 @@ class ConfigurationApply(Resource):
         if isinstance(planned.get("onDestroy"), dict):
             planned["onDestroy"] = {**_ON_DESTROY, **planned["onDestroy"]}
         if has_unknown([planned["node"], planned["endpoint"], _base_config(inputs), inputs.get("configPatches")]):
-            unknown = ("machineConfiguration", "machineConfigurationHash", "resolvedApplyMode")
-            return {**planned, **dict.fromkeys(unknown, UNKNOWN)}
+            # Both have the plan modifier UseStateForUnknown.
+            names = ("machineConfiguration", "machineConfigurationHash")
+            kept = {name: get(state, name, default=UNKNOWN) for name in names}
+            return {**planned, **kept, "resolvedApplyMode": UNKNOWN}
         merged = _merge_patches(inputs)
         planned["machineConfigurationHash"] = hashlib.sha256(merged.encode()).hexdigest()
         if "machineConfigurationInput" in inputs:
@@ -134,7 +136,9 @@ async def _apply(planned: Properties, inputs: Properties, operation: str) -> Non
     merged = planned.get("machineConfiguration") or _merge_patches(inputs)
     mode = ApplyMode[planned["resolvedApplyMode"].upper()]
     await connect.retry(
-        lambda: connect.call_in_any_mode(planned, credentials, lambda client: client.apply(merged, mode=mode)),
+        lambda: connect.call_in_any_mode(
+            planned, credentials, lambda client: client.apply(merged, mode=mode, timeout=connect.NO_DEADLINE)
+        ),
         connect.timeout_of(planned, operation),
         "Error applying configuration",
     )

@@ -1,11 +1,10 @@
 """Call the Talos API with the real provider's TLS fallback and retries.
 
-For most resources, the real provider first connects without a client certificate and lists the disks. Only if that
+The real provider first connects without a client certificate and lists the disks. Only if that
 fails does it connect with the certificate. It retries any error but InvalidArgument until the timeout.
 """
 
 import asyncio
-import contextlib
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
@@ -20,6 +19,8 @@ T = TypeVar("T")
 Operation = Callable[[Client], Awaitable[T]]
 
 DEFAULT_TIMEOUT = 600.0  # seconds
+NO_DEADLINE = 86400.0
+"""Seconds for one call. In the real provider, only the resource's timeout ends a call."""
 _FIRST_WAIT, _SHORTEST_WAIT, _LONGEST_WAIT = 0.1, 0.5, 10.0  # seconds
 
 
@@ -39,7 +40,8 @@ async def call_in_any_mode(properties: Properties, credentials: Credentials, ope
     async with _client(properties, None) as client:
         if await _is_in_maintenance(client):
             return await operation(client)
-    return await call_authenticated(properties, credentials, operation)
+    async with _client(properties, credentials, timeout=NO_DEADLINE) as client:
+        return await operation(client)
 
 
 async def call_authenticated(properties: Properties, credentials: Credentials, operation: Operation[T]) -> T:
@@ -56,27 +58,24 @@ async def _is_in_maintenance(client: Client) -> bool:
     return True
 
 
-def _client(properties: Properties, credentials: Credentials | None) -> Client:
+def _client(properties: Properties, credentials: Credentials | None, timeout: float = 10.0) -> Client:
     endpoint, node = properties.get("endpoint") or properties["node"], properties["node"]
     host, _, port = endpoint.partition(":") if endpoint.count(":") == 1 else (endpoint, "", "")
     try:
-        return Client(host, credentials, port=int(port or TALOS_API_PORT), relay_to=node)
+        return Client(host, credentials, port=int(port or TALOS_API_PORT), relay_to=node, timeout=timeout)
     except CredentialsError as error:
         raise ProviderError(f"the client configuration cannot be used: {error}") from error
 
 
 async def retry(attempt: Callable[[], Awaitable[T]], seconds: float, error_prefix: str) -> T:
-    """Retry until success or for ``seconds``. Raises ProviderError with the node's last error.
-
-    On cancellation, a running call is allowed to finish, because the node may already have executed it.
-    """
+    """Retry until success or for ``seconds``. Raises ProviderError with the node's last error."""
     last_error: TalosError | None = None
     wait = _FIRST_WAIT
     try:
-        async with asyncio.timeout(seconds) as limit:
+        async with asyncio.timeout(seconds):
             while True:
                 try:
-                    return await _finish_despite_cancel(attempt, limit)
+                    return await attempt()
                 except TalosError as error:
                     last_error = error
                     if error.code is Code.INVALID_ARGUMENT:
@@ -85,16 +84,3 @@ async def retry(attempt: Callable[[], Awaitable[T]], seconds: float, error_prefi
                 wait = min(wait * 2, _LONGEST_WAIT)
     except TimeoutError:
         raise ProviderError(f"{error_prefix}: {last_error or 'no answer'} (gave up after {seconds:g} s)") from None
-
-
-async def _finish_despite_cancel(attempt: Callable[[], Awaitable[T]], limit: asyncio.Timeout) -> T:
-    task = asyncio.ensure_future(attempt())
-    try:
-        return await asyncio.shield(task)
-    except asyncio.CancelledError:
-        if limit.expired():
-            task.cancel()
-            raise
-        with contextlib.suppress(TalosError):
-            return await task
-        raise
