@@ -7,6 +7,7 @@ from typing import Protocol, Self
 from urllib.parse import urlsplit
 
 from talos_stacks.machinery.yaml.emit import dump
+from talos_stacks.machinery.yaml.key_order import with_sorted_keys
 from talos_stacks.topology import Node, Topology, image_source
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.settings import Image, Overlay
@@ -68,7 +69,7 @@ class Schematic:
                 raise ValueError(f"{text!r} contains an unprintable character")
         arguments = {"extraKernelArgs": list(self.extra_kernel_args)} if self.extra_kernel_args else {}
         extensions = {"systemExtensions": {"officialExtensions": list(self.extensions)}} if self.extensions else {}
-        overlay = {"overlay": self.overlay.model_dump(exclude_defaults=True)} if self.overlay else {}
+        overlay = {"overlay": with_sorted_keys(self.overlay.model_dump(exclude_defaults=True))} if self.overlay else {}
         rest = self.customization
         others = rest.model_dump(mode="json", by_alias=True, exclude_defaults=True) if rest else {}
         meta = {"meta": others.pop("meta")} if "meta" in others else {}

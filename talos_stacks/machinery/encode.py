@@ -5,7 +5,7 @@ from typing import Any
 
 from talos_stacks.machinery.structure import ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.machinery.yaml.emit import Argument
-from talos_stacks.machinery.yaml.key_order import in_go_order
+from talos_stacks.machinery.yaml.key_order import in_go_order, with_sorted_keys
 from talos_stacks.sharing import once_per_object
 
 
@@ -68,7 +68,7 @@ def _encode_value(kind: Type, value: Any, release: Release) -> Any:
         return [_encode_value(kind.item, item, release) for item in value]
     if isinstance(kind, MapOf):
         return {key: _encode_value(kind.item, value[key], release) for key in in_go_order(value)}
-    return _sort_keys(value)
+    return with_sorted_keys(value)
 
 
 _encode_once = once_per_object(_encode_value)
@@ -83,9 +83,3 @@ def _encode_argument(value: str | list[str]) -> Any:
 def _is_omitted(kind: Struct, value: dict[str, Any]) -> bool:
     """Return whether Talos omits a struct regardless of its other fields."""
     return kind.name == "EncryptionSpec" and not value.get("provider") and not value.get("keys")
-
-
-def _sort_keys(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {key: _sort_keys(value[key]) for key in in_go_order(value)}
-    return [_sort_keys(item) for item in value] if isinstance(value, list) else value

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 import pytest
 
 from talos_stacks.machineconfig.schematic import Schematic, UnknownFormatError, disk_image, installer
+from talos_stacks.simulator.image_factory.schematic import canonicalize
 from talos_stacks.topology.settings import Overlay
 
 GUEST_AGENT = "ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515"
@@ -111,3 +112,10 @@ def test_compressed_image_is_rejected_where_unsupported(platform: str) -> None:
         UnknownFormatError, match=r"platform .* cannot import the disk image format raw\.xz; use .*qcow2"
     ):
         disk_image("https://factory.talos.dev", platform, GUEST_AGENT, "v1.13.9", image_format="raw.xz")
+
+
+def test_overlay_options_are_sorted_as_by_the_factory() -> None:
+    overlay = Overlay(image="i", name="board", options={"b": {"pin10": 1, "pin9": 2}, "a": 3})
+    text = Schematic.of(Image(overlay=overlay)).yaml
+    assert "options: a: 3 b: pin9: 2 pin10: 1" in " ".join(text.split())
+    assert canonicalize(f"overlay: {overlay.model_dump_json()}") == text

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 from functools import cmp_to_key, lru_cache
+from typing import Any
 
 from talos_stacks.machinery.yaml.emit import Verbatim
 from talos_stacks.machinery.yaml.resolve import resolve_plain
@@ -13,6 +14,13 @@ _RANKS = {"bool": 0, "int": 1, "float": 2, "null": 3, "str": 4, "timestamp": 5}
 def in_go_order(keys: Iterable[str]) -> tuple[str, ...]:
     """Return map keys in the order in which Talos writes them."""
     return _sort_keys(tuple(keys))
+
+
+def with_sorted_keys(value: Any) -> Any:
+    """Return a copy of a value in which every mapping has the order of a Go map."""
+    if isinstance(value, dict):
+        return {key: with_sorted_keys(value[key]) for key in in_go_order(value)}
+    return [with_sorted_keys(item) for item in value] if isinstance(value, list) else value
 
 
 @lru_cache(maxsize=1024)

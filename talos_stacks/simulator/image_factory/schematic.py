@@ -10,6 +10,8 @@ from typing import Any
 from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
+from talos_stacks.machinery.yaml.key_order import with_sorted_keys
+
 OFFICIAL_EXTENSIONS = frozenset(
     f"siderolabs/{name}"
     for line in Path(__file__).with_name("extensions.txt").read_text().splitlines()
@@ -97,4 +99,4 @@ def _normalize(value: Any, schema: Any, path: str) -> Any:
         return [_normalize(item, schema[0], f"{path}[{index}]") for index, item in enumerate(value)]
     if not isinstance(value, schema):
         raise SchematicError(f"{path}: expected {schema.__name__}")
-    return value
+    return with_sorted_keys(value)
