@@ -24,6 +24,8 @@ spec:
     PULUMI_CONFIG_PASSPHRASE: { type: Secret, secret: { name: prod-state, key: passphrase } }
     AWS_ACCESS_KEY_ID: { type: Secret, secret: { name: prod-state, key: accessKeyId } }
     AWS_SECRET_ACCESS_KEY: { type: Secret, secret: { name: prod-state, key: secretAccessKey } }
+    # Each new workspace downloads all four provider plugins, three of them through GitHub's rate-limited API.
+    GITHUB_TOKEN: { type: Secret, secret: { name: github-downloads, key: token } }
   preview: true # changes nothing; remove this line when the previews look right
   useLocalStackOnly: true # so that a misspelled name does not create a second cluster
   destroyOnFinalize: false # deleting this object does not destroy the cluster

@@ -92,6 +92,7 @@ def test_operator_refreshes_authenticates_and_polls_at_its_default_interval() ->
     *_, stack = yaml.safe_load_all((ROOT / "pipelines/operator.yaml").read_text())
     assert stack["spec"]["refresh"] is True and "resyncFrequencySeconds" not in stack["spec"]
     assert stack["spec"]["gitAuth"]["accessToken"]["type"] == "Secret"
+    assert stack["spec"]["envRefs"]["GITHUB_TOKEN"]["type"] == "Secret"
 
 
 def test_no_pipeline_compiles_pulumi() -> None:
