@@ -35,7 +35,7 @@ from .resources.node import LifecycleProvider, Membership, Release, machine_inpu
 from .resources.secrets import ManifestSecrets
 from .resources.talos_access import TalosAccess
 from .rollout.apply_mode import choose_apply_mode
-from .rollout.dependencies import NodeOrder
+from .rollout.dependencies import Dependencies, NodeOrder
 from .rollout.etcd_backup import kubernetes_snapshot_gate
 from .rollout.first_manifests import wait_for_first_manifests
 from .rollout.hooks import Rollout
@@ -150,7 +150,8 @@ class _Children:
         registry.configs.update(args.configurations)
         for node in topology.nodes:
             self._add_membership(node)
-        resources = self._add_migrating_nodes(self._migration) if self._migration else self._add_nodes()
+        order = self._order
+        resources = self._add_migrating_nodes(order) if isinstance(order, MigrationOrder) else self._add_nodes(order)
         self._reporter.summarize_after(registry.applies.values())
         bootstrap_id = registry.applies[topology.controlplanes[0].name].id.apply(lambda _: MIGRATED)
         # During a migration the manifests are not synced, because kubeadm's objects have the same names as Talos's.
@@ -177,7 +178,7 @@ class _Children:
         )
         return AdminConfigs(kubeconfig, self._build_talosconfig())
 
-    def _add_nodes(self) -> list[pulumi.Resource]:
+    def _add_nodes(self, order: NodeOrder) -> list[pulumi.Resource]:
         """Register the Releases and applies, and return the Kubernetes resource.
 
         In a running cluster, Kubernetes comes before the applies, which would otherwise upgrade it node by node. In a
@@ -188,10 +189,10 @@ class _Children:
         for node in nodes:
             self._add_release(node)
         if self._deployed.is_bootstrapped:
-            registry.kubernetes = self._add_kubernetes(after=registry.releases.values())
+            registry.kubernetes = self._add_kubernetes(after=order.kubernetes_dependencies())
         for node in nodes:
             self._add_apply(node)
-        return [registry.kubernetes or self._add_kubernetes(after=registry.applies.values())]
+        return [registry.kubernetes or self._add_kubernetes(after=order.kubernetes_dependencies())]
 
     def _add_migrating_nodes(self, order: MigrationOrder) -> list[pulumi.Resource]:
         """Register the nodes in migration order, and return the Kubernetes resource and the kubeadm node removals."""
@@ -201,7 +202,7 @@ class _Children:
         for node in order.nodes_in_order(self._lifecycle_options(hooks=preflight), *secrets):
             self._add_release(node)
             order.add_apply(node, self._add_apply(node))
-        return [self._add_kubernetes(after=self._registry.applies.values()), *order.removals]
+        return [self._add_kubernetes(after=list(self._registry.applies.values())), *order.removals]
 
     def _add_membership(self, node: Node) -> None:
         """A Membership depends only on its machine, so that a node leaves the cluster before its machine is deleted."""
@@ -283,10 +284,10 @@ class _Children:
             config.apply(lambda text: applied.timeout if text == applied.text else self._timeout)
         )
 
-    def _add_kubernetes(self, *, after: Iterable[pulumi.Resource]) -> Kubernetes:
+    def _add_kubernetes(self, *, after: Dependencies) -> Kubernetes:
         args = self._args
         gate = kubernetes_snapshot_gate(args.irreversible_steps, args.topology, self._deployed, args.credentials)
-        options = self._lifecycle_options(depends_on=list(after), hooks=gate)
+        options = self._lifecycle_options(depends_on=after, hooks=gate)
         return Kubernetes(args.topology, args.machines, args.configurations, self._deployed.is_bootstrapped, options)
 
     def _add_manifests(self, *, after: Sequence[pulumi.Resource]) -> Manifests:

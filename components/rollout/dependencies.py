@@ -14,6 +14,8 @@ from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START, HealthSurvey
 from talos_stacks.machineconfig import Plan
 from talos_stacks.once import Once
+from talos_stacks.pulumi_cli.invocation import is_partial_update
+from talos_stacks.pulumi_state import StateResource, tokens, urn_type
 from talos_stacks.topology import Node, Topology
 from talos_stacks.versions import image_version
 
@@ -89,7 +91,7 @@ class NodeOrder:
         self._state = state
         self._order = RolloutOrder.of(plan.topology)
         self._steps: dict[int, asyncio.Task[None]] = {}
-        self._kubernetes_changes = Once(self._compare_kubernetes_images)
+        self._is_kubernetes_first = Once(self._order_kubernetes)
 
     def control_plane_dependencies(self, node: Node) -> Dependencies:
         """Return an empty list, which for a replaced control plane resolves only after the others' machines."""
@@ -135,9 +137,37 @@ class NodeOrder:
                 await self._wait_for_control_planes(self._registry.applies)
                 await self._queue_for_apply(node, static)
             kubernetes = self._registry.kubernetes
-            return [*static, kubernetes] if kubernetes and await self._kubernetes_changes() else list(static)
+            return [*static, kubernetes] if kubernetes and await self._is_kubernetes_first() else list(static)
 
         return pulumi.Output.from_input(resolve())
+
+    def kubernetes_dependencies(self) -> Dependencies:
+        """Return the Releases. In a new cluster the applies install Kubernetes, so they finish before this resolves.
+
+        That wait is not recorded, because its direction reverses in later updates.
+        """
+
+        async def resolve() -> Sequence[pulumi.Resource]:
+            is_last = self._must_follow([self._state.kubernetes_resource], tokens.CONFIGURATION_APPLY)
+            if not self._state.is_bootstrapped or (is_last and not await self._is_kubernetes_first()):
+                await _wait_for(self._registry.applies.values())
+            return list(self._registry.releases.values())
+
+        return pulumi.Output.from_input(resolve())
+
+    def _must_follow(self, resources: Iterable[StateResource | None], token: str) -> bool:
+        """Return whether this update must keep a stored dependency of these resources on a type.
+
+        With ``--target`` or ``--exclude``, Pulumi copies a skipped resource together with its stored dependencies. It
+        rejects one of those as a duplicate if the program registers it afterwards.
+        """
+        types = {urn_type(urn) for resource in resources if resource for urn in resource.dependencies}
+        return token in types and is_partial_update(pulumi.get_stack())
+
+    async def _order_kubernetes(self) -> bool:
+        """Return whether the Kubernetes resource precedes the applies."""
+        applies = (applied.resource for applied in self._state.nodes.values())
+        return self._must_follow(applies, tokens.KUBERNETES) or await self._compare_kubernetes_images()
 
     async def _follows_control_planes(self, node: Node) -> bool:
         """Return whether this is a worker of a running cluster. If the control planes do not respond, use the state."""
@@ -191,7 +221,7 @@ class NodeOrder:
 
     async def _wait_for_last_steps(self) -> Mapping[str, pulumi.Resource]:
         """Wait for the control planes' last steps before Kubernetes changes, and return those steps of all nodes."""
-        last_steps = self._registry.releases if await self._kubernetes_changes() else self._registry.applies
+        last_steps = self._registry.releases if await self._is_kubernetes_first() else self._registry.applies
         await self._wait_for_control_planes(last_steps)
         return last_steps
 

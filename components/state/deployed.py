@@ -171,6 +171,7 @@ class DeployedState(DeployedCluster):
     """For each key of ``secrets.rotations``, how many new secrets have reached all nodes."""
     rotated_talos_cas: Sequence[KeyPair] = field(default=(), repr=False)
     """Every Talos CA that the cluster has had, the newest last. Empty before the first rotation of any secret."""
+    kubernetes_resource: StateResource | None = field(default=None, repr=False)
 
     @classmethod
     def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedState":
@@ -198,6 +199,7 @@ class DeployedState(DeployedCluster):
             ),
             kubeconfig=(kubeconfig.urn, _server_url(kubeconfig)) if kubeconfig else None,
             kubeconfig_resource=kubeconfig,
+            kubernetes_resource=state.only(tokens.KUBERNETES),
             started_rotations=_rotation_counts(rotated.inputs if rotated else {}),
             completed_rotations=_rotation_counts(state.outputs(tokens.ROTATION)),
             rotated_talos_cas=[KeyPair(**pair) for pair in (rotated or _NO_RESOURCE).output("talosPairs") or ()],

@@ -1,0 +1,82 @@
+"""Inspect the Pulumi command that runs this program. Pulumi tells a program neither its operation nor its targets."""
+
+import contextlib
+import csv
+import os
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+import psutil
+
+_OPERATIONS = {
+    **dict.fromkeys(("up", "update"), "up"),
+    **dict.fromkeys(("preview", "pre"), "preview"),
+    **dict.fromkeys(("destroy", "down", "dn"), "destroy"),
+    "refresh": "refresh",
+    "watch": "watch",
+}
+"""The commands that can run a program, by name and alias."""
+_STACK_FLAGS = ("--stack", "-s")
+_TEXT_FLAGS = (*_STACK_FLAGS, "--cwd", "-C", "--message", "-m")
+"""The flags whose value could look like a command."""
+
+
+@dataclass(frozen=True)
+class Invocation:
+    """A running Pulumi command."""
+
+    arguments: Sequence[str]
+    folder: Path | None
+    """Its working directory, unless it belongs to another user."""
+
+    @property
+    def operation(self) -> str | None:
+        """The command without its aliases, or None if it runs no program."""
+        for previous, word in zip(["", *self.arguments], self.arguments, strict=False):
+            if word in _OPERATIONS and previous not in _TEXT_FLAGS:
+                return _OPERATIONS[word]
+        return None
+
+    def values(self, *flags: str) -> Iterator[str]:
+        """Yield the values that any of these flags has on the command line."""
+        for word, following in zip(self.arguments, [*self.arguments[1:], ""], strict=False):
+            flag, has_value, value = word.partition("=")
+            if flag in flags:
+                yield value if has_value else following
+
+
+def invocations(stack: str | None = None) -> list[Invocation]:
+    """Return the command that started this program, or those that an inline program of the Automation API started.
+
+    One process can run the inline programs of several stacks at once. ``stack`` selects among them.
+    """
+    process = psutil.Process()
+    inline = [command for command in _invocations_of(process.children()) if _is_inline(command, stack)]
+    return inline or list(_invocations_of(process.parents()))[:1]
+
+
+def option_values(*flags: str, stack: str | None = None) -> list[str]:
+    """Return the values of repeatable flags, including those in the variables that Pulumi accepts for them."""
+    names = (f"PULUMI_OPTION_{flag.lstrip('-').replace('-', '_').upper()}" for flag in flags)
+    rows = csv.reader(os.environ[name] for name in names if name in os.environ)
+    from_flags = [value for command in invocations(stack) for value in command.values(*flags)]
+    return from_flags + [value for row in rows for value in row]
+
+
+def is_partial_update(stack: str) -> bool:
+    """Return whether Pulumi was told to leave some resources alone."""
+    return bool(option_values("--target", "-t", "--target-replace", "--exclude", stack=stack))
+
+
+def _is_inline(command: Invocation, stack: str | None) -> bool:
+    stacks = [name.rpartition("/")[2] for name in command.values(*_STACK_FLAGS)]
+    return any(command.values("--client")) and (stack is None or stack in stacks)
+
+
+def _invocations_of(processes: Iterable[psutil.Process]) -> Iterator[Invocation]:
+    for process in processes:
+        with contextlib.suppress(psutil.Error):  # it has exited, or belongs to another user
+            if (command := process.cmdline()) and Path(command[0]).stem == "pulumi":
+                folder = process.as_dict(["cwd"])["cwd"]
+                yield Invocation(command[1:], Path(folder) if folder else None)

@@ -1,0 +1,35 @@
+"""A program reads its operation and its targets from the Pulumi command that runs it."""
+
+import subprocess
+
+import pytest
+
+from talos_stacks.pulumi_cli.invocation import Invocation, invocations, is_partial_update
+
+
+@pytest.mark.parametrize(
+    ("command", "operation"),
+    [
+        ("up --refresh --run-program -m destroy", "up"),
+        ("--cwd refresh -s destroy pre", "preview"),
+        ("--color never dn --stack up", "destroy"),
+        ("--non-interactive refresh", "refresh"),
+        ("stack export", None),
+    ],
+)
+def test_operation_is_not_confused_with_the_value_of_a_flag(command, operation):
+    assert Invocation(command.split(), None).operation == operation
+
+
+def test_inline_program_ignores_the_commands_of_other_stacks(tmp_path):
+    command = ["pulumi", "-c", "echo; read line", "refresh", "--client=x", "--stack", "org/project/prod", "-t", "urn"]
+    with subprocess.Popen(command, executable="sh", cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as run:
+        run.stdout.readline()
+        assert [(found.operation, found.folder) for found in invocations("prod")] == [("refresh", tmp_path.resolve())]
+        assert is_partial_update("prod") and not is_partial_update("lab")
+        assert invocations("lab") == []
+
+
+def test_variable_makes_an_update_partial(monkeypatch):
+    monkeypatch.setenv("PULUMI_OPTION_EXCLUDE", "urn")
+    assert is_partial_update("lab")
