@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, is_dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
+from pathlib import Path
 from typing import Any, Self
 
 import pulumi
@@ -13,6 +14,7 @@ from talos_stacks.topology.inputs import TopologyArgs
 from talos_stacks.trees import walk
 
 from .plan import Plan, default_config, prepare, read_config_object, validation_error
+from .project_folder import use_project_folder
 from .sdk_patches import require_pulumi_version
 
 TopologyInput = TopologyArgs | Mapping[str, Any]
@@ -21,7 +23,7 @@ TopologyInput = TopologyArgs | Mapping[str, Any]
 
 @dataclass(frozen=True)
 class ClusterArgs:
-    """The arguments of ``Cluster``. Patches are read from the ``patches`` folder beside the program."""
+    """The arguments of ``Cluster``."""
 
     topology: TopologyInput
     """The desired cluster. It determines which resources exist, so it cannot contain a ``pulumi.Output``."""
@@ -30,10 +32,12 @@ class ClusterArgs:
 
     The default is ``talos-stacks``, or the project's namespace if only that has a ``cluster`` or ``foundation``.
     """
+    folder: str | Path | None = None
+    """The folder that contains ``patches``, and at which relative paths start. The default is the program's folder."""
     _plan: Plan | None = field(default=None, init=False, repr=False, compare=False)
 
     @classmethod
-    def from_config(cls, config: pulumi.Config | None = None) -> Self:
+    def from_config(cls, config: pulumi.Config | None = None, *, folder: str | Path | None = None) -> Self:
         """Read the topology from the config key ``cluster``."""
         config = config or default_config()
         topology: Any = read_config_object(config, "cluster")
@@ -42,7 +46,7 @@ class ClusterArgs:
             raise validation_error(
                 [f"{key}: missing key; add it to Pulumi.{pulumi.get_stack()}.yaml, with the topology below it"]
             )
-        return cls(topology, config)
+        return cls(topology, config, folder)
 
     @property
     def name(self) -> str:
@@ -58,6 +62,7 @@ class ClusterArgs:
             opts: The cluster's resource options. A provider in them replaces the platform's credentials.
             other_errors: Errors to report together with the cluster's.
         """
+        use_project_folder(self.folder)
         if self._plan and not other_errors:
             return self._plan
         require_pulumi_version()

@@ -20,6 +20,7 @@ from .bring_up import BringUpArgs, BringUpParent, register_bring_up
 from .images import BootImages, BootImagesArgs
 from .machine_config import MachineConfig, MachineConfigArgs
 from .machine_secrets import MachineSecrets, MachineSecretsArgs
+from .project_folder import PROJECT
 from .recovery import Recovery
 from .relay.server import Relay
 from .relay.trust import NodeTrust
@@ -29,6 +30,7 @@ from .rollout.upgrade_config import with_extensions
 from .state.address_mapping import AddressMapping
 from .state.deployed import DeployedState
 
+PATCHES = PROJECT / "patches"
 _NEEDS_REBOOT = "can't be applied in immediate mode"
 
 

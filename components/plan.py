@@ -3,7 +3,6 @@
 import os
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from pathlib import Path
 from typing import Any
 
 import pulumi
@@ -38,12 +37,10 @@ from .changes.change import StackChange
 from .changes.firewall_lockout import check_firewall_lockout
 from .nodes import PLATFORMS
 from .nodes.base import SecretInputs
+from .project_folder import project_folder
 from .providers import check_lifecycle_plugin, has_provider
 from .state.address_mapping import check_port_forwards
 
-PROJECT = Path.cwd()
-"""The program's working directory. Patches and relative paths in the topology are looked up here."""
-PATCHES = PROJECT / "patches"
 _FORMAT_CHECKS = ("form-of-contract", "document-and-field", "host-name", "json-patch", "kernel-arguments")
 """The checks that a patch for an older contract fails. They run before the contract is compared with the state."""
 _CONTRACT_NOTE = (
@@ -62,7 +59,7 @@ class Plan(plan.Plan):
     """The config namespace with the secrets that patches and platforms use."""
 
     secrets_source: SecretsSource | None
-    """The source from which the machine secrets are imported. A relative path starts at ``PROJECT``."""
+    """The source from which the machine secrets are imported. A relative path starts at the project's folder."""
 
     def filled_patches(self, node: Node) -> pulumi.Input[Sequence[Patch]]:
         """Return a node's patches with the secret values filled in. The result is secret if any patch is."""
@@ -124,7 +121,7 @@ def prepare(
     """
     read_stack_file()
     raw = read_config_object(config, "cluster") if topology is None else topology
-    validation = validate_stack(raw, PROJECT, _import_secrets(config))
+    validation = validate_stack(raw, project_folder(), _import_secrets(config))
     rendered, errors = (
         validation.plan,
         list[Finding | str]((*other_errors, *validation.errors, *check_lifecycle_plugin())),
@@ -137,10 +134,10 @@ def prepare(
         errors += check_environment(variables, os.environ)
     if rendered is None or errors:
         raise validation_error(errors)
-    orphans = find_orphaned_patches(rendered.topology, PROJECT)
+    orphans = find_orphaned_patches(rendered.topology, project_folder())
     for warning in (*validation.warnings, *orphans, *check_firewall_lockout(rendered.topology)):
         pulumi.log.warn(str(warning))
-    if note := describe_differences(rendered.topology, PROJECT):
+    if note := describe_differences(rendered.topology, project_folder()):
         pulumi.log.info(note)
     return Plan(
         rendered.topology,
@@ -154,8 +151,9 @@ def prepare(
 
 def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Plan:
     """Validate and render only what machine configs need, without the platform's credentials or the machine secrets."""
+    patches = project_folder() / "patches"
     try:
-        rendered = make_plan(topology, patches=PATCHES, inline_secrets=True)  # only a Cluster can create the Secrets
+        rendered = make_plan(topology, patches=patches, inline_secrets=True)  # only a Cluster can create the Secrets
     except PlanError as error:
         missing = missing_secrets(config, error.plan.secrets) if error.plan else ()
         raise validation_error([*error.findings, *missing]) from None
@@ -168,7 +166,7 @@ def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Pla
 
 def read_secrets_source(topology: Topology, config: pulumi.Config) -> SecretsSource | None:
     """Read the source that ``secrets.importFrom`` names, if any."""
-    return secrets_source(topology, PROJECT, _import_secrets(config))
+    return secrets_source(topology, project_folder(), _import_secrets(config))
 
 
 def _import_secrets(config: pulumi.Config) -> dict[str, str]:
@@ -216,7 +214,7 @@ def validation_error(faults: Iterable[Finding | str]) -> pulumi.RunError:
 def read_stack_file() -> stackfile.StackFileContents | None:
     """Return the stack's file, if the project has it. Raises ``pulumi.RunError`` for keys that Pulumi would drop."""
     try:
-        return stackfile.read(pulumi.get_stack(), PROJECT)
+        return stackfile.read(pulumi.get_stack(), project_folder())
     except stackfile.MisplacedKeysError as error:
         raise validation_error(error.lines) from None
     except (stackfile.NoStackError, stackfile.StackFileError):  # Pulumi got the config from elsewhere

@@ -15,7 +15,8 @@ from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology import Node, Topology
 
-from .plan import PROJECT, validation_error
+from .plan import validation_error
+from .project_folder import project_folder
 
 
 @dataclass(frozen=True)
@@ -31,7 +32,8 @@ class Recovery:
         """Return the recovery that the topology requests, or None if etcd starts empty."""
         if topology.bootstrap_given is None:
             return None
-        storage = storage_for(topology.backup, PROJECT) if topology.backup else SnapshotStorage("", PROJECT)
+        folder = project_folder()
+        storage = storage_for(topology.backup, folder) if topology.backup else SnapshotStorage("", folder)
         identity = pulumi.Output.secret(config.get_secret(IDENTITY) or "")
         return cls(topology.bootstrap_given.recover_from, storage, identity)
 

@@ -1,6 +1,7 @@
 """Track what a Pulumi program may do only once: declare a cluster or a foundation, and take an etcd snapshot."""
 
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
@@ -21,6 +22,8 @@ class ProgramRegistry:
     """The settings of the foundation, and its network."""
     is_snapshot_settled: bool = False
     """Whether this update has stored its etcd snapshot, or has warned that the stack has no ``backup``."""
+    folder: Path | None = None
+    """The project's folder, once it is known."""
 
 
 # Unit tests and the Automation API run several programs in one process, each with its own resource monitor.

@@ -9,6 +9,7 @@ from typing import TypeVar
 
 import pulumi
 from pulumi.runtime import mocks, resource, settings, stack
+from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 from pulumi.runtime.proto.source_pb2 import StackTrace
 from pulumi.runtime.sync_await import _sync_await
 
@@ -36,6 +37,11 @@ def require_pulumi_version() -> None:
             f"pulumi {REQUIRED_VERSION} is required, because the program uses state migrations; the version check"
             f" failed: {error}; upgrade pulumi, or run `talos-stacks up` instead"
         ) from None
+
+
+def is_inline_program() -> bool:
+    """Return whether the Automation API runs this program in its caller's process. It then sets no root directory."""
+    return isinstance(settings.get_monitor(), ResourceMonitorStub) and not pulumi.get_root_directory()
 
 
 def run_blocking(awaitable: Awaitable[T]) -> T:

@@ -2,6 +2,7 @@
 
 import os
 from dataclasses import dataclass
+from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -12,6 +13,7 @@ from talos_stacks.topology.state_check import ONLY_STATE
 from .cluster import Cluster, state_check_result
 from .cluster_args import ClusterArgs
 from .plan import default_config, read_config_object, read_stack_file, validation_error
+from .project_folder import use_project_folder
 from .providers import check_lifecycle_plugin
 from .sdk_patches import require_pulumi_version, run_blocking
 
@@ -29,16 +31,17 @@ class StackConfig:
     """The arguments of ``Cluster``."""
 
 
-def load_stack(config: pulumi.Config | None = None) -> StackConfig:
+def load_stack(config: pulumi.Config | None = None, *, folder: str | Path | None = None) -> StackConfig:
     """Validate the config keys ``foundation`` and ``cluster`` together, before any resource is registered.
 
-    Raises one ``pulumi.RunError`` with all errors.
+    ``folder`` is that of ``ClusterArgs``. Raises one ``pulumi.RunError`` with all errors.
     """
+    use_project_folder(folder)
     read_stack_file()
     config = config or default_config()
     has_foundation, has_cluster = (read_config_object(config, key) is not None for key in ("foundation", "cluster"))
     foundation, errors = _foundation_module().load_settings(config) if has_foundation else (None, [])
-    cluster = ClusterArgs.from_config(config) if has_cluster or not has_foundation else None
+    cluster = ClusterArgs.from_config(config, folder=folder) if has_cluster or not has_foundation else None
     if cluster is None:
         require_pulumi_version()
         if errors := [*errors, *check_lifecycle_plugin()]:

@@ -17,7 +17,7 @@ from talos_stacks.lifecycle.snapshots.precaution import describe_missing_backup,
 from talos_stacks.topology import Topology
 
 from ..changes.irreversible_steps import KUBERNETES_UPGRADE, MIGRATION, TALOS_UPGRADE
-from ..plan import PROJECT
+from ..project_folder import project_folder
 from ..registry import current_program
 from ..state.deployed import DeployedState
 from .context import log_progress
@@ -44,7 +44,7 @@ async def protect_steps(steps: Sequence[str], topology: Topology, state: Deploye
                 topology,
                 _control_planes(state),
                 _admin_candidates(state),
-                PROJECT,
+                project_folder(),
                 _wait_options(topology),
             )
         except SnapshotError as error:
@@ -83,7 +83,13 @@ async def back_up_etcd(
         _warn_of_missing_backup(before)
         return
     program.is_snapshot_settled = await snapshot_before(
-        before, topology, control_planes, [credentials], PROJECT, wait_options, can_repair=before not in _NEVER_REPAIRS
+        before,
+        topology,
+        control_planes,
+        [credentials],
+        project_folder(),
+        wait_options,
+        can_repair=before not in _NEVER_REPAIRS,
     )
 
 

@@ -19,7 +19,8 @@ from talos_stacks.migration.kubeadm.preflight_inputs import read_evidence
 from talos_stacks.migration.kubeadm.static_pods import static_pods
 from talos_stacks.topology import Topology
 
-from ..plan import PROJECT, validation_error
+from ..plan import validation_error
+from ..project_folder import project_folder
 
 PASSED_ANNOTATION = "talos-stacks.dev/preflight"
 """Records on the kube-system namespace when the preflight passed. It cannot be repeated on a half-migrated cluster."""
@@ -52,7 +53,9 @@ async def _run_preflight(topology: Topology, client: Client, token: str) -> Repo
         topology.kubeadm.waived if topology.kubeadm else {},
     )
     try:
-        return preflight([*await _collect_objects(client), *read_evidence(topology, PROJECT)], plan, waivers, _WAIVERS)
+        return preflight(
+            [*await _collect_objects(client), *read_evidence(topology, project_folder())], plan, waivers, _WAIVERS
+        )
     except FindingsError as error:
         raise validation_error(error.lines) from None
 

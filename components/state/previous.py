@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 
 import pulumi
 
+from talos_stacks.pulumi_cli.invocation import invocations
 from talos_stacks.pulumi_state import Resource, StateIndex, tokens, urn_name
 
 MACHINE_SECRETS = tokens.SECRETS
@@ -24,6 +25,15 @@ class StateReader:
 
 class PreviousState(StateReader):
     """The state of a component that has further migrations, such as ``Cluster``."""
+
+    def __init__(self) -> None:
+        """Raise ``pulumi.RunError`` if Pulumi will run no migration, so that everything would seem to be new."""
+        for command in invocations(pulumi.get_stack()):
+            if command.operation in ("refresh", "destroy"):
+                raise pulumi.RunError(
+                    f"nothing was changed: `pulumi {command.operation} --run-program` does not show the state to the"
+                    " program, which would treat the stack as new; omit --run-program, and unset PULUMI_RUN_PROGRAM"
+                )
 
     def read_during(self, migration: Migration, *later: Migration) -> Migration:
         """Return one migration that stores the state and then runs these, which must not rename resources.

@@ -196,6 +196,8 @@ NAMES = {
     "talos_stacks.clients.talos.pool.Machine": "talos_stacks.clients.talos.pool.Addressable",
     "talos_stacks.components.bring_up.BringUp": "talos_stacks.components.deprecated.BringUp",
     "talos_stacks.components.bootstrap_relay.BootstrapRelay": "talos_stacks.components.deprecated.BootstrapRelay",
+    "talos_stacks.components.plan.PATCHES": "talos_stacks.components.deprecated.PATCHES",
+    "talos_stacks.components.plan.PROJECT": "talos_stacks.components.project_folder.PROJECT",
     "talos_stacks.components.nodes.bare_metal.WORDS": "talos_stacks.components.nodes.bare_metal.MODULE.messages",
     "talos_stacks.components.nodes.bare_metal.disks": "talos_stacks.components.nodes.bare_metal.MODULE.disks",
     "talos_stacks.components.nodes.bare_metal.environment": (

@@ -91,7 +91,7 @@ def _clear_pending(stack: PulumiStack, deployment: dict[str, Any]) -> list[LockH
     # Without a target, every resource would be refreshed, and any that its provider cannot find would be dropped.
     roots = StateIndex.of_deployment(deployment).recorded(tokens.STACK).values()
     targets = [argument for root in roots for argument in ("--target", root.urn)]
-    result = stack.run("refresh", "--yes", "--skip-preview", "--clear-pending-creates", *targets)
+    result = stack.run("refresh", "--yes", "--skip-preview", "--clear-pending-creates", "--run-program=false", *targets)
     if result.returncode == 0:
         return None
     output = combined_output(result)

@@ -63,7 +63,14 @@ def run(options: argparse.Namespace) -> int:
     confirm(options, "\n".join(effects), stack.name)
     if protected := state.protected_urns(stack):
         pulumi.run(stack, "state", "unprotect", "--yes", *protected)
-    arguments = ("destroy", "--exclude-protected", "--yes", "--skip-preview", "--non-interactive")
+    arguments = (
+        "destroy",
+        "--exclude-protected",
+        "--run-program=false",
+        "--yes",
+        "--skip-preview",
+        "--non-interactive",
+    )
     pulumi.run(stack, *arguments, environment={DESTROY: stack.name})
     return 0
 

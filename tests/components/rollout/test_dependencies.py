@@ -10,7 +10,7 @@ from pulumi.runtime import rpc
 from talos_stacks.components.rollout import dependencies
 from talos_stacks.components.rollout.dependencies import MachineOrder, NodeOrder
 from talos_stacks.components.rollout.registry import NodeRegistry
-from talos_stacks.components.state.deployed import DeployedState, InstalledTalos
+from talos_stacks.components.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 
 from talos_stacks.machineconfig.plan import unchecked_plan
 from tests.components.mocked import requests
@@ -149,7 +149,7 @@ async def test_preview_and_update_agree_on_the_kubernetes_dependency(probe, upgr
     plan, _ = unchecked_plan(lab_topology(), CHECKOUT / "patches")
     node, image = plan.topology.controlplanes[0], f"kubelet:{plan.topology.versions.kubernetes}"
     running = {"kubelet": "kubelet:v1.1.1" if upgrades else image}
-    state = DeployedState(nodes={node.name: None}, kubernetes={node.name: running})
+    state = DeployedState(nodes={node.name: AppliedConfig("", "", "")}, kubernetes={node.name: running})
     text = f"machine:\n    kubelet:\n        image: {image}\n"
     for is_preview in (True, False):
         monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda is_preview=is_preview: is_preview)

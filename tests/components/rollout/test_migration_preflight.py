@@ -37,7 +37,7 @@ def namespace(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
 
     monkeypatch.setattr(migration_preflight, "ready_api", ready_api)
     monkeypatch.setattr(migration_preflight.https, "certificates", certificates)
-    monkeypatch.setattr(migration_preflight, "PROJECT", golden.CORP.parent)
+    monkeypatch.setattr(migration_preflight, "project_folder", lambda: golden.CORP.parent)
     return kube_system
 
 
@@ -83,7 +83,7 @@ async def test_node_evidence_is_read_from_a_folder(
 ) -> None:
     (tmp_path / "evidence").mkdir()
     (tmp_path / "evidence/all.yaml").write_text((golden.CORP / "evidence.yaml").read_text())
-    monkeypatch.setattr(migration_preflight, "PROJECT", tmp_path)
+    monkeypatch.setattr(migration_preflight, "project_folder", lambda: tmp_path)
     with pytest.raises(pulumi.RunError) as raised:
         await start_migration([], evidence="evidence")
     assert "[clock]" not in str(raised.value)
