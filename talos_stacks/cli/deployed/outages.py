@@ -19,6 +19,7 @@ from talos_stacks.pulumi_cli.lock_holders import can_read_locks, require_unlocke
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock, remove_killed_command_locks
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
+from talos_stacks.topology import KubeadmNode, Node
 
 
 class CommandLock:
@@ -57,9 +58,8 @@ def loss_lines(context: ClusterContext, drained: Collection[str], erased: Collec
     """Return the lines that warn of what is lost when these nodes are drained and erased."""
     topology = context.topology
     kubeadm = topology.migration.kubeadm.nodes if topology.migration else ()
-    machines = {
-        node.name: NodeRef.of(node) for node in (*topology.nodes, *topology.retiring, *kubeadm) if node.name in drained
-    }
+    known: list[Node | KubeadmNode] = [*topology.nodes, *topology.retiring, *kubeadm]
+    machines = {node.name: NodeRef.of(node) for node in known if node.name in drained}
     lines = run_async(lambda: describe_losses([*machines.values()], erased, context.members, context.credentials))
     return [f"{WARNING_PREFIX}{lines[0]}", *lines[1:]] if lines else []
 
