@@ -51,6 +51,15 @@ def test_wrong_vlan_is_reverted_and_never_reaches_the_state(pair: Rehearsal) -> 
     assert [node["configState"] for node in status["nodes"]] == ["applied", "applied"]
 
 
+def test_route_that_cuts_off_only_the_cluster_is_reverted(pair: Rehearsal) -> None:
+    configs = pair.configurations()
+    pair.patch("worker/80-route.yaml", "apiVersion: v1alpha1\nkind: BlackholeRouteConfig\nname: 127.0.10.8/29\n")
+    output = pair.up(fails=True)
+    (pair.project / "patches/worker/80-route.yaml").unlink()
+    assert re.search(rf"80-route.yaml.* the kubelet of {WORKER} has not renewed its Lease.*{REVERTED}", output), output
+    assert pair.configurations() == configs
+
+
 def test_preview_says_which_changes_are_protected(pair: Rehearsal) -> None:
     assert pair.steps() == {}
     set_vlan(pair, id=21)

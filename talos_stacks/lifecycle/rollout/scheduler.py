@@ -178,8 +178,13 @@ class RolloutScheduler:
 
     async def fail(self, node: Node) -> None:
         """Stop the rollout, because the node's change could not be made."""
-        self.release(node, failed=True)
-        await (await self._probe.leases()).abandon(node)
+        if node.name not in self._slots[node.machine_type]:
+            return
+        self._failed_node = self._failed_node or node.name
+        try:
+            await (await self._probe.leases()).abandon(node)
+        finally:
+            self.release(node)  # last, so that this node's error precedes those of the waiting nodes
 
     def release(self, node: Node, *, failed: bool = False) -> None:
         """Release the node's slot, if it holds one, without a health check. ``failed`` stops the rollout."""
