@@ -1,6 +1,7 @@
 """A changed node must renew its Lease. The rollout's gates run against one simulated control plane and two workers."""
 
 import asyncio
+from contextlib import AsyncExitStack
 from datetime import UTC, datetime, timedelta
 from unittest.mock import AsyncMock
 
@@ -13,9 +14,12 @@ from talos_stacks.components.rollout.network_gate import NetworkGate
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.polling import Backoff, WaitOptions
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
+from talos_stacks.lifecycle.node.restart_gate import RollingRestart
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler, RolloutStopped
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
+from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from tests.components.rollout.support import lab_topology
 from tests.simulator.machine.lab import etcd, running, until
 from tests.simulator.machine.support import SYSCTL, dead_route
@@ -148,6 +152,22 @@ async def test_node_that_was_cut_off_before_blocks_nothing(lab):
     await lab.apply(lab.named("w1"), config_of(lab, "w1"))
     (warning,) = update.warnings
     assert warning.endswith("skipping the Lease check after its change, because its kubelet does not renew its Lease")
+
+
+async def test_rotation_stops_at_a_kubelet_that_no_longer_renews_its_lease(lab, monkeypatch):
+    control_plane, worker = (NodeRef(name, lab.named(name).hardware.address) for name in ("cp1", "w1"))
+    options = WaitOptions(timeout=5)
+    machines = ConfigUpdater((lab.secrets.os,), (), options)
+
+    def silence(_):
+        monkeypatch.setattr(lab.named("w1").session.kubelet, "_renew_lease", lambda: None)
+        return config_of(lab, "w1", "machine: {kubelet: {extraArgs: {v: '2'}}}")
+
+    async with AsyncExitStack() as stack:
+        await machines.connect(stack)
+        with pytest.raises(NotReady, match="the kubelet of w1 has not renewed its Lease"):
+            await RollingRestart([control_plane], [worker], machines, options).change_worker(worker, silence, "")
+    assert await unverified(lab) == ["w1"]
 
 
 @pytest.mark.parametrize("hours", [-1, 1])
