@@ -133,8 +133,17 @@ def _identity_key(old: list[Any], new: list[Any]) -> str | None:
 def _pair_by_key(name: str, old: list[Any], new: list[Any]) -> list[tuple[int | None, int | None]]:
     left = {_comparable(item[name]): index for index, item in enumerate(old)}
     right = [_comparable(item[name]) for item in new]
+    for index, (before, after) in enumerate(zip(old, new, strict=False)):
+        key = _comparable(before[name])
+        if key not in right and right[index] not in left and _differs_only_in(name, before, after):
+            left[right[index]] = left.pop(key)
     removed = [(index, None) for name, index in left.items() if name not in right]
     return [*removed, *((left.get(name), index) for index, name in enumerate(right))]
+
+
+def _differs_only_in(key: str, old: dict[str, Any], new: dict[str, Any]) -> bool:
+    """Return whether an entry has only been renamed, such as a VLAN with a new ID."""
+    return len(old) > 1 and _comparable({**old, key: None}) == _comparable({**new, key: None})
 
 
 def _pair_by_content(old: list[Any], new: list[Any]) -> Iterator[tuple[int | None, int | None]]:

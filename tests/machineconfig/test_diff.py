@@ -144,3 +144,8 @@ def test_every_machine_secret_has_a_marker() -> None:
     assert len(marks) == 14
     text = with_all_markers("".join(value for value, _ in machine_secrets(placeholder_bundle())))
     assert "LS0t" not in text and text.count("<") == 14
+
+
+def test_new_id_of_an_otherwise_equal_entry_is_one_change() -> None:
+    old, new = ({"vlans": [{"vlanId": number, "addresses": ["10.5.0.11/24"]}]} for number in (110, 111))
+    assert changes(old, new) == [("changed", "vlans[0].vlanId")]
