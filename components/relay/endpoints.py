@@ -13,6 +13,7 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.machineconfig.manual_edits import is_revert_requested
 from talos_stacks.machinery.go_formats import parse_go_duration
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.pulumi_cli.replace_targets import is_targeted, replace_targets
@@ -59,7 +60,9 @@ class RelayEndpoints:
             applied = self._state.nodes.get(node.name)
             if applied and self._replaced_urns.isdisjoint(urns) and self._is_kept(applied.resource):
                 desired = await pulumi.Output.from_input(inputs).future()
-                if desired == {name: _stored(applied.resource, name) for name in inputs}:
+                if desired == {name: _stored(applied.resource, name) for name in inputs} and not is_revert_requested(
+                    node.name
+                ):
                     return _stored_endpoint(applied.resource)
             return await self._route(node, inputs["node"])
 

@@ -9,6 +9,7 @@ from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
+from talos_stacks.machineconfig.manual_edits import is_revert_requested
 from talos_stacks.topology import Node
 
 from ..changes.config_impact import ApplyInputs, config_in
@@ -85,6 +86,7 @@ class ConfigApplySteps(RolloutPart):
         if applied is None or not peers:
             return
         effects = effects_of_texts(applied.text, config, self._topology.talos_of(node).minor)
-        if any(effect.impact in (Impact.SERVICE, Impact.IDENTITY) for effect in effects):
+        restarts = any(effect.impact in (Impact.SERVICE, Impact.IDENTITY) for effect in effects)
+        if restarts or is_revert_requested(node.name):
             async with self._wait_options.client_pool(await self._credentials()) as client_pool:
                 await vip.hand_off(client_pool, node, self._wait_options, peers)

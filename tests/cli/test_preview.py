@@ -279,3 +279,14 @@ def test_vm_is_drained_only_for_a_change_that_powers_it_off(nodes, monkeypatch):
     stack = read("lab", nodes.checkout)
     summary = build_preview(stack, PulumiPreview(steps, (), ()), nodes.state(stack))
     assert (summary.drained_nodes, summary.erased_nodes) == (("more-cores",), ())
+
+
+def test_up_shows_the_manual_edits_that_it_overwrites(nodes):
+    for name in ("lab-controlplane-01", "lab-worker-02"):
+        nodes.texts[name] += f"---\n{ENVIRONMENT}"
+    (nodes.checkout / "patches/worker/70-own.yaml").write_text(SYSCTL)
+    stack = read("lab", nodes.checkout)
+    summary = build_preview(stack, NO_STEPS, nodes.state(stack), query_reapplied=True)
+    shown = "\n".join(lines(summary)).partition("reverted by this update")[2]
+    assert "- EnvironmentConfig:variables.SITE (not shown)  (needs a reboot; lab-worker-02)" in shown
+    assert "left alone" not in shown and summary.drained_nodes == ("lab-worker-02",)

@@ -162,7 +162,7 @@ def test_exported_configs_match_nodes_and_work_without_the_stack(lab: Rehearsal,
     edited = configs[worker].replace("disableManifestsDirectory: true", "disableManifestsDirectory: false")
     lab.call(apply_configs, talosconfig, {worker: edited})
     changed = run_cli(lab, "diff")
-    lab.call(apply_configs, talosconfig, {worker: configs[worker]})
+    assert "reverted by this update" in lab.cli("up", "--refresh", "--yes")
     assert changed.stdout.startswith("lab-worker-02: 1 difference\n")
     assert "  ~ machine.kubelet.disableManifestsDirectory: false -> true  " in changed.stdout
     assert run_cli(lab, "diff").stdout == "no difference (5 nodes)\n"

@@ -26,6 +26,8 @@ class RunningConfig:
     error: str = ""
     in_maintenance: bool = False
     """Whether the node is in maintenance mode."""
+    persistent: str = field(default="", repr=False)
+    """The config on disk, which differs from ``text`` while one is staged or tried. Empty if there is none."""
 
 
 def fetch_configs(nodes: Sequence[Node], credentials: Credentials) -> tuple[RunningConfig, ...]:
@@ -42,7 +44,8 @@ async def _fetch_all(nodes: Sequence[Node], credentials: Credentials) -> tuple[R
     async def fetch(node: Node) -> RunningConfig:
         async with slots, Client(str(node.address), credentials, name=node.name, attempts=2) as client:
             try:
-                return RunningConfig(node, await client.machine_configuration())
+                active, stored = await client.machine_configuration(), await client.machine_configurations()
+                return RunningConfig(node, active, persistent=stored.get("persistent", ""))
             except TalosError as error:
                 if error.code is Code.UNAUTHENTICATED and await _is_in_maintenance(node):
                     return RunningConfig(

@@ -61,3 +61,9 @@ async def test_kubeconfig_is_renewed_through_the_relay(endpoints, age, expected)
     outputs = {"kubernetesClientConfiguration": {"clientCertificate": encode_pem(pair.crt)}}
     endpoint = endpoints(outputs=outputs).for_kubeconfig(NODE, "fd00::1")
     assert await pulumi.Output.from_input(endpoint).future() == expected
+
+
+@pytest.mark.parametrize(("names", "expected"), [("b,a", RELAY), ("ab", STALE)])
+async def test_unchanged_config_is_applied_again_to_revert_manual_edits(endpoints, monkeypatch, names, expected):
+    monkeypatch.setenv("TALOS_STACKS_REVERT_EDITS", names)
+    assert await endpoints().for_apply(NODE, INPUTS, []).future() == expected

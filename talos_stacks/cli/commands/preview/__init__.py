@@ -23,8 +23,8 @@ running node. Pulumi's errors, warnings and notes are included. Secrets are hidd
 the Pulumi state and its passphrase or key.
 
 --refresh also reports drift. The next `up` reverts changed versions, reset nodes and changed Kubernetes
-objects. It leaves a manually edited machine config alone until the files change it. Unreachable nodes
-are listed.
+objects. A manually edited machine config is reverted by `up --refresh`, or when the files change it.
+Unreachable nodes are listed.
 
 Markdown output is a merge request comment, truncated to fit GitHub's size limit."""
 _EPILOG = """examples:

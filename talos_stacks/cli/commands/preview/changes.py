@@ -6,7 +6,7 @@ from typing import Self
 
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
 from talos_stacks.cli.commands.render import origins_table
-from talos_stacks.cli.configs.compare import running_and_rendered
+from talos_stacks.cli.configs.compare import ComparableConfig, running_and_rendered
 from talos_stacks.cli.configs.difference import cause_finder, format_change
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.cli.deployed import running_configs
@@ -21,6 +21,7 @@ from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.impact import FORMAT, Effect, Impact, effects, with_apply_mode
+from talos_stacks.machineconfig.manual_edits import manual_edits
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.pulumi_state.inputs import reboot_causes
@@ -86,6 +87,8 @@ class Preview:
     """The existing nodes whose local data the cluster loses: those removed or replaced, including kubeadm nodes."""
     restarted_machines: tuple[str, ...] = ()
     """The nodes whose VMs the platform powers off for a change."""
+    reapplied: frozenset[str] = frozenset()
+    """The existing nodes that get a config, which overwrites their manual edits."""
 
     @classmethod
     def of(cls, stack: str, digest: PulumiPreview) -> Self:
@@ -118,11 +121,20 @@ class Preview:
             erased_nodes=tuple(sorted(_erased_nodes(digest.steps))),
         )
 
+    def edits(self, *, overwritten: bool) -> list[ValueChange]:
+        """Return the manual edits that the update overwrites, or those that it leaves alone."""
+        edits = []
+        for edit in self.edited:
+            if names := tuple(name for name in edit.machines if (name in self.reapplied) == overwritten):
+                edits.append(replace(edit, machines=names))
+        return edits
+
     @property
     def drained_nodes(self) -> tuple[str, ...]:
         """The existing nodes that the update drains, in order to reboot, upgrade, power off or erase them."""
         upgraded = (name for change in self.talos for name in change.machines)
-        rebooted = (name for change in self.changed if change.impact is Impact.REBOOT for name in change.machines)
+        applied = (*self.changed, *self.edits(overwritten=True))
+        rebooted = (name for change in applied if change.impact is Impact.REBOOT for name in change.machines)
         staying = {*upgraded, *rebooted, *self.restarted_machines}.difference(self.rejoining)
         return tuple(sorted(staying.union(self.erased_nodes)))
 
@@ -141,19 +153,23 @@ class Preview:
         return any((*node_changes, self.unreachable, self.manifests, self.talos_access, self.resources))
 
 
-def summarize(stack: StackFile, digest: PulumiPreview, *, query_nodes: bool = False) -> Preview:
+def summarize(
+    stack: StackFile, digest: PulumiPreview, *, query_nodes: bool = False, query_reapplied: bool = False
+) -> Preview:
     """Create a preview, with the machine config changes if the stack has a cluster in its state."""
     try:
         state = read_state(stack)
     except CliError:  # a new stack has no state, and a failed preview has the reason in its diagnostics
         return Preview.of(stack.name, digest)
-    return build_preview(stack, digest, state, query_nodes=query_nodes)
+    return build_preview(stack, digest, state, query_nodes=query_nodes, query_reapplied=query_reapplied)
 
 
-def build_preview(stack: StackFile, digest: PulumiPreview, state: State, *, query_nodes: bool = False) -> Preview:
+def build_preview(
+    stack: StackFile, digest: PulumiPreview, state: State, *, query_nodes: bool = False, query_reapplied: bool = False
+) -> Preview:
     """Create a preview with the machine config changes of deployed nodes. ``query_nodes`` adds manual edits.
 
-    Raises CliError if the stack is invalid.
+    ``query_reapplied`` adds only the edits that the update overwrites. Raises CliError if the stack is invalid.
     """
     summary = Preview.of(stack.name, digest)
     if summary.errors:
@@ -171,23 +187,30 @@ def build_preview(stack: StackFile, digest: PulumiPreview, state: State, *, quer
         order=RolloutOrder.of(topology),
         restarted_machines=tuple(_restarted_machines(digest.steps, topology.platform.kind)),
     )
-    if not query_nodes:
-        return summary
-    address_map.use(port_forwards.forwarded_addresses(topology))
+    reapplied = {step.name for step in digest.steps if step.kind == _APPLY and step.op == "update"}
+    reapplied.update(name for name, changes in planned.items() if changes)
+    summary = replace(summary, reapplied=frozenset(reapplied))
+    if query_nodes:
+        return _with_manual_edits(summary, prepared, state, nodes)
+    # Ports that open only during an update are still closed. Its gates then warn about the edits.
+    if query_reapplied and reapplied and topology.platform.port_forward_mode != "during-up":
+        return _with_manual_edits(summary, prepared, state, [node for node in nodes if node.name in reapplied])
+    return summary
+
+
+def _with_manual_edits(summary: Preview, prepared: PreparedStack, state: State, nodes: Sequence[Node]) -> Preview:
+    address_map.use(port_forwards.forwarded_addresses(prepared.plan.topology))
     answers = running_configs.fetch_configs(nodes, accepted_credentials(nodes, state))
     edited = {
-        answer.node.name: [
-            change
-            for change in _config_changes(prepared, answer.node, answer.text)
-            if not any(planned_change.text == change.text for planned_change in planned[answer.node.name])
-            and change.path not in KUBERNETES_IMAGES
-        ]
+        answer.node.name: _reverting_changes(
+            prepared, answer.node, state.configurations[answer.node.name], answer.persistent or answer.text
+        )
         for answer in answers
-        if not answer.error
+        if not answer.error and not state.rotating  # the state gets the configs of a rotation only at its end
     }
     unreachable = (
         f"{answer.node.name}: {answer.error}"
-        + (f"; {reconfigure_hint(answer.node.name, stack=stack.name)}" if answer.in_maintenance else "")
+        + (f"; {reconfigure_hint(answer.node.name, stack=summary.stack)}" if answer.in_maintenance else "")
         for answer in answers
         if answer.error and not (answer.in_maintenance and answer.node.name in summary.rejoining)
     )
@@ -197,9 +220,36 @@ def build_preview(stack: StackFile, digest: PulumiPreview, state: State, *, quer
 def _config_changes(prepared: PreparedStack, node: Node, text: str, *, upgrades: bool = False) -> list[ValueChange]:
     """Compare ``text`` with the machine config that the files produce for a node."""
     old, new = running_and_rendered(prepared, node, text)
-    cause = cause_finder(lambda: origins_table(prepared.origins(node)), None)
+    return _rows(prepared, node, old, new, _predict(prepared, node, old, new, upgrades=upgrades))
+
+
+def _reverting_changes(prepared: PreparedStack, node: Node, applied_text: str, text: str) -> list[ValueChange]:
+    """Return the changes that revert the manual edits in ``text``. The Kubernetes upgrade reverts images."""
+    if text == applied_text:
+        return []
+    running, desired = running_and_rendered(prepared, node, text)
+    applied, _ = running_and_rendered(prepared, node, applied_text)
+    edits = manual_edits(applied.documents, running.documents, desired.documents)
+    predicted = [
+        effect
+        for effect in _predict(prepared, node, running, applied)
+        if effect.path not in KUBERNETES_IMAGES and any(effect.overlaps(edit.document, edit.path) for edit in edits)
+    ]
+    return _rows(prepared, node, running, applied, predicted)
+
+
+def _predict(
+    prepared: PreparedStack, node: Node, old: ComparableConfig, new: ComparableConfig, *, upgrades: bool = False
+) -> Sequence[Effect]:
     minor, mode = prepared.plan.topology.talos_of(node).minor, prepared.plan.topology.rollout.apply_mode
-    predicted = with_apply_mode(effects(old.documents, new.documents, minor, upgrades=upgrades), mode, minor)
+    return with_apply_mode(effects(old.documents, new.documents, minor, upgrades=upgrades), mode, minor)
+
+
+def _rows(
+    prepared: PreparedStack, node: Node, old: ComparableConfig, new: ComparableConfig, predicted: Sequence[Effect]
+) -> list[ValueChange]:
+    """Return the changed values of these effects. Each effect has at least one row."""
+    cause = cause_finder(lambda: origins_table(prepared.origins(node)), None)
     # With a new format, nearly every value moves, which would hide those that change.
     changes = () if any(effect.path == FORMAT for effect in predicted) else compare(old.redacted, new.redacted)
     rows, shown = [], set[Effect]()

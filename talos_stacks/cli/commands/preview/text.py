@@ -9,7 +9,7 @@ from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.findings import join_names
 
-_DRIFT_HINT = "add the edit to a patch, or revert it with `talosctl edit machineconfig`"
+_DRIFT_HINT = "add the edit to a patch, or revert it with `talos-stacks up --refresh`"
 
 
 def lines(preview: Preview) -> Iterator[str]:
@@ -52,10 +52,14 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
         ("Nodes that join", _node_rows(preview.joining)),
         ("Nodes that rejoin after being reset or recreated", _erased_rows(preview.rejoining)),
         (f"Machine configs: {order}", [*changed, *batches["configurations"]]),
+        (
+            "Edited on the nodes, and reverted by this update: to keep an edit, add it to a patch",
+            preview.edits(overwritten=True),
+        ),
         ("Manifests", manifests if preview.manifests else ()),
         ("Talos API access", preview.talos_access),
         ("Nodes that leave", _erased_rows(preview.leaving)),
-        (f"Edited on the nodes, and left alone by `up`: {_DRIFT_HINT}", preview.edited),
+        (f"Edited on the nodes, and left alone by `up`: {_DRIFT_HINT}", preview.edits(overwritten=False)),
         ("Not compared, because the nodes are unreachable", preview.unreachable),
     )
     yield from ((title, rows) for title, rows in candidates if rows)

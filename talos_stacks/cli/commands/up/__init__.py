@@ -94,7 +94,7 @@ def _update(stack: StackFile, target: PulumiStack, options: argparse.Namespace) 
         if needs_refresh:
             print_result("==> an earlier update failed on the platform, so this one refreshes the state")
         flags += ["--refresh"] if options.refresh or needs_refresh else []
-        preview = confirm_change(stack, flags, yes=options.yes) if has_preview else None
+        preview = confirm_change(stack, flags, yes=options.yes, reverts_edits=options.refresh) if has_preview else None
     except KeyboardInterrupt:
         print_result("\nInterrupted before the update began; no node was changed.")
         return INTERRUPTED

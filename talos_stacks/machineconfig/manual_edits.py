@@ -1,0 +1,40 @@
+"""Find what was changed in a node's config outside Pulumi, and would be lost with its next config."""
+
+import os
+
+from talos_stacks.machineconfig.diff import Change, compare
+from talos_stacks.machineconfig.immutable_fields import parse_pair
+from talos_stacks.machineconfig.paths import Documents, format_config_path
+from talos_stacks.machineconfig.redaction import without_indexes
+
+REVERT_EDITS = "TALOS_STACKS_REVERT_EDITS"
+"""The environment variable in which `up --refresh` names the nodes that get even an unchanged config."""
+_PATH_DEPTH = 3
+_INSTALL = ("machine", "install")
+
+
+def is_revert_requested(name: str) -> bool:
+    """Return whether this update applies the node's config in order to revert its manual edits."""
+    return name in os.environ.get(REVERT_EDITS, "").split(",")
+
+
+def manual_edits(applied: Documents, running: Documents, desired: Documents) -> list[Change]:
+    """Return the changes from the applied to the running config, except those that the desired config also makes."""
+    planned = [_without_position(change) for change in compare(applied, desired)]
+    return [change for change in compare(applied, running) if _without_position(change) not in planned]
+
+
+def edited_paths(applied: str, running: str, desired: str) -> list[str]:
+    """Name the manual edits, without their values. A Talos upgrade changes ``machine.install`` itself."""
+    if running in (applied, desired):
+        return []
+    actual, planned = parse_pair(applied, running), parse_pair(applied, desired)
+    if actual is None or planned is None:
+        return []
+    edits = (edit for edit in manual_edits(*actual, planned[1]) if edit.path[:2] != _INSTALL)
+    return sorted({format_config_path(edit.document, edit.path[:_PATH_DEPTH]) for edit in edits})
+
+
+def _without_position(change: Change) -> Change:
+    """A step that needs a list entry early appends it, wherever the desired config has it."""
+    return Change(change.document, without_indexes(change.path), change.old, change.new)
