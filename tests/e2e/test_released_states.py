@@ -6,7 +6,7 @@ import sys
 import pytest
 import yaml
 
-from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, RELEASES, unpack
+from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, RELEASES, unpack
 from tests.e2e.support.rehearsal import Rehearsal, first_json, kind_and_name
 from tests.waiting import eventually
 
@@ -49,12 +49,22 @@ def preview(lab, *options):
     return [kind_and_name(step["urn"]) for step in steps if step["op"] != "same"]
 
 
+def changed_resources(lab):
+    """Return what would change in a stack and its foundation, except for what any new lab causes."""
+    changes = preview(lab) + (preview(lab, "--stack", lab.foundation) if lab.foundation else [])
+    # The providers get the credentials of the new lab, and a stack reference is read in every preview.
+    others = ("openstack ", "proxmoxve ", "scaleway ", "talos-lifecycle ", "StackReference ")
+    return sorted(name for name in changes if not name.startswith(others))
+
+
 @pytest.mark.parametrize("release", RELEASES)
 def test_up_on_a_running_cluster_disrupts_no_node(release, open_stack):
     lab, state = open_stack(release, "lab")
     lab.command(sys.executable, "-m", "tests.e2e.support.restore_machines", str(state))
     eventually(lambda: len(lab.journal("kubelet-joined")) >= 5, within=120, what="a Node for each machine")
-    assert preview(lab) == [] or release != FORMAT_3
+    assert preview(lab) == [] or release not in (FORMAT_3, FORMAT_4)
+    if release == FORMAT_4:  # Its first update made the Kubernetes resource depend on the applies.
+        assert preview(lab, "--target", "**:ConfigurationApply::lab-worker-01") == []
     before = len(lab.journal())
     lab.up()
     assert [entry for entry in lab.journal()[before:] if entry["event"] in DISRUPTIONS] == []
@@ -71,13 +81,21 @@ def test_preview_changes_no_vm(release, stack, open_stack):
 @pytest.mark.parametrize("stack", ["home", "homelab", "openstack", "staging"])
 def test_format_3_previews_without_changes(stack, open_stack):
     lab, _ = open_stack(FORMAT_3, stack)
-    changes = preview(lab) + (preview(lab, "--stack", lab.foundation) if lab.foundation else [])
-    # The providers get the credentials of the new lab, and a stack reference is read in every preview.
-    others = ("openstack ", "proxmoxve ", "scaleway ", "talos-lifecycle ", "StackReference ")
     # Only staging has a Secret, which leaves the configs of its control planes.
     applies = [f"ConfigurationApply staging-controlplane-0{number}" for number in (1, 2, 3)]
     expected = [*applies, "ManifestSecrets manifest-secrets", "Manifests manifests"] if stack == "staging" else []
-    assert sorted(name for name in changes if not name.startswith(others)) == expected
+    assert changed_resources(lab) == expected
     if lab.topology["platform"]["kind"] in ("proxmox", "openstack"):
         lab.pulumi("config", "set", "--path", "cluster.platform.insecure", "true")
         assert "platform.insecure: true would send the platform's credential" in lab.pulumi("preview", fails=True)
+
+
+@pytest.mark.parametrize("stack", ["homelab", "openstack"])
+def test_format_4_previews_without_changes(stack, open_stack):
+    lab, _ = open_stack(FORMAT_4, stack)
+    assert changed_resources(lab) == []
+
+
+def test_health_checks_bmcs_and_a_raised_contract_preview_without_changes(open_stack):
+    lab, _ = open_stack(FORMAT_4, "racks")
+    assert preview(lab) == []
