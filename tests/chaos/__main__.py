@@ -20,7 +20,7 @@ def main() -> None:
     parser.add_argument("--minutes", type=float, default="inf", help="start no round after this many minutes")
     parser.add_argument("--seed", type=int, default=secrets.randbelow(1_000_000))
     parser.add_argument("--engine", action="store_true", help="run `pulumi up`, which takes ten times as long")
-    parser.add_argument("--storage", choices=STORAGE_SYSTEMS, help="simulate this system, and run its health check")
+    parser.add_argument("--storage", choices=STORAGE_SYSTEMS, help="simulate this system, its budgets and incidents")
     options = parser.parse_args()
     cluster = Cluster if options.engine else ForkedCluster
     sys.stdout.write(f"==> seed {options.seed}, {options.steps} steps\n")

@@ -1,7 +1,8 @@
 """Rounds of changes, faults and kills on one cluster, each of which must converge.
 
 A round edits the stack file, may inject a fault, runs an update and may kill it. No invariant may be violated, whatever
-the outcome. After the fault is cleared, one update must bring the cluster to the desired state.
+the outcome. After the fault is cleared, one update must bring the cluster to the desired state. A cluster with
+workloads also has incidents: each one at the start, and later at random.
 """
 
 import math
@@ -14,6 +15,7 @@ import pytest
 
 from talos_stacks.simulator import control
 from tests.chaos.cluster import Cluster
+from tests.chaos.incidents import INCIDENTS
 from tests.chaos.operations import COMMANDS, EDITS, Action, delete_retired_entries, names_with_role
 from tests.e2e.support.rehearsal import Json
 from tests.waiting import eventually
@@ -41,6 +43,8 @@ class Campaign:
         self._random = Random(seed)
         self._report = report
         self._expected_violations = 0
+        self._incidents = list(INCIDENTS) if cluster.has_workloads else []
+        self._checked_entries = 0
 
     def run(self, steps: int, minutes: float = math.inf) -> int:
         """Run rounds until there were ``steps`` changes, faults and kills, or ``minutes`` have passed.
@@ -52,12 +56,35 @@ class Campaign:
             done += self._round()
             violations = self._violations()[self._expected_violations :]
             assert not violations, violations
+            self._assert_drained()
         return done
+
+    def _assert_drained(self) -> None:
+        """Assert that no Ready Node was rebooted or reset without a cordon, or with its pods."""
+        journal, ready, cordoned = self._cluster.journal(), set(), set()
+        for index, entry in enumerate(journal):
+            name, event = entry["machine"], entry["event"]
+            if event == "kubelet-joined":
+                ready.add(name)
+            elif event == "node-cordoned":
+                cordoned.add(name)
+            elif event in ("node-uncordoned", "maintenance"):
+                cordoned.discard(name)
+            elif event in ("reboot", "reset", "power-off") and name in ready:
+                ready.remove(name)
+                if event != "power-off" and index >= self._checked_entries:
+                    had_pods = any(after["event"] == "pods-killed" for after in journal[index + 1 : index + 2])
+                    assert name in cordoned and not had_pods, f"not drained: {entry}\n{self._cluster.log_tail}"
+        self._checked_entries = len(journal)
 
     def _violations(self) -> list[Json]:
         return control.status(at=self._cluster.run.socket)["violations"]
 
     def _round(self) -> int:
+        if self._incidents:
+            return self._run_incident(self._incidents.pop())
+        if self._cluster.has_workloads and self._random.random() < 0.1:
+            return self._run_incident(self._random.choice(INCIDENTS))
         if self._random.random() < 0.15:
             return self._run_command()
         steps = [description for _ in range(self._random.randint(1, 6)) if (description := self._perform(EDITS))]
@@ -79,11 +106,18 @@ class Campaign:
         """Choose the number of events after which an update is killed. 0 lets it finish."""
         return self._random.choice((1, 1, 1, 2, 2, 3, 5)) if self._random.random() < 0.85 else 0
 
+    def _run_incident(self, incident: Action) -> int:
+        self._set_timeout(self._cluster.long_timeout)
+        self._report(incident(self._cluster, self._random))
+        self._assert_converged()
+        return 1
+
     def _run_command(self) -> int:
         description = self._perform(COMMANDS)
         self._report(description)
         if "restored" in description:
             self._expected_violations = len(self._violations())  # Quorum was lost on purpose.
+            self._checked_entries = len(self._cluster.journal())  # Nothing can drain without it.
         self._assert_converged()
         return 1
 
@@ -127,7 +161,7 @@ class Campaign:
         return {name for name, machine in self._cluster.machines().items() if machine["joined"]}
 
     def _assert_converged(self) -> None:
-        """Assert that Kubernetes has exactly the desired Nodes, none is cordoned, and no change is pending."""
+        """Assert that Kubernetes has just the desired Nodes, none cordoned or cut off, and that no change is pending."""
         delete_retired_entries(self._cluster)
         self._cluster.save()
         # After a kill during the last health gate, the next update has nothing to do while that node still boots.

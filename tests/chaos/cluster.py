@@ -4,6 +4,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from talos_stacks.lifecycle.snapshots import keys
+from tests.chaos.workload import assert_cluster_works
 from tests.e2e.support.killing import background_up, kill_engine_when, lock_holder, recover, up_log
 from tests.e2e.support.kubernetes_api import node_leftovers
 from tests.e2e.support.rehearsal import LONGEST_RUN, Rehearsal
@@ -29,8 +30,13 @@ class Cluster(Rehearsal):
         default = self.topology["images"]["default"]["extensions"]
         self.topology["images"]["other"] = {"extensions": [*default, "siderolabs/qemu-guest-agent"]}
         self.node("lab-worker-02")["image"] = "other"
-        self.topology["rollout"] = {"timeout": self.long_timeout}
+        self.topology["rollout"] = {"timeout": self.long_timeout, "tryTimeout": 10}
         self.save()
+
+    @property
+    def has_workloads(self) -> bool:
+        """Whether the workers run the pods of a health check preset."""
+        return "healthChecks" in self.topology["rollout"]
 
     @property
     def log_tail(self) -> str:
@@ -58,7 +64,9 @@ class Cluster(Rehearsal):
 
     def problems(self) -> list[str]:
         """Return the pending changes, and the Nodes that are missing, unexpected, cordoned or annotated."""
-        leftovers = self.call(node_leftovers, self.kubeconfig())
+        kubeconfig = self.kubeconfig()
+        self.call(assert_cluster_works, kubeconfig)
+        leftovers = self.call(node_leftovers, kubeconfig)
         names = {node["name"] for node in self.topology["nodes"]}
         return [*self.steps(), *(name for name in leftovers if leftovers[name]), *(names ^ leftovers.keys())]
 

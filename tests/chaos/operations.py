@@ -72,7 +72,10 @@ def _patch_folder(cluster: Cluster, random: Random) -> str:
 
 
 def add_node(cluster: Cluster, random: Random) -> str:
-    role = random.choice(sorted(MAX_NODES))
+    return add_node_with_role(cluster, random.choice(sorted(MAX_NODES)))
+
+
+def add_node_with_role(cluster: Cluster, role: str) -> str:
     taken = {node["name"] for node in cluster.topology["nodes"]}
     free = [number for number in range(1, 10) if f"lab-{role}-0{number}" not in taken]
     if len(names_with_role(cluster, role)) >= MAX_NODES[role]:
@@ -88,9 +91,8 @@ def add_node(cluster: Cluster, random: Random) -> str:
 def retire_node(cluster: Cluster, random: Random) -> str:
     """Retire a node, unless another is retiring."""
     role = random.choice(sorted(MAX_NODES))
-    if len(names_with_role(cluster, role)) <= MIN_NODES[role] or any(
-        "retire" in node for node in cluster.topology["nodes"]
-    ):
+    fewest = max(MIN_NODES[role], 2) if cluster.has_workloads else MIN_NODES[role]  # A last replica never drains.
+    if len(names_with_role(cluster, role)) <= fewest or any("retire" in node for node in cluster.topology["nodes"]):
         return ""
     name = random.choice(names_with_role(cluster, role))
     cluster.node(name)["retire"] = True

@@ -17,8 +17,9 @@ from typing import Any
 import pulumi
 from talos_stacks.components.resources.node import talos_installation
 from talos_stacks.components.rollout.hooks import Rollout
+from talos_stacks.components.state.deployed import DeployedState
 
-from talos_stacks.clients.kubernetes import nodes
+from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.polling import WaitOptions
@@ -36,6 +37,7 @@ from talos_stacks.machinery import Bundle, client_certificate, generate_configur
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.simulator.fake_providers.talos.configuration_apply import ConfigurationApply
 from talos_stacks.topology import Node
+from tests.chaos.workload import assert_no_node_is_cut_off, wait_for_daemon_set
 from tests.e2e.support.kubernetes_api import leftovers_on
 
 State = dict[str, dict[str, str]]
@@ -77,7 +79,8 @@ class Update:
             node.name: talos_installation(topology, node, schematics[node.name], self._control_planes)
             for node in topology.nodes
         }
-        self._rollout = Rollout(topology, schematics, pulumi.Output.from_input(self._credentials), leaving)
+        deployed = DeployedState(memberships=frozenset(self._state), is_bootstrapped=True)
+        self._rollout = Rollout(topology, schematics, pulumi.Output.from_input(self._credentials), leaving, deployed)
 
     async def adopt(self) -> None:
         """Record every node as up to date."""
@@ -93,8 +96,20 @@ class Update:
             results = await asyncio.gather(*map(self._update_node, role), return_exceptions=True)
             for error in filter(None, results):
                 raise error
+        if self._topology.rollout.health_checks:
+            await self._wait_for_manifests()
         for name in [name for name in self._state if name not in self._configs]:
             await self._remove_node(name)
+
+    async def _wait_for_manifests(self) -> None:
+        for hook in self._rollout.manifest_gate().before_update or ():
+            await hook(SimpleNamespace(name="manifests"))
+        async with WaitOptions().client_pool(self._credentials) as client_pool:
+            await wait_for_daemon_set(await self._api(client_pool), self._topology.rollout.timeout)
+
+    async def _api(self, client_pool: ClientPool) -> Client:
+        control_planes = [NodeRef.of(node) for node in self._control_planes]
+        return await ready_api(client_pool, control_planes, control_planes[0], WaitOptions(timeout=30))
 
     def _desired(self, node: Node) -> dict[str, str]:
         installation, config = self._installations[node.name], self._configs[node.name]
@@ -179,8 +194,8 @@ class Update:
                 *(self._differences(client_pool, node) for node in self._topology.nodes)
             ):
                 problems += differences
-            control_planes = [NodeRef.of(node) for node in self._control_planes]
-            api = await ready_api(client_pool, control_planes, control_planes[0], WaitOptions(timeout=30))
+            api = await self._api(client_pool)
+            await assert_no_node_is_cut_off(api)
             leftovers = {node.name: leftovers_on(node) for node in await nodes.nodes(api)}
         problems += [f"Node {name}: {items}" for name, items in leftovers.items() if items]
         problems += [f"Node {name} is missing or unexpected" for name in leftovers.keys() ^ self._configs.keys()]

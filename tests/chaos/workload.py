@@ -1,0 +1,52 @@
+"""A campaign's calls to Kubernetes: a DaemonSet that stands for the manifests, and the Leases."""
+
+import time
+
+from talos_stacks.clients.kubernetes import Client, nodes, rollouts
+from talos_stacks.clients.kubernetes.client import unless_not_found
+from tests.e2e.support.kubernetes_api import connect
+from tests.simulator.machine.lab import until
+
+_DAEMON_SET = "/apis/apps/v1/namespaces/kube-system/daemonsets/agent"
+
+
+async def change_daemon_set(kubeconfig: str) -> str:
+    """Start a rolling update, and return what it waits for."""
+    async with connect(kubeconfig) as client:
+        for version in ("old", str(time.time())):
+            spec = {"template": {"metadata": {"labels": {"version": version}}}}
+            await client.apply(_DAEMON_SET, {"metadata": {"name": "agent"}, "spec": spec}, "chaos")
+        return await _pending_reason(client)
+
+
+async def wait_for_daemon_set(client: Client, within: float) -> None:
+    """Wait for the DaemonSet, if there is one, as the manifest step does."""
+
+    async def is_rolled_out() -> bool:
+        return not await _pending_reason(client)
+
+    with unless_not_found():
+        await until(is_rolled_out, "the DaemonSet to roll out", within)
+
+
+async def _pending_reason(client: Client) -> str:
+    down = await rollouts.count_unavailable_nodes(client) or 0
+    return await rollouts.read_pending_reason(client, _DAEMON_SET, down=down, require_available=True)
+
+
+async def assert_no_node_is_cut_off(client: Client) -> None:
+    """Assert that every Node renews its Lease."""
+    start = time.time()
+    for node in await nodes.nodes(client):
+
+        async def has_renewed(name: str = node.name) -> bool:
+            return await nodes.last_heartbeat(client, name) > start
+
+        await until(has_renewed, f"{node.name} to renew its Lease", within=30)
+
+
+async def assert_cluster_works(kubeconfig: str) -> None:
+    """Assert that no Node is cut off, and that the DaemonSet rolls out."""
+    async with connect(kubeconfig) as client:
+        await assert_no_node_is_cut_off(client)
+        await wait_for_daemon_set(client, 30)
