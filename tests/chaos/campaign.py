@@ -161,7 +161,7 @@ class Campaign:
         return {name for name, machine in self._cluster.machines().items() if machine["joined"]}
 
     def _assert_converged(self) -> None:
-        """Assert that Kubernetes has just the desired Nodes, none cordoned or cut off, and that no change is pending."""
+        """Assert that Kubernetes has just the desired Nodes, none cordoned or cut off, and no change is pending."""
         delete_retired_entries(self._cluster)
         self._cluster.save()
         # After a kill during the last health gate, the next update has nothing to do while that node still boots.

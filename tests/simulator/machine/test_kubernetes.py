@@ -18,8 +18,9 @@ import yaml
 from talos_stacks.cli.commands.kubeadm.secrets_encryption import NAMESPACE, recorded_fingerprint, rewrite_secrets
 from talos_stacks.clients.kubernetes import Client, KubernetesError, drain, inventory, managers
 from talos_stacks.clients.kubernetes.drain import DrainError
-from talos_stacks.clients.kubernetes.nodes import cordon, nodes, uncordon
+from talos_stacks.clients.kubernetes.nodes import cordon, last_heartbeat, nodes, uncordon
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
+from talos_stacks.clients.kubernetes.rollouts import read_pending_reason
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.workload.presets import PRESETS, find_unchecked
@@ -40,6 +41,7 @@ from tests.checkout import ROOT
 from tests.clients.kubernetes.static_pods import StaticPod, static_pods
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
 from tests.simulator.machine.lab import Lab, etcd, running, until
+from tests.simulator.machine.support import dead_route
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 MACHINES = {"cp1": 11, "w1": 21, "w2": 22}
@@ -399,6 +401,15 @@ async def test_powered_off_node_and_its_pods_are_not_ready(cluster: Lab, client:
         return (await ready()) == {"cp1": True, "w1": True, "w2": False} and await pod_readiness() == "False"
 
     await until(node_is_unreachable, "w2 is not ready", within=60)
+    proxy = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy"
+    await client.merge(proxy, {"spec": {"template": {"metadata": {"annotations": {"restarted": "now"}}}}})
+
+    async def rollout_is_stuck() -> bool:
+        reason = await read_pending_reason(client, proxy, down=1, require_available=True)
+        running = {pod["spec"]["nodeName"] for pod in await pods(client, tier="node")}
+        return running == {"cp1", "w1"} and "of 3 pods are updated" in reason and "repair w2," in reason
+
+    await until(rollout_is_stuck, "the rolling update to stop at w2")
     await machine.power_on()
 
     async def all_ready() -> bool:
@@ -406,6 +417,19 @@ async def test_powered_off_node_and_its_pods_are_not_ready(cluster: Lab, client:
 
     await until(all_ready, "w2 is ready again", within=60)
     await until(pod_is_ready, "the pod is ready again")
+
+
+async def test_worker_renews_its_lease_only_with_a_route(cluster: Lab, client: Client) -> None:
+    async def is_behind() -> bool:
+        return await last_heartbeat(client, "cp1") - await last_heartbeat(client, "w1") > 4
+
+    async def has_caught_up() -> bool:
+        return not await is_behind()
+
+    await cluster.apply(cluster.named("w1"), cluster.configuration("w1", "worker", dead_route(cluster, "0/28")))
+    await until(is_behind, "w1 to miss its renewals")
+    await cluster.apply(cluster.named("w1"), cluster.configuration("w1", "worker"))
+    await until(has_caught_up, "w1 to renew its Lease")
 
 
 async def test_killed_api_server_is_restarted(cluster: Lab, client: Client) -> None:
