@@ -41,6 +41,7 @@ class Campaign:
     def __init__(self, cluster: Cluster, seed: int, report: Callable[[str], None]) -> None:
         self._cluster = cluster
         self._random = Random(seed)
+        self._incident_random = Random(f"incidents {seed}")
         self._report = report
         self._expected_violations = 0
         self._incidents = list(INCIDENTS) if cluster.has_workloads else []
@@ -83,8 +84,8 @@ class Campaign:
     def _round(self) -> int:
         if self._incidents:
             return self._run_incident(self._incidents.pop())
-        if self._cluster.has_workloads and self._random.random() < 0.1:
-            return self._run_incident(self._random.choice(INCIDENTS))
+        if self._cluster.has_workloads and self._incident_random.random() < 0.1:
+            return self._run_incident(self._incident_random.choice(INCIDENTS))
         if self._random.random() < 0.15:
             return self._run_command()
         steps = [description for _ in range(self._random.randint(1, 6)) if (description := self._perform(EDITS))]
@@ -108,7 +109,7 @@ class Campaign:
 
     def _run_incident(self, incident: Action) -> int:
         self._set_timeout(self._cluster.long_timeout)
-        self._report(incident(self._cluster, self._random))
+        self._report(incident(self._cluster, self._incident_random))
         self._assert_converged()
         return 1
 
