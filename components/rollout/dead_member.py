@@ -15,10 +15,10 @@ from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.topology import Node, Topology
 
 
-async def remove_dead_member(topology: Topology, node: Node, credentials: Credentials) -> None:
+async def remove_dead_member(topology: Topology, node: Node, credentials: Credentials) -> bool:
     """Remove the node from etcd and Kubernetes if it is dead. The rest of its removal runs at the end of the update.
 
-    A failure is only a warning, because a change in this update may repair the other members.
+    Returns whether its Node is gone. A failure is only a warning, because this update may repair the other members.
     """
     from talos_stacks.lifecycle.node.etcd_member import EtcdMembership  # not needed in a preview
     from talos_stacks.lifecycle.node_removal.run import dead_after
@@ -26,7 +26,7 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
     task = Task(**task_fields(topology, node, topology.controlplanes))
     wait_options = WaitOptions(timeout=dead_after(topology.rollout.timeout), report=pulumi.log.info)
     if not await not_ready([(node, [API_RESPONDS])], credentials, wait_options=wait_options):
-        return
+        return False
     async with wait_options.client_pool(credentials) as client_pool:
         member = EtcdMembership(task, client_pool, wait_options)
         if node.is_controlplane and await member.is_member():
@@ -35,19 +35,23 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
                 await member.force_remove()
             except (NotReady, TalosError) as error:
                 pulumi.log.warn(f"{error}; {node.name} remains an etcd member for now")
-        await _delete_node(task, client_pool, wait_options)
+        return await _delete_node(task, client_pool, wait_options)
 
 
-async def _delete_node(task: Task, client_pool: ClientPool, wait_options: WaitOptions) -> None:
-    """Delete the Node, unless its kubelet still reports: its pods may then be running."""
+async def _delete_node(task: Task, client_pool: ClientPool, wait_options: WaitOptions) -> bool:
+    """Delete the Node, unless its kubelet still reports and so may run pods. Return whether the Node is gone."""
     from talos_stacks.clients.kubernetes import KubernetesError  # not needed in a preview
     from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 
     machine_node = MachineNode(task, client_pool, wait_options)
     try:
         node = await machine_node.read()
-        if node and not node.is_reporting and not node.is_foreign:
+        if node and (node.is_reporting or node.is_foreign):
+            return False
+        if node:
             pulumi.log.info(f"{label(task.machine)}: is retiring and does not respond, so its Node is deleted first")
             await machine_node.delete()
     except (NotReady, KubernetesError) as error:
         pulumi.log.warn(f"{error}; the Node of {task.machine.name} is deleted at the end of the update instead")
+        return False
+    return True

@@ -443,9 +443,11 @@ class Rollout:
         await self._remove_dead_nodes()
 
     async def _remove_dead_nodes(self) -> None:
-        if self._retiring:
-            credentials = await self._credentials()
-            await asyncio.gather(*(remove_dead_member(self._topology, node, credentials) for node in self._retiring))
+        async def remove(node: Node) -> None:
+            if await remove_dead_member(self._topology, node, await self._credentials()):
+                self._retiring = [other for other in self._retiring if other != node]
+
+        await asyncio.gather(*map(remove, self._retiring))
 
     async def _lock_quorum(self, node: Node) -> None:
         """Block etcd member removals until the platform is done: etcd cannot see that this node is about to stop."""

@@ -31,6 +31,6 @@ async def test_node_is_deleted_only_if_talos_and_its_kubelet_are_silent(monkeypa
     monkeypatch.setattr(dead_member, "not_ready", AsyncMock(return_value=[] if responds else [name]))
     monkeypatch.setattr("talos_stacks.lifecycle.node.etcd_member.EtcdMembership", lambda *_: member)
     monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.MachineNode", lambda *_: machine_node)
-    await dead_member.remove_dead_member(topology, topology.node(name), Credentials(b"", b"", b""))
-    assert machine_node.delete.called == is_deleted
+    is_gone = await dead_member.remove_dead_member(topology, topology.node(name), Credentials(b"", b"", b""))
+    assert machine_node.delete.called == is_deleted and is_gone == (is_deleted or node is None)
     assert member.force_remove.called == ("controlplane" in name and not responds)
