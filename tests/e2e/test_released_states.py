@@ -90,7 +90,7 @@ def test_format_3_previews_without_changes(stack, open_stack):
         assert "platform.insecure: true would send the platform's credential" in lab.pulumi("preview", fails=True)
 
 
-@pytest.mark.parametrize("stack", ["homelab", "openstack"])
+@pytest.mark.parametrize("stack", ["homelab", "openstack", "staging"])
 def test_format_4_previews_without_changes(stack, open_stack):
     lab, _ = open_stack(FORMAT_4, stack)
     assert changed_resources(lab) == []
