@@ -14,6 +14,7 @@ import pytest
 from talos_stacks.cli.output.progress import View, follow
 from talos_stacks.cli.output.progress.plain import PlainDisplay
 from talos_stacks.cli.output.progress.rows import Progress
+from talos_stacks.lifecycle.snapshots.create import StoredSnapshot
 from talos_stacks.pulumi_state import tokens
 
 EVENTS = Path(__file__).with_name("interrupted.jsonl").read_bytes()
@@ -135,3 +136,10 @@ def test_live_table_fits_and_leaves_only_the_result(
         view.refresh(is_last=True)
     assert any(re.search(r"controlplane-01 +\d:\d\d  upgrad", row) for row in shown) is (lines > 2)
     assert terminal.rows == ["warning: caf? ?[31m", "    t-controlplane-01  runs Talos v1.13.10, reconfigured"]
+
+
+def test_location_of_a_snapshot_stays_on_the_screen(capsys: pytest.CaptureFixture[str]) -> None:
+    line = str(StoredSnapshot("backups/lab.db.age", "cp1", 4096, "0" * 64))
+    with follow(io.BytesIO(), "==> title") as view:
+        view.engine_line(f"    pulumi:pulumi:Stack talos-stacks-lab running {line}")
+    assert printed(capsys) == ["==> title", line]

@@ -23,7 +23,7 @@ _CONSEQUENCES = re.compile(
     r"|.* was not changed because \S+ failed$"
 )
 """Errors that only follow from another one."""
-_NEEDS_ATTENTION = re.compile(r"ready for shutdown|keepalived|removed the cordon")
+_NEEDS_ATTENTION = re.compile(r"ready for shutdown|keepalived|removed the cordon|^etcd snapshot from")
 """Progress messages that ask the user to act, or that report a change that no step shows."""
 
 
