@@ -58,7 +58,10 @@ class ConfigApplySteps(RolloutPart):
         if not is_new:
             self._changes[node.name] = change
             if not topology.migration and (applied := self._state.nodes.get(node.name)):
-                await check_image_drift(node, applied.text, config, credentials, self._wait_options)
+                is_staged = applied.mode == "staged"
+                await check_image_drift(
+                    node, applied.text, config, credentials, self._wait_options, is_staged=is_staged
+                )
         talos = topology.talos_of(node)
         if mode in _REBOOTING_MODES and not await change.reboot_if_needed(talos, for_any_change=mode == "reboot"):
             await self._probe.wait_until_safe_to_reboot(node)

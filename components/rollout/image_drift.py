@@ -10,7 +10,13 @@ from talos_stacks.topology import Node
 
 
 async def check_image_drift(
-    node: Node, applied: str, desired: str, credentials: Credentials, wait_options: WaitOptions
+    node: Node,
+    applied: str,
+    desired: str,
+    credentials: Credentials,
+    wait_options: WaitOptions,
+    *,
+    is_staged: bool = False,
 ) -> None:
     """Raise ``pulumi.RunError`` if the node runs a Kubernetes image that is in neither config. Warn about other edits.
 
@@ -20,12 +26,14 @@ async def check_image_drift(
     try:
         async with wait_options.client_pool(credentials) as client_pool:
             client = await client_pool.client(node)
-            running, stored = await client.machine_configuration(), await client.machine_configurations()
+            running = stored = await client.machine_configuration()
+            if is_staged:  # the active config is then older than the applied one
+                stored = (await client.machine_configurations()).get("persistent", running)
     except TalosError:
         return
     if running not in (applied, desired):
         _check_images(node, applied, running, desired)
-    if paths := edited_paths(applied, stored.get("persistent", running), desired):
+    if paths := edited_paths(applied, stored, desired):
         pulumi.log.warn(f"{label(node)}: this config reverts changes that were made outside Pulumi: {', '.join(paths)}")
 
 

@@ -335,3 +335,10 @@ async def test_quorum_lock_excludes_member_removal_during_a_platform_reboot(prob
     await change.finish()
     async with removal_lock():
         pass
+
+
+async def test_gate_names_the_manual_edit_that_a_config_reverts(probe, monkeypatch):
+    warnings = []
+    monkeypatch.setattr(pulumi.log, "warn", warnings.append)
+    await pass_config_gate(probe, monkeypatch, WORKER1, applied=APPLIED, running=APPLIED + EDIT, desired=UPGRADED)
+    assert any(warning.endswith("made outside Pulumi: machine.env.A") for warning in warnings)
