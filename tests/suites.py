@@ -107,6 +107,7 @@ REAL_KUBERNETES = (
     "tests/simulator/machine/test_kubernetes.py",
     "tests/e2e/test_real_kubernetes.py",
     "tests/e2e/test_platform_parity.py",
+    "tests/e2e/test_dead_node.py",
     "tests/e2e/test_secrets_encryption.py",
     "tests/e2e/test_ipv6.py",
     "tests/e2e/test_single_sign_on.py",
