@@ -15,7 +15,11 @@ from talos_stacks.health.unmet import Unmet
 
 GRACE = 15.0
 """Seconds by which a revert may be late, because Talos starts its timer only when it has validated the config."""
-ON_TRIAL = "a network change of an interrupted update is in try mode; wait until Talos has reverted it"
+ON_TRIAL = Unmet(
+    "the node still runs it",
+    "run `up` again after rollout.tryTimeout",
+    "Talos to revert the network change that an interrupted update has tried",
+)
 _PREFIX = "# talos-stacks: in try mode until "
 _TIME_FORMAT = "%Y-%m-%dT%H:%M:%S.%f%z"
 _MARK = re.compile(rf"{_PREFIX}(\d{{4}}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{{6}}\+0000)\n")
@@ -46,7 +50,4 @@ async def settled_configs(client: Client) -> Mapping[str, str] | Unmet:
         if error.code not in INTERRUPTED:
             raise
         return Unmet(error.message, error.hint, "the node to return its machine config")
-    if is_on_trial(configs):
-        waiting_for = "Talos to revert the network change that an interrupted update has tried"
-        return Unmet("the node still runs it", "run `up` again after rollout.tryTimeout", waiting_for)
-    return configs
+    return ON_TRIAL if is_on_trial(configs) else configs

@@ -11,7 +11,6 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.compatibility import SUPPORT, kubernetes_upgrade_path_error
 from talos_stacks.health.conditions import WORKER, control_plane_checks
 from talos_stacks.health.polling import WaitOptions, label, not_ready
-from talos_stacks.health.try_mode import ON_TRIAL, is_on_trial
 from talos_stacks.kubernetes_removals import removed_in, resources_removed_by
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
@@ -57,9 +56,7 @@ class Preflight:
         if support and target and not support.can_run(target):
             supported = f"Kubernetes {support.kubernetes_range}"
             problems.append(f"{label(machine)}: Talos {running} only supports {supported}; upgrade Talos first")
-        if is_on_trial(texts):
-            problems.append(f"{label(machine)}: {ON_TRIAL}")
-        elif texts.get("persistent", texts.get("v1alpha1")) != texts.get("v1alpha1"):
+        if texts.get("persistent", texts.get("v1alpha1")) != texts.get("v1alpha1"):
             problems.append(f"{label(machine)}: a machine config is staged for the next reboot; reboot the node first")
         return problems
 

@@ -22,6 +22,7 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet, in_maintenance
 from talos_stacks.health.polling import Report, WaitOptions, all_of, label, poll_until, report_heartbeats
 from talos_stacks.health.pulling import explain_failed_pull
+from talos_stacks.health.try_mode import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
 from talos_stacks.lifecycle.kubernetes_upgrade.preflight import Preflight
@@ -137,7 +138,7 @@ class _Upgrade:
         return [config for config in configs if config]
 
     async def _read_config(self, member: NodeImages) -> NodeConfig | None:
-        """Wait for a node's machine config. Return None if the node is in maintenance mode."""
+        """Wait for a node's machine config, and for the end of any trial. Return None if the node is in maintenance mode."""
 
         async def probe() -> NodeConfig | Unmet | None:
             try:
@@ -146,6 +147,8 @@ class _Upgrade:
                 if not await in_maintenance(self._client_pool, member.machine):
                     return Unmet(error.message, error.hint, "the node to return its machine config")
                 return None
+            if is_on_trial({"v1alpha1": text}):
+                return ON_TRIAL
             return NodeConfig(member, text) if text else None
 
         return await poll_until(member.machine, probe, self._wait_options)

@@ -75,7 +75,10 @@ class ConfigUpdater:
         async def probe() -> Unmet | None:
             nonlocal has_changed
             try:
-                if not await self._apply(machine, change):
+                applied = await self._apply(machine, change)
+                if isinstance(applied, Unmet):
+                    return applied
+                if not applied:
                     return None
                 has_changed = True
                 if not await self._apply(machine, change):
@@ -96,8 +99,8 @@ class ConfigUpdater:
             self._wait_options.report(f"{label(machine)}: {message}")
         return has_changed
 
-    async def _apply(self, machine: NodeRef, change: Change) -> bool:
-        """Apply the change if the node needs it, and return whether it did."""
+    async def _apply(self, machine: NodeRef, change: Change) -> bool | Unmet:
+        """Apply the change if the node needs it, and return whether it did, or what it has to wait for."""
         client = await self._client(machine)
         configs = await client.machine_configurations()
         text = configs["v1alpha1"]
@@ -105,7 +108,7 @@ class ConfigUpdater:
         if changed == text:
             return False
         if is_on_trial(configs):
-            raise OperationError(ON_TRIAL)
+            return ON_TRIAL
         if configs.get("persistent", text) != text:
             raise OperationError("a machine config is staged for the next reboot; reboot the node, then run `up` again")
         await client.apply(changed, mode=ApplyMode.NO_REBOOT)

@@ -3,6 +3,7 @@
 import re
 from collections import Counter
 from collections.abc import Callable
+from contextlib import AsyncExitStack
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -12,14 +13,17 @@ import pytest
 
 from talos_stacks.clients import kubernetes, talos
 from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE
+from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.try_mode import mark_as_tried
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages, changed
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.provider import refresh
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
+from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from tests.lifecycle.kubernetes_upgrade.support import MACHINES, PLANES, KubernetesUpgrade, api
 from tests.lifecycle.stuck import stuck_on
-from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.lab import Lab, cancel_when, until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
 
@@ -194,6 +198,25 @@ async def test_staged_config_is_not_overwritten(cluster: Lab) -> None:
     ):
         await KubernetesUpgrade(cluster).run()
     await cluster.apply(cluster.named("w1"), before)
+
+
+@pytest.mark.parametrize("operation", ["upgrade", "rotation"])
+async def test_write_waits_for_the_trial_of_an_interrupted_update(cluster: Lab, monkeypatch, operation) -> None:
+    worker, upgrade = cluster.named("w1"), KubernetesUpgrade(cluster)
+    tried = mark_as_tried(worker.session.text, 600)
+
+    async def rotate() -> None:
+        async with AsyncExitStack() as stack:
+            wait_options = WaitOptions(report=upgrade.messages.append)
+            updater = ConfigUpdater([cluster.secrets.os], (), wait_options)
+            await updater.connect(stack)
+            await updater.apply_change(NodeRef("w1", worker.hardware.address), lambda text: f"{text}\n", "")
+
+    monkeypatch.setattr(talos.Client, "machine_configurations", AsyncMock(return_value={"v1alpha1": tried}))
+    monkeypatch.setattr(talos.Client, "machine_configuration", AsyncMock(return_value=tried))
+    before, work = worker.session.text, upgrade.run() if operation == "upgrade" else rotate()
+    await cancel_when(work, lambda: "waiting for Talos to revert" in "".join(upgrade.messages), "the wait")
+    assert worker.session.text == before
 
 
 async def test_removed_feature_gate_is_named_with_its_path(cluster: Lab) -> None:
