@@ -39,11 +39,13 @@ class HardwareGate(RolloutPart):
         self._slots = asyncio.Semaphore(_CONCURRENCY)
         self._checked: set[tuple[str, bool]] = set()
         self._reported: set[str] = set()
-        self._all = {True: Once(self._check_new_nodes), False: Once(self._check_running_nodes)}
+        self._errors_of_new_nodes = Once(self._check_new_nodes)
+        self._errors_of_running_nodes = Once(self._check_running_nodes)
 
     async def check_all(self, node: Node, *, is_new: bool) -> None:
         """Check all new nodes or all running ones, once per update. Raises RunError with every fault."""
-        self._reject(node, await self._all[is_new]())
+        find_errors = self._errors_of_new_nodes if is_new else self._errors_of_running_nodes
+        self._reject(node, await find_errors())
 
     async def check(self, node: Node, *, is_new: bool) -> None:
         """Check a node that `check_all` could not check. Raises RunError."""
@@ -112,8 +114,10 @@ class HardwareGate(RolloutPart):
         except NotReady as error:
             if fit is None:
                 return str(error)
-        self._checked |= {(node.name, is_new)} if fit else set()
-        return _report(node, fit) if fit else ""
+        if not fit:
+            return ""
+        self._checked.add((node.name, is_new))
+        return _report(node, fit)
 
     async def _read(self, client_pool: ClientPool, node: Node, config: str, applied: str) -> "Fit | Unmet | None":
         """Return None for a new node that is already configured, and for a running one that was reset."""
@@ -122,7 +126,9 @@ class HardwareGate(RolloutPart):
         is_in_maintenance = await in_maintenance(client_pool, node)
         if not is_in_maintenance and (unmet := await API_RESPONDS.unmet(client_pool, node)):
             return unmet
-        if is_in_maintenance == bool(applied):
+        was_reset = applied and is_in_maintenance
+        is_already_configured = not applied and not is_in_maintenance
+        if was_reset or is_already_configured:
             return None
         client = await (client_pool.client(node) if applied else client_pool.anonymous(node))
         # Maintenance mode cannot be verified, so a dry run needs the same trust as an apply.

@@ -28,7 +28,7 @@ class Queries:
         self._topology, self._config, self._resources = topology, config, resources
         self._lock = asyncio.Lock()
         self._session: Session | None = None
-        self._rejected_login = ""
+        self._login_error: str | None = None
 
     async def is_running(self, name: str) -> bool | None:
         """Return whether a node's server runs, or None if Nova does not answer."""
@@ -76,13 +76,17 @@ class Queries:
 
         async with self._lock:  # Repeating a rejected login can lock the account.
             self._session = self._session or await open_session(self._topology, self._config)
-            reason = self._rejected_login or f"{SECRET} is not set"
-            try:
-                if self._session and not self._rejected_login:
+            if self._session is None:
+                reason = f"{SECRET} is not set"
+            elif self._login_error is not None:
+                reason = self._login_error
+            else:
+                try:
                     return await query(self._session)
-            except CloudError as error:
-                reason = str(error)
-                self._rejected_login = reason if error.status == HTTPStatus.UNAUTHORIZED else ""
+                except CloudError as error:
+                    reason = str(error)
+                    if error.status == HTTPStatus.UNAUTHORIZED:
+                        self._login_error = reason
         pulumi.log.warn(f"could not check {subject}: {reason}")
         return None
 

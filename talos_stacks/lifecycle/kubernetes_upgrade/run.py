@@ -138,7 +138,7 @@ class _Upgrade:
         return [config for config in configs if config]
 
     async def _read_config(self, member: NodeImages) -> NodeConfig | None:
-        """Wait for a node's machine config, and for the end of any trial. Return None if the node is in maintenance mode."""
+        """Wait for a node's machine config, and for the end of any trial. Return None in maintenance mode."""
 
         async def probe() -> NodeConfig | Unmet | None:
             try:

@@ -150,11 +150,9 @@ def _free_form_duplicates(final: FinalConfig) -> Iterator[_Duplicate]:
                 is_ignored = (kind, root) == _AUDIT or (
                     (kind, root) == _KUBELET and below[0] not in _STRICT_KUBELET_LISTS
                 )
-                for index, first in (
-                    _duplicate_indexes(items, _IDENTITY_KEYS.get(field, ("name",)))
-                    if field not in _REPEATS_ALLOWED
-                    else ()
-                ):
+                if field in _REPEATS_ALLOWED:
+                    continue
+                for index, first in _duplicate_indexes(items, _IDENTITY_KEYS.get(field, ("name",))):
                     yield _Duplicate(title, full_path, items, index, first, is_ignored)
 
 

@@ -62,7 +62,8 @@ def _equivalent_fields(part: PatchPart) -> tuple[str, ...]:
     by_key = [v1alpha1_field_of(kind, tuple(map(str, key.path))) for key in part.document.root.keys]
     replaced = [field for other, field in CONFLICTING_FIELDS if other == kind] or fields_replaced_by(kind)
     replaced += [_EQUIVALENT_FIELDS[kind]] if kind in _EQUIVALENT_FIELDS else []
-    return tuple(dict.fromkeys(format_path(field) for field in (*filter(None, by_key),) or replaced))
+    fields = [field for field in by_key if field] or replaced
+    return tuple(dict.fromkeys(map(format_path, fields)))
 
 
 def check_unknown_keys(node_patches: NodePatches) -> Iterator[Finding]:
