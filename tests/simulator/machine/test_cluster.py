@@ -62,7 +62,7 @@ async def test_api_server_serves_on_every_control_plane_and_vip(cluster: Lab) ->
 async def test_api_server_rejects_unauthorized_clients(cluster: Lab) -> None:
     assert (await kubernetes(cluster, cluster.vip, "/readyz", None)).status == 401
     assert (await kubernetes(cluster, cluster.vip, "/api/v1/nodes", "nobodies")).status == 403
-    assert (await kubernetes(cluster, cluster.vip, "/api/v1/persistentvolumes")).status == 404
+    assert (await kubernetes(cluster, cluster.vip, "/api/v1/limitranges")).status == 404
 
 
 async def test_kubeconfig_is_an_archive_for_the_cluster_endpoint(cluster: Lab) -> None:
