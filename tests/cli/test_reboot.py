@@ -11,6 +11,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from talos_stacks.cli.commands.preview.changes import Preview
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
 from talos_stacks.cli.deployed import state
 from talos_stacks.lifecycle.node import losses
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, SOAK, Marker, Phase
@@ -102,6 +104,19 @@ async def test_command_lists_its_losses_before_it_asks_and_needs_the_lock(comman
     lock_stack(commands)
     code, _, err = await commands.run(*command, "--yes")
     assert code == 1 and "demo is locked" in err
+
+
+async def test_up_lists_its_losses_before_it_asks(commands: Commands, monkeypatch) -> None:
+    monkeypatch.setattr("os.environ", dict(os.environ))
+    monkeypatch.setattr(losses, "local_volumes", AsyncMock(return_value=["data"]))
+    preview = PulumiPreview((Step("delete", "talos-lifecycle", "Membership", "w1", (), {}, {}),), (), ())
+    monkeypatch.setattr("talos_stacks.cli.commands.up.prepare", lambda *_, **__: SimpleNamespace(needs_refresh=False))
+    monkeypatch.setattr("talos_stacks.cli.commands.up.confirmation.run_preview", lambda *_: preview)
+    monkeypatch.setattr(
+        "talos_stacks.cli.commands.up.confirmation.summarize", lambda *_, **__: Preview.of("demo", preview)
+    )
+    code, out, err = await commands.run("up")
+    assert code == 1 and re.search("w1: local volumes.*: data", out) and "confirm with --yes" in err
 
 
 async def test_lock_of_a_killed_command_is_removed_but_not_that_of_a_killed_update(commands, monkeypatch) -> None:

@@ -120,8 +120,6 @@ class _Removal:
         while True:
             try:
                 observed = await self._observe()
-                if observed.state is RemovalState.UNREACHABLE and not (self._alone or self._resets):
-                    await self._node.require_other_replicas()  # Its VM is deleted next, or its disk installed over.
                 step = next_step(observed)
                 if step is RemovalStep.NOTHING:
                     break
@@ -158,8 +156,12 @@ class _Removal:
             if member is None:
                 hint = "restore quorum first; run `talosctl etcd members` against each control plane"
                 return Unmet("no control plane returned it", hint, "the etcd member list")
-            doubt = self._reason_to_wait(member, node, clock() - start) if state is RemovalState.UNREACHABLE else None
-            return doubt or RemovalObservation(state, member, node is not None)
+            if state is RemovalState.UNREACHABLE:
+                if doubt := self._reason_to_wait(member, node, clock() - start):
+                    return doubt
+                if not (self._alone or self._resets):
+                    await self._node.require_other_replicas()  # Its VM is deleted next, or its disk installed over.
+            return RemovalObservation(state, member, node is not None)
 
         return await poll_until(self._machine, probe, self._wait_options)
 

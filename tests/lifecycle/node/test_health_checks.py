@@ -8,8 +8,10 @@ import pytest_asyncio
 
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.health.workload.spec import SKIP, Check, HealthChecks
+from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
+from talos_stacks.lifecycle.node_removal import run
 from talos_stacks.simulator.machine.storage import StorageLayout
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
 from tests.lifecycle.node.support import changed
@@ -83,6 +85,21 @@ async def test_variable_skips_the_checks_and_volumes_detach_before_the_reboot(
     assert not attached and any("waiting for its CSI volumes to detach" in line for line in upgrade.messages)
     assert any(f"because {SKIP} is set" in line for line in upgrade.messages)
     await until(lambda: has_booted(upgrade.machine), "the boot")
+
+
+async def test_node_with_the_only_replica_of_a_detached_volume_is_not_erased(lab: Lab, monkeypatch) -> None:
+    removal, rejected = Removal(lab, "w1"), "was not erased, because it has the last replica"
+    lab.faults.set("w1", "detached-replica")
+    with pytest.raises(OperationError, match=rejected):
+        await removal.run()
+    monkeypatch.setattr(run, "dead_after", lambda _: 0)
+    await removal.machine.power_off()
+    with pytest.raises(OperationError, match=rejected):
+        await removal.run()
+    assert await removal.has_node() and not removal.events("reset")
+    lab.faults.clear("w1")
+    await removal.machine.power_on()
+    await until(lambda: has_booted(removal.machine), "the boot")
 
 
 async def test_node_that_is_down_may_be_removed(lab: Lab) -> None:
