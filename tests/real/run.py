@@ -1,5 +1,6 @@
 """The context that every step gets."""
 
+from collections import Counter
 from collections.abc import Awaitable
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,5 +25,8 @@ class Run:
         """Run a command, and fail if two API servers were down at the same time."""
         async with probing(self.cluster, follow_ca=follow_ca) as results:
             await command
+        for server, probes in results.items():
+            for error, count in Counter(probes.failed).most_common():
+                self.project.append_to_log(f"{count} probes of {server} failed: {error}\n")
         expect_one_down_at_most(results)
         return describe_outages(results)

@@ -95,6 +95,7 @@ async def web_service(run: Run) -> AsyncIterator[Requests]:
         finally:
             stop.set()
             await sending
+            run.project.append_to_log(f"{requests}\n")
 
 
 @asynccontextmanager
