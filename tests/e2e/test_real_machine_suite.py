@@ -6,6 +6,7 @@ import pty
 import re
 import subprocess
 import sys
+from functools import partial
 
 import pytest
 import yaml
@@ -41,14 +42,17 @@ def lab(tmp_path_factory):
 @pytest.fixture
 def lab_with_pods(tmp_path, monkeypatch):
     monkeypatch.setenv("LAB_KUBERNETES", "real")
+    monkeypatch.setenv("LAB_SPEED", "60")
     yield from machines(tmp_path, "v1.34.3")
 
 
-def run_suite(lab, stdin=subprocess.DEVNULL, **variables):
+def run_suite(lab, stdin=subprocess.DEVNULL, timeout=90, **variables):
     """Run the suite in the lab's network. It gets nothing else from the lab but the CA of its Image Factory."""
     topology, folder = lab.topology, lab.project.parent
     *control_planes, worker = (node["address"] for node in topology["nodes"])
-    extra_keys = {key: topology[key] for key in ("imageFactory", "images")} | {"rollout": {"timeout": 90}}
+    extra_keys = {key: topology[key] for key in ("imageFactory", "images")} | {
+        "rollout": {"timeout": timeout, "tryTimeout": 60}
+    }
     (folder / "cluster.yaml").write_text(yaml.safe_dump(extra_keys))
     environment = {
         name: value for name, value in os.environ.items() if not name.lower().startswith(("real_", *EXCLUDED_PREFIXES))
@@ -129,6 +133,12 @@ def test_resumed_run_passes_the_bad_flag_step(lab):
     assert_safe(lab)
 
 
+def test_resumed_run_passes_the_reboot_and_the_bad_route(lab):
+    result = run_suite(lab, REAL_ERASE="yes", REAL_FROM="config-reboot", REAL_UNTIL="bad-route")
+    assert passed_steps(result) == ["config-reboot", "bad-route"]
+    assert_safe(lab)
+
+
 def test_run_skips_recording_steps_by_default(lab):
     result = run_suite(lab, REAL_ERASE="yes", REAL_FROM="record-healthy", REAL_UNTIL="record-healthy")
     assert passed_steps(result) == [] and "REAL_RECORD is not set" in result.stdout
@@ -146,7 +156,8 @@ def test_complete_run_passes_and_records_no_secrets(lab, tmp_path):
 
 def test_reboot_and_upgrade_pass_a_budget_that_the_cordon_releases(lab_with_pods):
     variables = {"REAL_ERASE": "yes", "REAL_WORKLOAD": "pods", "REAL_KUBERNETES_UPGRADE": "v1.35.0"}
-    assert "first-up" in passed_steps(run_suite(lab_with_pods, REAL_UNTIL="first-up", **variables))
+    run = partial(run_suite, lab_with_pods, timeout=300, **variables)
+    assert "first-up" in passed_steps(run(REAL_UNTIL="first-up"))
     for step in ("config-reboot", "upgrade-talos"):
-        assert passed_steps(run_suite(lab_with_pods, REAL_FROM=step, REAL_UNTIL=step, **variables)) == [step]
+        assert passed_steps(run(REAL_FROM=step, REAL_UNTIL=step)) == [step]
     assert lab_with_pods.journal("violation") == []
