@@ -21,7 +21,7 @@ OTHER_COMMAND = re.compile(
 )
 ALLOWED = {
     "README.md": {"make lab", "make lab-down", "make test"},
-    "docs/how-to/deploy.md": {"pulumi preview", "pulumi up", "pulumi cancel"},
+    "docs/how-to/deploy.md": {"pulumi preview", "pulumi up", "pulumi cancel", "pulumi install"},
     "docs/how-to/nodes.md": {"pulumi destroy"},
     "docs/how-to/troubleshooting.md": {"pulumi cancel"},
 }

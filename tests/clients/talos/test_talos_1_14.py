@@ -7,7 +7,7 @@ import pytest
 import pytest_asyncio
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos.kubernetes_images import API_SERVER, SCHEDULER
+from talos_stacks.clients.talos.kubernetes_images import API_SERVER, KUBELET, SCHEDULER
 from talos_stacks.health import vip
 from talos_stacks.lifecycle.kubernetes_upgrade.gates import Gates
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
@@ -48,8 +48,8 @@ async def test_scheduler_change_passes_without_a_new_api_server(node):
     assert [name for name, container in node.containers().items() if container != before[name]] == [SCHEDULER.name]
 
 
-@pytest.mark.parametrize(("component", "moves"), [(API_SERVER, True), (SCHEDULER, False)])
-async def test_kubernetes_upgrade_moves_the_vip_only_for_the_api_server(node, monkeypatch, component, moves):
+@pytest.mark.parametrize(("component", "moves"), [(API_SERVER, True), (SCHEDULER, True), (KUBELET, False)])
+async def test_kubernetes_upgrade_moves_the_vip_if_the_api_server_can_restart(node, monkeypatch, component, moves):
     monkeypatch.setattr(vip, "hand_off", AsyncMock())
     members = [NodeImages(machine, True, {}) for machine in (node.machine, NodeRef("cp2", f"{node.lab.network}.12"))]
     async with WAIT_OPTIONS.client_pool(node.lab.credentials()) as client_pool:
