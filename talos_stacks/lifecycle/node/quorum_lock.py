@@ -3,7 +3,7 @@
 import hashlib
 import tempfile
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 from filelock import FileLock, Timeout
@@ -35,4 +35,7 @@ async def quorum_lock(machine: Addressable, credentials: Credentials, wait_optio
         await poll_until(machine, try_lock, wait_options)
         yield
     finally:
+        if lock.is_locked:  # Since 3.21, filelock retries if it has locked a removed file.
+            with suppress(OSError):  # The file may belong to another user.
+                Path(lock.lock_file).unlink()
         lock.release()
