@@ -15,7 +15,6 @@ from talos_stacks.cli.deployed import state
 from talos_stacks.cli.main import main
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.machinery import client_certificate, talosconfig
-from talos_stacks.pulumi_cli.lock_holders import LockHolder
 from tests.simulator.machine.lab import Lab
 
 IDENTITY = keys.new_identity()
@@ -29,7 +28,6 @@ class Commands:
     folder: Path
     cluster: dict[str, Any] = field(default_factory=dict)
     config: dict[str, str] = field(default_factory=dict)
-    lock_holders: list[LockHolder] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         """Write the project."""
@@ -60,7 +58,6 @@ class Commands:
         credentials = self.lab.credentials()
         stack_state = state.State(self.lab.secrets, credentials, self.config, client_certificate=credentials.crt)
         monkeypatch.setattr("talos_stacks.cli.deployed.state.read", lambda _: stack_state)
-        monkeypatch.setattr("talos_stacks.pulumi_cli.lock_holders.current_holders", lambda _: self.lock_holders)
         monkeypatch.setenv("NO_COLOR", "1")
         monkeypatch.setenv("XDG_STATE_HOME", str(self.folder / "state"))
 

@@ -155,7 +155,9 @@ async def test_retiring_and_unlisted_nodes_are_reported(
     assert [row["name"] for row in result["nodes"]] == ["cp1", "cp2"]
 
 
-async def test_staged_config_is_distinguished_from_manual_edit(commands: Commands) -> None:
+async def test_staged_config_is_distinguished_from_manual_edit(commands: Commands, monkeypatch) -> None:
+    holders = []
+    monkeypatch.setattr("talos_stacks.pulumi_cli.lock_holders.current_holders", lambda _: holders)
     patch = "machine:\n  sysctls:\n    vm.own: '1'\n"
     lab = commands.lab
     changed = lab.configuration("w1", "worker", patch, vip=True)
@@ -164,7 +166,7 @@ async def test_staged_config_is_distinguished_from_manual_edit(commands: Command
         result = await commands.json("status", code=2)
         assert {row["name"]: row["configuration"] for row in result["nodes"]}["w1"] == "differs"
         assert "was changed outside Pulumi" in str(result["findings"])
-        commands.lock_holders.append(LockHolder("ci-runner", 1, ""))
+        holders.append(LockHolder("ci-runner", 1, ""))
         assert "while an update is running" in str((await commands.json("status", code=2))["findings"])
         applied = state.read(None).configurations  # type: ignore[arg-type]
         before, applied["w1"] = applied["w1"], changed  # type: ignore[index]
