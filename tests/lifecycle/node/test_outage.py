@@ -15,7 +15,7 @@ from talos_stacks.lifecycle.kubeadm_removal.power import Power
 from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node import kubernetes_node
-from talos_stacks.lifecycle.node.annotations import ANNOTATION, COMMAND, CORDON, UNVERIFIED, Marker, Phase
+from talos_stacks.lifecycle.node.annotations import ANNOTATION, COMMAND, CORDON, Marker, Phase
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
 from talos_stacks.lifecycle.node.power_off import prepare_power_off
@@ -222,7 +222,7 @@ async def test_interrupted_command_resumes_after_a_recovery_without_a_second_reb
     assert "unschedulable" in await uncordon(Occasion.RECOVERY) and attempt.has_warned("w1: stays cordoned")
     cluster.faults.clear("w1")
     await until(lambda: attempt.count("kubelet-joined") and has_booted(attempt.machine), "the boot")
-    assert set(await uncordon(Occasion.RECOVERY)) - {UNVERIFIED} == {COMMAND}
+    assert await uncordon(Occasion.RECOVERY) == [COMMAND]
     await attempt.call(caller)
     assert attempt.count(event) == attempt.count("node-cordoned") == 1
     assert await uncordon(Occasion.AFTER_UPDATE) == []

@@ -43,6 +43,7 @@ async def test_config_takes_effect_after_one_reboot(cluster: Lab, name: str) -> 
     assert upgrade.count("reboot") == 1 and cluster.events("reboot", name)[-1]["mode"] == "powercycle"
     assert await upgrade.leftovers() == []
     await after_hook()
+    assert await upgrade.leftovers(ignoring="") == []
 
 
 async def test_next_update_removes_cordon_of_interrupted_update(cluster: Lab) -> None:
@@ -137,8 +138,8 @@ async def test_previously_ready_node_must_become_ready_again(cluster: Lab, monke
         lambda: upgrade.machine.session and not status.unmet_conditions(upgrade.machine.session), "the node to be ready"
     )
     with monkeypatch.context() as patch:
-        patch.setattr("talos_stacks.simulator.machine.services.kubelet.servers", lambda _: [])  # like a bad proxy
-        after_hook = await run_before_hook(upgrade, changed(upgrade, "cut-off"), timeout=10)
+        after_hook = await run_before_hook(upgrade, changed(upgrade, "no-cni"), timeout=30)
+        patch.setattr(status, "_unmet", lambda _: [("nodeReady", "the CNI is down")])  # its Lease is still renewed
         expected = r"for the node to be running and ready; last seen: the machine stage is running \(nodeReady"
         with stuck_on("nodeReady"), pytest.raises(NotReady, match=expected):
             await after_hook()

@@ -4,6 +4,7 @@ import itertools
 from dataclasses import replace
 from typing import Any
 
+from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
@@ -67,8 +68,10 @@ class TalosUpgrade:
         entries = self.lab.journal.entries[self.since :]
         return sum(entry["event"] == event and entry["machine"] == self.machine.name for entry in entries)
 
-    async def leftovers(self) -> list[str]:
+    async def leftovers(self, *, ignoring: str = UNVERIFIED) -> list[str]:
+        """Return our annotations and the cordon. The Lease check's annotation rightly stays until the gate passes."""
         node = await (await api(self.lab)).nodes.one(self.machine.name)
         assert node
         ours = [key for key in node["metadata"].get("annotations", {}) if key.startswith("talos-stacks.dev/")]
+        ours = [key for key in ours if key != ignoring]
         return [*ours, *(["unschedulable"] if node["spec"].get("unschedulable") else [])]
