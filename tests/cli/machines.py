@@ -27,7 +27,7 @@ class Commands:
     lab: Lab
     folder: Path
     cluster: dict[str, Any] = field(default_factory=dict)
-    config: dict[str, str] = field(default_factory=dict)
+    config: dict[str, str] = field(default_factory=dict, repr=False)
 
     def __post_init__(self) -> None:
         """Write the project."""

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.stack
 
 CONTROL_PLANE, WORKER = "lab-controlplane-01", "lab-worker-01"
 WORKER_APPLY = f"**:ConfigurationApply::{WORKER}"
-PATIENCE = 60
+EXIT_TIMEOUT = 60
 """Seconds for an interrupted update to exit on a busy host. The provider would retry for at least 600."""
 
 
@@ -58,7 +58,7 @@ def interrupt(lab, command, number, step, waiting_for):
     try:
         eventually(is_waiting, within=240, what=f"the wait in {step}")
         os.killpg(up.pid, number)
-        up.wait(PATIENCE)
+        up.wait(EXIT_TIMEOUT)
     finally:
         with suppress(ProcessLookupError):
             os.killpg(up.pid, signal.SIGKILL)
