@@ -98,6 +98,8 @@ class Update:
                 raise error
         if self._topology.rollout.health_checks:
             await self._wait_for_manifests()
+        await self._rollout.remove_leftover_cordons()
+        await self._rollout.report_faults()
         for name in [name for name in self._state if name not in self._configs]:
             await self._remove_node(name)
 
