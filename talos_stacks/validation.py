@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.findings import Finding
-from talos_stacks.key_readers import reads_data_key
 from talos_stacks.lifecycle.snapshots.settings import check_recipients
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.migration.kubeadm.preflight_inputs import missing_argument_warnings, preflight_errors
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
+from talos_stacks.project.key_readers import reads_data_key
 from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.misplaced_keys import Misplaced, find_misplaced, with_misplaced
 

@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.findings import FindingsError
 from talos_stacks.project import is_project
-from talos_stacks.project_lock import HISTORY_FILE, ProjectLock, digest, read_lock
+from talos_stacks.project.lock import HISTORY_FILE, ProjectLock, digest, read_lock
 from tests.checkout import ROOT
 from tests.projects import write_files
 from tools.release.file_history import LAST_COMMIT, history_text

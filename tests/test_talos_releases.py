@@ -8,17 +8,17 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.compatibility import ETCD_UPGRADE_FROM, LIBRARIES, NEWEST_TALOS, OLDEST_TALOS, SUPPORT
 from talos_stacks.component_arguments import FLAG, table_of
 from talos_stacks.machinery import contract as contracts
+from talos_stacks.releases.compatibility import ETCD_UPGRADE_FROM, LIBRARIES, NEWEST_TALOS, OLDEST_TALOS, SUPPORT
+from talos_stacks.releases.talos_features import Since
+from talos_stacks.releases.versions import Contract, ImageRef, Version
 from talos_stacks.simulator.image_factory.registry import served_minor_version
-from talos_stacks.talos_features import Since
-from talos_stacks.versions import Contract, ImageRef, Version
 
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGE = ROOT / "talos_stacks"
 HAND_WRITTEN_TABLES = (
-    "talos_features.py",
+    "releases/talos_features.py",
     "machineconfig/impact.py",
     "machinery/arguments.py",
     "simulator/machine/releases.py",
@@ -26,8 +26,8 @@ HAND_WRITTEN_TABLES = (
     "topology/overlays.py",
 )
 OWNERS = (
-    "talos_stacks/compatibility.py",
-    "talos_stacks/talos_features.py",
+    "talos_stacks/releases/compatibility.py",
+    "talos_stacks/releases/talos_features.py",
     "talos_stacks/deprecated/retired.py",  # It keeps the values of constants that earlier releases had.
     "talos_stacks/simulator/machine/releases.py",
     "talos_stacks/simulator/image_factory/registry.py",
@@ -100,7 +100,7 @@ def test_only_image_ref_splits_image_references():
     """The port of Talos's validation keeps Talos's own, looser parsing."""
     split = re.compile(r'(?:image|installer)[^.\n]*\.r?(?:partition|split)\("[@:]"')
     found = {name for name, text in sources() if split.search(text)}
-    assert found == {"talos_stacks/versions.py", "talos_stacks/machinery/validate.py"}
+    assert found == {"talos_stacks/releases/versions.py", "talos_stacks/machinery/validate.py"}
 
 
 @pytest.mark.parametrize("name", HAND_WRITTEN_TABLES)

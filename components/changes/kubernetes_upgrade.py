@@ -5,10 +5,10 @@ from collections.abc import Iterator, Mapping
 
 from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE, Argument, arguments, tag
 from talos_stacks.findings import Finding, join_names, plural
-from talos_stacks.kubernetes_removals import removed_in
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.releases.kubernetes_removals import removed_in
+from talos_stacks.releases.versions import Contract, Version, image_version, parse_tag
 from talos_stacks.topology import Node
-from talos_stacks.versions import Contract, Version, image_version, parse_tag
 
 from ..messages import node_list
 from ..state.deployed import kubernetes_images

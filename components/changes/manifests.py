@@ -7,8 +7,8 @@ import pulumi
 
 from talos_stacks.clients.talos.manifests import objects_of
 from talos_stacks.lifecycle.manifests.spec import REMOVED, changes
-from talos_stacks.talos_features import has_manifest_inventory
-from talos_stacks.versions import parse_tag
+from talos_stacks.releases.talos_features import has_manifest_inventory
+from talos_stacks.releases.versions import parse_tag
 
 _FIRST_SYNC = (
     "the bootstrap manifests are synced to this cluster for the first time: changes that Talos never applied are"

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from talos_stacks.clients.talos.kubernetes_images import tag
 from talos_stacks.findings import NOTHING, Finding, join_names
-from talos_stacks.versions import parse_tag
+from talos_stacks.releases.versions import parse_tag
 
 from ..messages import node_list
 from .change import StackChange

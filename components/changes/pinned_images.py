@@ -7,8 +7,8 @@ from talos_stacks.findings import NOTHING, Finding, Path, join_names
 from talos_stacks.machineconfig import NodeFacts, Plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
+from talos_stacks.releases.versions import image_version
 from talos_stacks.topology import Node
-from talos_stacks.versions import image_version
 
 from ..messages import node_list
 from ..state.deployed import ConfigImages, kubernetes_images

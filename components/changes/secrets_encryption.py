@@ -8,9 +8,9 @@ from dataclasses import dataclass
 
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machinery.encryption import IDENTITY, provider_names
-from talos_stacks.talos_features import encrypts_in_steps
+from talos_stacks.releases.talos_features import encrypts_in_steps
+from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Node, Topology
-from talos_stacks.versions import parse_tag
 
 from ..messages import node_list
 from .change import StackChange

@@ -4,11 +4,11 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from talos_stacks.clients.talos.kubernetes_images import tag
-from talos_stacks.compatibility import SUPPORT, upgrade_path_error
 from talos_stacks.findings import Finding, Path
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.releases.compatibility import SUPPORT, upgrade_path_error
+from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Node
-from talos_stacks.versions import parse_tag
 
 from ..messages import api_outage_suffix, node_list
 from ..state.deployed import InstalledTalos

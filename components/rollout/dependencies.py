@@ -16,8 +16,8 @@ from talos_stacks.machineconfig import Plan
 from talos_stacks.once import Once
 from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.pulumi_state import StateResource, tokens, urn_type
+from talos_stacks.releases.versions import image_version
 from talos_stacks.topology import Node, Topology
-from talos_stacks.versions import image_version
 
 from ..sdk_patches import parallel_steps
 from ..state.deployed import DeployedState, InstalledTalos, kubernetes_images

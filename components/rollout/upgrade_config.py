@@ -7,7 +7,7 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.machineconfig.impact import NO_KEXEC
 from talos_stacks.machinery import Configuration, parse_configuration
-from talos_stacks.talos_features import uses_uki_cmdline
+from talos_stacks.releases.talos_features import uses_uki_cmdline
 from talos_stacks.topology import Node
 
 from .amendment import Amendment

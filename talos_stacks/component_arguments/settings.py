@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.component_arguments.tables import FLAG, GATE, PLUGIN, STANDALONE, table_of
-from talos_stacks.versions import Contract
+from talos_stacks.releases.versions import Contract
 
 _GATE_GROUPS = ("AllAlpha", "AllBeta")
 _GATE_PREFIX = "kube:"

@@ -12,7 +12,7 @@ from functools import cache
 from pkgutil import get_data
 from typing import Any
 
-from talos_stacks.versions import Contract, Version, read_contract, read_version
+from talos_stacks.releases.versions import Contract, Version, read_contract, read_version
 
 FLAG, GATE, PLUGIN = "flag", "feature gate", "admission plugin"
 STANDALONE = ("etcd", "flannel")

@@ -36,6 +36,13 @@ MODULES = {
         for (old, new), names in _REGROUPED.items()
         for name in names.split()
     },
+    **{
+        f"talos_stacks.{name}": f"talos_stacks.releases.{name}"
+        for name in ("compatibility", "kubernetes_removals", "talos_features", "versions")
+    },
+    "talos_stacks.git_ignore": "talos_stacks.project.git_ignore",
+    "talos_stacks.key_readers": "talos_stacks.project.key_readers",
+    "talos_stacks.project_lock": "talos_stacks.project.lock",
     "talos_stacks.simulator.progress": "talos_stacks.cli.output.progress",
     "adoption": "talos_stacks.migration.talos",
     "bench": "tools.bench",
@@ -102,12 +109,12 @@ MODULES = {
     "talosapi.results": "talos_stacks.clients.talos.models",
     "talosapi.ways": "talos_stacks.clients.talos.address_map",
     "topology": "talos_stacks.topology",
-    "topology.compatibility": "talos_stacks.compatibility",
+    "topology.compatibility": "talos_stacks.releases.compatibility",
     "topology.move": "talos_stacks.topology.migration",
     "topology.site": "talos_stacks.topology.zone_network",
     "topology.translate": "talos_stacks.topology.error_messages",
-    "versioning": "talos_stacks.versions",
-    "versioning.compatibility": "talos_stacks.compatibility",
+    "versioning": "talos_stacks.releases.versions",
+    "versioning.compatibility": "talos_stacks.releases.compatibility",
 }
 """Old module names and their successors. A submodule that is not listed follows its package.
 
@@ -242,7 +249,7 @@ NAMES = {
     ),
     "talos_stacks.machinery.contract.NEWEST": "talos_stacks.machinery.contract.DEFAULT_RELEASE",
     "talos_stacks.machinery.problems.Problem": "talos_stacks.machinery.problems.ConfigProblem",
-    "talos_stacks.machinery.strictness.allows_aliased_text": "talos_stacks.talos_features.allows_aliased_text",
+    "talos_stacks.machinery.strictness.allows_aliased_text": "talos_stacks.releases.talos_features.allows_aliased_text",
     "talos_stacks.machinery.generate.unpatched_documents": "talos_stacks.deprecated.retired.unpatched_documents",
     "talos_stacks.migration.kubeadm.preflight.cluster.Machine": (
         "talos_stacks.migration.kubeadm.preflight.cluster.InspectedMachine"

@@ -21,9 +21,9 @@ from talos_stacks.migration.talos import Machine, NodeSpec, images_in
 from talos_stacks.migration.talos.images import _image, derive_images
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.pulumi_cli.lock_holders import LockHolder, holders_in_error
+from talos_stacks.releases.versions import Contract
 from talos_stacks.topology import Disk, Topology
 from talos_stacks.topology.topology import DEFAULT_IMAGE
-from talos_stacks.versions import Contract
 
 HOSTNAME_DOCUMENT = Contract(1, 12)
 DOCUMENTS = Contract(1, 14)

@@ -3,7 +3,7 @@
 from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, TalosError
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
-from talos_stacks.versions import ImageRef
+from talos_stacks.releases.versions import ImageRef
 
 
 async def explain_failed_pull(client_pool: ClientPool, machine: Addressable, image: str, error: TalosError) -> str:

@@ -16,7 +16,7 @@ from pathlib import Path
 from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.project import DATA, LOCK_FILE
-from talos_stacks.project_lock import ProjectLock, digest, file_history
+from talos_stacks.project.lock import ProjectLock, digest, file_history
 
 BUILT_IN_ROOT = DATA / "patches"
 DISABLED = ".disabled"

@@ -13,8 +13,12 @@ from talos_stacks.machineconfig.paths import MAIN, Documents, format_config_path
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.values import get
-from talos_stacks.talos_features import never_reboots_to_apply, restarts_containerd_for_credentials, uses_documents
-from talos_stacks.versions import Contract, ImageRef
+from talos_stacks.releases.talos_features import (
+    never_reboots_to_apply,
+    restarts_containerd_for_credentials,
+    uses_documents,
+)
+from talos_stacks.releases.versions import Contract, ImageRef
 
 FORMAT = "the config's format"
 """The path of the effect of a move from v1alpha1 fields to documents. Settings that only move have no other effect."""

@@ -17,7 +17,7 @@ from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.templates.environment import TemplateRenderError
 from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, TemplateRejectedError
 from talos_stacks.project import LOCK_FILE
-from talos_stacks.project_lock import ProjectLock, read_lock
+from talos_stacks.project.lock import ProjectLock, read_lock
 
 
 class Sources:

@@ -29,7 +29,7 @@ from talos_stacks.machinery.yaml.load import (
     map_of,
     text_of,
 )
-from talos_stacks.talos_features import (
+from talos_stacks.releases.talos_features import (
     accepts_argument_lists,
     allows_aliased_text,
     rejects_merge_keys,

@@ -14,7 +14,7 @@ from talos_stacks.machinery.secrets import Bundle
 from talos_stacks.machinery.sections import SectionedConfig, write_sections
 from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.urls import parse_go_url
-from talos_stacks.talos_features import can_generate
+from talos_stacks.releases.talos_features import can_generate
 
 MACHINE_TYPES = ("controlplane", "worker")
 

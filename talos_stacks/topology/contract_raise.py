@@ -3,8 +3,8 @@
 import hashlib
 from typing import Literal, get_args
 
-from talos_stacks.talos_features import uses_documents, uses_uki_cmdline
-from talos_stacks.versions import Contract, read_contract
+from talos_stacks.releases.talos_features import uses_documents, uses_uki_cmdline
+from talos_stacks.releases.versions import Contract, read_contract
 
 DefaultName = Literal[
     "uki-cmdline",

@@ -1,5 +1,6 @@
 """The public names of ``talos_stacks.topology``."""
 
+from talos_stacks.releases.versions import Contract, Version
 from talos_stacks.topology.disk import Disk
 from talos_stacks.topology.endpoint import Endpoint
 from talos_stacks.topology.kubeadm import KubeadmNode
@@ -35,4 +36,3 @@ from talos_stacks.topology.topology import IMAGE_FACTORY, Topology
 from talos_stacks.topology.tpm import tpm_error
 from talos_stacks.topology.volume import LocalVolume, SizedDisk, Volume
 from talos_stacks.topology.zone_network import Proxy, Site, Zone
-from talos_stacks.versions import Contract, Version

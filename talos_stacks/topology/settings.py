@@ -4,7 +4,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field, StrictStr, ValidationInfo, field_validator
 
-from talos_stacks.talos_features import encrypts_in_steps
+from talos_stacks.releases.talos_features import encrypts_in_steps
 from talos_stacks.topology.contract_raise import DefaultName
 from talos_stacks.topology.extensions import ALIASES
 from talos_stacks.topology.health_checks import HealthCheck, OrPresetName

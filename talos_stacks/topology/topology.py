@@ -10,6 +10,7 @@ from pydantic import AfterValidator, Field, PrivateAttr, ValidationInfo, field_v
 from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, Path
 from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.releases.versions import Version
 from talos_stacks.sharing import once_per_object
 from talos_stacks.topology.endpoint import Endpoint
 from talos_stacks.topology.kubeadm import Kubeadm, KubeadmNode
@@ -38,7 +39,6 @@ from talos_stacks.topology.settings import (
 from talos_stacks.topology.talos_access import TALOS_ROLES
 from talos_stacks.topology.types import EndpointValue, Flag, Https, Name, Text
 from talos_stacks.topology.zone_network import Site, Zone
-from talos_stacks.versions import Version
 
 DEFAULT_IMAGE = "default"
 

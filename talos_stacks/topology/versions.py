@@ -2,8 +2,8 @@
 
 from collections.abc import Callable
 
+from talos_stacks.releases.versions import Contract, Version, read_contract, read_version
 from talos_stacks.topology.model import reject
-from talos_stacks.versions import Contract, Version, read_contract, read_version
 
 
 def parse_version(raw: object) -> Version:

@@ -18,7 +18,7 @@ from talos_stacks.cli.commands.update.plan import plan_update
 from talos_stacks.cli.commands.update.requirements import merge_requirements
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import build_final_config
-from talos_stacks.project_lock import ProjectLock, digest
+from talos_stacks.project.lock import ProjectLock, digest
 from talos_stacks.topology import stackfile
 from tests.cli.support import Run
 from tests.projects import copied_checkout, old_project, read_files, released_files, write_files

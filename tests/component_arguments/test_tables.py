@@ -5,10 +5,10 @@ import subprocess
 
 import pytest
 
-from talos_stacks.compatibility import ETCD, SUPPORT
 from talos_stacks.component_arguments import FLAG, GATE, PLUGIN, table_of
+from talos_stacks.releases.compatibility import ETCD, SUPPORT
+from talos_stacks.releases.versions import Contract
 from talos_stacks.simulator.tools.kubernetes import find_release
-from talos_stacks.versions import Contract
 
 RELEASED = Contract(1, 34)
 COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet")

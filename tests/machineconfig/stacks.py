@@ -14,7 +14,7 @@ from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.render import render_node as rendered_node
 from talos_stacks.machineconfig.sources import Sources
-from talos_stacks.project_lock import ProjectLock
+from talos_stacks.project.lock import ProjectLock
 from talos_stacks.topology import Node, Topology, load
 
 PATCHES = Path(__file__).parents[2] / "patches"

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.compatibility import DEFAULT_TALOS, LIBRARIES, SUPPORT, defects_of
+from talos_stacks.releases.compatibility import DEFAULT_TALOS, LIBRARIES, SUPPORT, defects_of
 from tests.machineconfig.queries import findings_of
 
 

@@ -8,10 +8,10 @@ from typing import Any
 
 import yaml
 
-from talos_stacks.compatibility import kubernetes_upgrade_path_error, upgrade_path_error
 from talos_stacks.findings import Finding, nearest
+from talos_stacks.releases.compatibility import kubernetes_upgrade_path_error, upgrade_path_error
+from talos_stacks.releases.versions import read_version
 from talos_stacks.topology import TopologyError, load
-from talos_stacks.versions import read_version
 from tests.checkout import ROOT
 
 CONTROL_PLANES = ("real-controlplane-01", "real-controlplane-02", "real-controlplane-03")

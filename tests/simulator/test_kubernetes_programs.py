@@ -5,6 +5,7 @@ import os
 import pytest
 
 from talos_stacks.pulumi_cli.tools import ToolError, cache_folder
+from talos_stacks.releases.versions import Contract
 from talos_stacks.simulator.tools.kubernetes import (
     KUBEADM,
     MINORS,
@@ -17,7 +18,6 @@ from talos_stacks.simulator.tools.kubernetes import (
     version_in,
 )
 from talos_stacks.simulator.tools.kubernetes.__main__ import main
-from talos_stacks.versions import Contract
 from tests.pulumi_cli.scripts import script
 
 V33, V34, V35 = (Contract(1, minor) for minor in (33, 34, 35))

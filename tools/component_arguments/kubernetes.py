@@ -6,7 +6,7 @@ from fnmatch import fnmatch
 from pathlib import Path
 
 from talos_stacks.component_arguments import GATE, PLUGIN
-from talos_stacks.versions import Contract
+from talos_stacks.releases.versions import Contract
 from tools.component_arguments.go_source import (
     Module,
     SourceError,

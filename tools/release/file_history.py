@@ -1,4 +1,4 @@
-"""Generate talos_stacks/file_history.json from the Git history: ``python -m tools.release.file_history``.
+"""Generate talos_stacks/project/file_history.json from the Git history: ``python -m tools.release.file_history``.
 
 The history ends with the last release that wrote no lock file into projects, so new releases do not change it.
 """
@@ -12,7 +12,7 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.new.requirements import pins_in
 from talos_stacks.machineconfig.built_in import is_built_in_path
-from talos_stacks.project_lock import HISTORY_FILE, digest
+from talos_stacks.project.lock import HISTORY_FILE, digest
 
 LAST_COMMIT = "991b3d3f"
 _ROOT = Path(__file__).resolve().parents[2]

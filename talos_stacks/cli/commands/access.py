@@ -23,10 +23,10 @@ from talos_stacks.cli.options import (
 )
 from talos_stacks.cli.output.terminal import print_json, print_result
 from talos_stacks.clients.talos import address_map
-from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.machinery import talosconfig
 from talos_stacks.machinery.identity import ROLES, ClientIdentity, issue_identity
 from talos_stacks.ports import TALOS_API_PORT
+from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.topology import Topology
 from talos_stacks.topology.talos_access import ROLES_HELP
 

@@ -23,13 +23,13 @@ from talos_stacks.cli.options import (
 from talos_stacks.cli.output.terminal import print_json, print_result, warn
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import plural
-from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.origins import Origins, SectionOrigins
 from talos_stacks.machineconfig.provenance.trace import ValueEvents
 from talos_stacks.machineconfig.redaction import DocumentPath, placeholder_paths
+from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.sharing import once_per_object
 
 _ABOUT = """Write each node's rendered patches and final machine config to a directory. This needs no Pulumi,

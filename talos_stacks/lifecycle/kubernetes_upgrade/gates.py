@@ -14,7 +14,7 @@ from talos_stacks.lifecycle.kubernetes_upgrade.spec import NodeImages
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.versions import read_version
+from talos_stacks.releases.versions import read_version
 
 _VARIANTS = ("-fat", "-slim")
 """Suffixes of kubelet image variants, which run the same version."""

@@ -9,7 +9,7 @@ from talos_stacks.lifecycle.node.spec import NodeInputs
 from talos_stacks.lifecycle.provider.inputs import NOT_STORED, ResourceInputs, check_inputs, wire, wire_seconds
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
-from talos_stacks.versions import read_version
+from talos_stacks.releases.versions import read_version
 
 
 @dataclass(frozen=True)

@@ -13,8 +13,8 @@ from talos_stacks.health.manifest_status import unloaded_manifests
 from talos_stacks.health.polling import WaitOptions, all_of, poll_until
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.talos_features import has_manifest_inventory
-from talos_stacks.versions import parse_tag
+from talos_stacks.releases.talos_features import has_manifest_inventory
+from talos_stacks.releases.versions import parse_tag
 
 
 @dataclass(frozen=True)

@@ -11,7 +11,7 @@ from talos_stacks.lifecycle.node.reboot import GOING_DOWN
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts, with_apply_mode
-from talos_stacks.versions import Version, parse_tag
+from talos_stacks.releases.versions import Version, parse_tag
 
 _QUICK_PROBE = WaitOptions(timeout=5)
 

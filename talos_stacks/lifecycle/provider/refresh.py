@@ -21,7 +21,7 @@ from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, ready_api
 from talos_stacks.lifecycle.node.spec import MAINTENANCE, NodeRef
 from talos_stacks.lifecycle.node_removal.spec import KUBEADM, REMOVED, Membership
-from talos_stacks.versions import release_of
+from talos_stacks.releases.versions import release_of
 
 _QUICK_PROBE = WaitOptions(timeout=10)
 _MAX_CONCURRENT = 50

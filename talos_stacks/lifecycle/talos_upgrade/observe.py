@@ -14,8 +14,8 @@ from talos_stacks.lifecycle.node.annotations import Marker
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, marker_and_cordon
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, is_ready
-from talos_stacks.talos_features import has_lifecycle_service
-from talos_stacks.versions import parse_tag
+from talos_stacks.releases.talos_features import has_lifecycle_service
+from talos_stacks.releases.versions import parse_tag
 
 _QUICK_PROBE = WaitOptions(timeout=5)
 

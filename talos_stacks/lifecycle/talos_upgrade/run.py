@@ -7,7 +7,6 @@ from talos_stacks.clients.talos import Client, Code, Credentials, NotReady, Talo
 from talos_stacks.clients.talos.errors import INTERRUPTED, redact
 from talos_stacks.clients.talos.models import InstallResult
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.compatibility import upgrade_path_error
 from talos_stacks.health.polling import Report, WaitOptions, label, report_heartbeats
 from talos_stacks.health.pulling import explain_failed_pull, registry_hint
 from talos_stacks.lifecycle.errors import OperationError
@@ -18,6 +17,7 @@ from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.talos_upgrade.observe import Observer
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, UpgradeStep, is_staged, next_step
+from talos_stacks.releases.compatibility import upgrade_path_error
 
 _IMAGE_DELETED = "not found in containerd store"
 """Part of the error of an installation whose image is gone. The installer has not started then."""

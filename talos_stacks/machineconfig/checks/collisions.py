@@ -8,7 +8,7 @@ from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.moved_fields import CONFLICTING, REPLACED
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.deletes import deletes_document
-from talos_stacks.talos_features import uses_documents
+from talos_stacks.releases.talos_features import uses_documents
 
 # Kinds in one group cannot share a name (ConflictsWithKinds in Talos's machinery; volumes mount at /var/mnt/NAME).
 _CONFLICTING_KINDS = (

@@ -20,7 +20,7 @@ from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, FieldMapping, Path
 from talos_stacks.machinery.values import get
-from talos_stacks.talos_features import uses_documents
+from talos_stacks.releases.talos_features import uses_documents
 
 _KINDS = frozenset(move.kind for move in MOVED)
 _GENERATED_KINDS = frozenset(move.kind for move in FIELD_MAPPINGS)

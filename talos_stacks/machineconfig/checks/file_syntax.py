@@ -21,7 +21,7 @@ from talos_stacks.machineconfig.placeholder import has_encoded_placeholder, has_
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.pem import blocks_problem
 from talos_stacks.machinery.yaml.entries import parse_entries
-from talos_stacks.talos_features import reads_newer_toml
+from talos_stacks.releases.talos_features import reads_newer_toml
 
 _CRI_PART = "/etc/cri/conf.d/20-customization.part"
 _NO_CRI = "containerd and the kubelet will not start"

@@ -12,7 +12,7 @@ from talos_stacks.machineconfig.checks.components import COMPONENTS
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
-from talos_stacks.talos_features import uses_documents
+from talos_stacks.releases.talos_features import uses_documents
 
 _FILES = ("machine", "files")
 _ALLOWED_OUTSIDE_VAR = ("/etc/cri/conf.d/20-customization.part", "/etc/kubernetes/manifests")

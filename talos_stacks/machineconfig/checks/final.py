@@ -9,7 +9,7 @@ from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import format_config_path, leaves
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.talos_features import adds_endpoint_san
+from talos_stacks.releases.talos_features import adds_endpoint_san
 from talos_stacks.topology.addresses import is_unassignable
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.types import is_domain

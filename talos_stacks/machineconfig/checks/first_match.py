@@ -15,8 +15,8 @@ from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.go_formats import matches_glob
 from talos_stacks.machinery.values import get
-from talos_stacks.talos_features import has_alias_patterns
-from talos_stacks.versions import ImageRef
+from talos_stacks.releases.talos_features import has_alias_patterns
+from talos_stacks.releases.versions import ImageRef
 
 _Item = tuple[str, Path, Any]
 """The document, path and value of an entry."""

@@ -8,8 +8,8 @@ from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.layers import layer_folders
 from talos_stacks.machineconfig.templates.context import NodeFacts
+from talos_stacks.releases.talos_features import registers_worker_taints, uses_hostname_document, uses_uki_cmdline
 from talos_stacks.sharing import once_per_object
-from talos_stacks.talos_features import registers_worker_taints, uses_hostname_document, uses_uki_cmdline
 from talos_stacks.topology import Topology
 from talos_stacks.topology.labels import worker_may_set
 

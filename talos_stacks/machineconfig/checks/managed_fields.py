@@ -15,7 +15,7 @@ from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery.values import get
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.versions import ImageRef
+from talos_stacks.releases.versions import ImageRef
 
 _FORMER_FIELDS: dict[Path, tuple[str, ...]] = {
     ("cluster", "allowSchedulingOnControlPlanes"): ("cluster", "allowSchedulingOnMasters")

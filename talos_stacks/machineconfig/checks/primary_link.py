@@ -10,7 +10,7 @@ from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.ports import check_link_members
 from talos_stacks.machineconfig.documents import Entry
-from talos_stacks.talos_features import uses_documents
+from talos_stacks.releases.talos_features import uses_documents
 from talos_stacks.topology import Link
 from talos_stacks.topology.link import DEFAULT_MTU, vlan_name
 

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.compatibility import defects_of
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.releases.compatibility import defects_of
 
 
 def check_release_defects(final: FinalConfig) -> Iterator[Finding]:

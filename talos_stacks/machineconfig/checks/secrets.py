@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machineconfig.secret_detection import find_plaintext_secrets, plaintext_secret_objects
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.fields import document_paths_of
-from talos_stacks.talos_features import uses_documents
+from talos_stacks.releases.talos_features import uses_documents
 
 _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
 """Decrypts data from before secretbox was used. No secrets.yaml has both keys, so a patch may set it as a secret."""

@@ -30,8 +30,8 @@ from talos_stacks.machineconfig.disk_settings import install_expression
 from talos_stacks.machineconfig.paths import all_at
 from talos_stacks.machinery.fields import FIELD_MAPPINGS
 from talos_stacks.machinery.values import deep_copy, get
-from talos_stacks.talos_features import uses_documents, uses_hostname_document
-from talos_stacks.versions import Contract
+from talos_stacks.releases.talos_features import uses_documents, uses_hostname_document
+from talos_stacks.releases.versions import Contract
 
 CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
 HOSTNAME = ("machine", "network", "hostname")

@@ -15,8 +15,8 @@ from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery.base import base_documents
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.values import get
-from talos_stacks.talos_features import uses_documents
-from talos_stacks.versions import Contract
+from talos_stacks.releases.talos_features import uses_documents
+from talos_stacks.releases.versions import Contract
 
 _KEY = "the key in the machine secrets; first rewrite all Secrets with that key, and deploy without this field"
 _NO_VOLUMES = "nothing: control plane components cannot mount volumes"

@@ -8,7 +8,6 @@ from collections.abc import Callable, Mapping
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.compatibility import NEWEST_TALOS
 from talos_stacks.machineconfig.contracts.conversion import (
     CONTROL_PLANE_ROLE,
     HOSTNAME,
@@ -29,8 +28,9 @@ from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, encryption_config
 from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.machinery.values import deep_copy, get
-from talos_stacks.talos_features import uses_documents, uses_hostname_document
-from talos_stacks.versions import Contract
+from talos_stacks.releases.compatibility import NEWEST_TALOS
+from talos_stacks.releases.talos_features import uses_documents, uses_hostname_document
+from talos_stacks.releases.versions import Contract
 
 BEHAVIOR = "behavior"
 """The title of what follows from a config's format or order, rather than from one of its values."""

@@ -20,8 +20,8 @@ from talos_stacks.machinery.yaml.emit import Verbatim
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode, ScalarNode, scalar_value
 from talos_stacks.machinery.yaml.spans import line_end, read_spans
-from talos_stacks.talos_features import uses_hostname_document
-from talos_stacks.versions import Contract
+from talos_stacks.releases.talos_features import uses_hostname_document
+from talos_stacks.releases.versions import Contract
 
 _SEPARATOR = re.compile(r"^(---[ \t]*(?:#.*)?\n)", re.MULTILINE)
 _EXPRESSION = re.compile(r'\{\{(?:"(?:\\.|[^"\\\n])*"|[^"\n])*?\}\}')

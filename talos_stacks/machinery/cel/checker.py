@@ -10,7 +10,7 @@ from talos_stacks.machinery.cel.declarations import DISK, LINK, MEMBER, OOM_RANK
 from talos_stacks.machinery.cel.lexer import CelError, tokenize
 from talos_stacks.machinery.cel.types import BOOL, DYN, NULL, Type, TypeInference, format_type, variables_of
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
-from talos_stacks.versions import Release
+from talos_stacks.releases.versions import Release
 
 __all__ = ["DISK", "LINK", "MEMBER", "OOM_RANKING", "OOM_TRIGGER", "VOLUME", "Context", "expression_problem"]
 

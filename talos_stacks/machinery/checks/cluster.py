@@ -5,7 +5,7 @@ from talos_stacks.machinery.checks.problems import Problems, Values, is_subnet_f
 from talos_stacks.machinery.generate import host_problem
 from talos_stacks.machinery.urls import parse_go_url
 from talos_stacks.machinery.values import get
-from talos_stacks.talos_features import uses_documents
+from talos_stacks.releases.talos_features import uses_documents
 
 _ETCD = ("cluster", "etcd")
 AUTHORIZERS = ("Node", "RBAC", "Webhook")

@@ -9,7 +9,6 @@ from functools import cache
 from pkgutil import get_data
 from typing import Any
 
-from talos_stacks.compatibility import SUPPORT
 from talos_stacks.machinery.structure.notation import (
     AnyMap,
     Field,
@@ -20,7 +19,8 @@ from talos_stacks.machinery.structure.notation import (
     Type,
     read_tables,
 )
-from talos_stacks.versions import Release
+from talos_stacks.releases.compatibility import SUPPORT
+from talos_stacks.releases.versions import Release
 
 MINORS = tuple((talos.major, talos.minor) for talos in SUPPORT)
 

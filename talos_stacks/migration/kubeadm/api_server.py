@@ -14,7 +14,7 @@ from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.conversion_report import ADMISSION, CONTROL_PLANES, OVERLAP, ConversionBuilder
 from talos_stacks.migration.kubeadm.defaults import default_arguments
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
-from talos_stacks.versions import Version
+from talos_stacks.releases.versions import Version
 
 _OIDC = {
     "oidc-issuer-url": "issuer",

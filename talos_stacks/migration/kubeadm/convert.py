@@ -16,10 +16,10 @@ from talos_stacks.migration.kubeadm.nodes import convert_nodes
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.yaml_writer import Blank, Commented, block, stack_file
+from talos_stacks.releases.versions import Version
 from talos_stacks.topology import Node
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.platforms import PLATFORMS
-from talos_stacks.versions import Version
 
 _KEY_ORDER = (
     *(

@@ -7,8 +7,8 @@ from talos_stacks.migration.kubeadm.configuration import Argument
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, OVERLAP, ConversionBuilder
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.yaml_writer import Commented, SecretReference
-from talos_stacks.talos_features import encrypts_in_steps
-from talos_stacks.versions import Version
+from talos_stacks.releases.talos_features import encrypts_in_steps
+from talos_stacks.releases.versions import Version
 
 _KEYS = {"secretbox": ("key2", "secretboxEncryptionSecret"), "aescbc": ("key1", "aescbcEncryptionSecret")}
 """The providers that Talos supports: its key name, which is stored with each Secret, and the machine config field."""

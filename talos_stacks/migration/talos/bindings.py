@@ -12,7 +12,7 @@ from talos_stacks.machineconfig.redaction import kind_of
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.yaml_writer import Expression, literal
-from talos_stacks.versions import ImageRef
+from talos_stacks.releases.versions import ImageRef
 
 _INSTALLER = ("machine", "install", "image")
 _INSTALL_DISK = ("machine", "install", "diskSelector", "match")

@@ -8,8 +8,8 @@ from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.diff import compare, normalize_configs
 from talos_stacks.machineconfig.paths import MAIN, format_config_path
 from talos_stacks.machineconfig.schematic import Schematic, installed_release, installed_schematic
+from talos_stacks.releases.versions import parse_tag, release_of
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
-from talos_stacks.versions import parse_tag, release_of
 
 _SHOWN_DEPTH = 2
 """Deeper keys can be the user's own, and thus secret."""

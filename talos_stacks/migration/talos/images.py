@@ -10,10 +10,10 @@ from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.releases.versions import ImageRef, Version
 from talos_stacks.topology import IMAGE_FACTORY, Image
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
 from talos_stacks.topology.topology import DEFAULT_IMAGE
-from talos_stacks.versions import ImageRef, Version
 
 _CONTENT_KEYS = ("keepExtensionOrder", "extensions", "extraKernelArgs", "overlay", "customization")
 _PUBLIC_HOST = IMAGE_FACTORY.removeprefix("https://")

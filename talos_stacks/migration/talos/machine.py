@@ -13,8 +13,8 @@ from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.machinery import ConfigError, Configuration
 from talos_stacks.machinery.generate import check_cluster_endpoint
 from talos_stacks.migration.talos.source_patches import SourcePatch
+from talos_stacks.releases.versions import ImageRef, Version, image_version, parse_tag, release_of
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
-from talos_stacks.versions import ImageRef, Version, image_version, parse_tag, release_of
 
 _IPV4 = re.compile(r"([0-9]{1,3}\.){3}[0-9]{1,3}")
 

@@ -5,7 +5,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.compatibility import NEWEST_TALOS, OLDEST_TALOS
 from talos_stacks.findings import Finding, FindingsError, Location, show
 from talos_stacks.machineconfig.diff import compare, normalize_configs
 from talos_stacks.machineconfig.paths import MAIN
@@ -15,10 +14,11 @@ from talos_stacks.migration.talos.install_disk import UNKNOWN_DISK, install_disk
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.network import network_of
-from talos_stacks.talos_features import can_generate
+from talos_stacks.releases.compatibility import NEWEST_TALOS, OLDEST_TALOS
+from talos_stacks.releases.talos_features import can_generate
+from talos_stacks.releases.versions import Contract, ImageRef, Version
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import DEFAULT_IMAGE
-from talos_stacks.versions import Contract, ImageRef, Version
 
 DISK = UNKNOWN_DISK
 """The blank for an install disk that the config does not identify."""

@@ -6,8 +6,8 @@ from talos_stacks.findings import NOTHING, Finding, Location, join_names
 from talos_stacks.machineconfig import NodeFacts, Plan
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.settings import PatchSetting
+from talos_stacks.releases.versions import ImageRef
 from talos_stacks.trees import walk
-from talos_stacks.versions import ImageRef
 
 _FILE_KEYS = ("path", "mountPath")
 

@@ -4,10 +4,10 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from talos_stacks.compatibility import NEWEST_TALOS, OLDEST_TALOS, SUPPORT
+from talos_stacks.releases.compatibility import NEWEST_TALOS, OLDEST_TALOS, SUPPORT
+from talos_stacks.releases.versions import ImageRef
 from talos_stacks.simulator.image_factory.images import PLATFORMS
 from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
-from talos_stacks.versions import ImageRef
 
 SERVED = tuple((1, minor) for minor in range(SUPPORT[OLDEST_TALOS].upgrade_from.minor, NEWEST_TALOS.minor + 1))
 """The Talos minor versions that the factory serves: the supported ones, and those that can be upgraded to them."""

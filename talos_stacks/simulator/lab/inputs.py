@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from talos_stacks.project import LOCK_FILE
-from talos_stacks.project_lock import digest
+from talos_stacks.project.lock import digest
 from talos_stacks.simulator.stackfile import StackError, read, strings_in
 
 

@@ -15,6 +15,7 @@ from talos_stacks.findings import join_names, plural
 from talos_stacks.pulumi_cli import processes
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.pulumi_cli.tools import PULUMI, ensure_tool
+from talos_stacks.releases.versions import read_version
 from talos_stacks.simulator import control
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.kubeadm.reading import KUBEADM_VARIABLE, read_cluster_configuration, runs_older_etcd
@@ -27,7 +28,6 @@ from talos_stacks.simulator.stackfile import StackFile
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, VERSITYGW
 from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, ensure_programs, nearest_minor, version_in
 from talos_stacks.topology.platforms import PLATFORMS
-from talos_stacks.versions import read_version
 
 _START_TIMEOUT = 30.0  # seconds
 _KUBEADM_START_TIMEOUT = 240.0  # seconds; the simulator is ready only after its kubeadm cluster is up

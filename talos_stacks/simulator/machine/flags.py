@@ -6,8 +6,8 @@ Only names and value types are checked. The error texts are those of kube-apiser
 import re
 
 from talos_stacks.component_arguments import FLAG, table_of
+from talos_stacks.releases.versions import parse_tag
 from talos_stacks.simulator.machine.documents import Document, section
-from talos_stacks.versions import parse_tag
 
 _VALUES = {
     "bool": (r"1|t|T|TRUE|true|True|0|f|F|FALSE|false|False", 'strconv.ParseBool: parsing "{}": invalid syntax'),

@@ -7,7 +7,7 @@ from dataclasses import dataclass, fields, replace
 from itertools import count
 from typing import Any
 
-from talos_stacks.compatibility import DEFAULT_TALOS
+from talos_stacks.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.simulator.machine.devices import CD_ROM, LOOP_DEVICE, Disk, Port
 
 PLATFORMS = ("metal", "nocloud", "openstack", "scaleway")

@@ -9,10 +9,10 @@ from pathlib import Path
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project import revisions
 from talos_stacks.findings import FindingsError, join_names
-from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.machineconfig.built_in import changed_since
 from talos_stacks.project import PACKAGE
-from talos_stacks.project_lock import read_lock
+from talos_stacks.project.git_ignore import keep_out_of_git
+from talos_stacks.project.lock import read_lock
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab.inputs import digest_inputs
 from talos_stacks.simulator.stackfile import StackFile

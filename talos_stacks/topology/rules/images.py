@@ -2,14 +2,14 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.compatibility import SUPPORT
 from talos_stacks.findings import NOTHING, Finding, did_you_mean
-from talos_stacks.talos_features import lacks_official_installer
+from talos_stacks.releases.compatibility import SUPPORT
+from talos_stacks.releases.talos_features import lacks_official_installer
+from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology.extensions import ALIASES, EXTENSIONS
 from talos_stacks.topology.image_source import OFFICIAL_INSTALLER
 from talos_stacks.topology.overlays import OVERLAYS
 from talos_stacks.topology.topology import DEFAULT_IMAGE, Topology
-from talos_stacks.versions import parse_tag
 
 
 def check_images_declared(topology: Topology) -> Iterator[Finding]:

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 
-from talos_stacks.compatibility import NEWEST_TALOS, OLDEST_CONTRACT, OLDEST_TALOS, SUPPORT
 from talos_stacks.findings import Finding, Path
-from talos_stacks.talos_features import encrypts_in_steps
+from talos_stacks.releases.compatibility import NEWEST_TALOS, OLDEST_CONTRACT, OLDEST_TALOS, SUPPORT
+from talos_stacks.releases.talos_features import encrypts_in_steps
+from talos_stacks.releases.versions import Version
 from talos_stacks.topology.contract_raise import declinable_defaults
 from talos_stacks.topology.topology import Topology
-from talos_stacks.versions import Version
 
 
 def check_talos_version(topology: Topology) -> Iterator[Finding]:

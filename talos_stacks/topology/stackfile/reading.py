@@ -11,12 +11,12 @@ from typing import Any
 from talos_stacks import findings
 from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, FindingsError, Location, nearest
-from talos_stacks.key_readers import reads_config_key
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
 from talos_stacks.project import PROJECT, stack_names
+from talos_stacks.project.key_readers import reads_config_key
 from talos_stacks.topology.stackfile.placement import keys_outside_parts, misindented_key
 from talos_stacks.topology.stackfile.values import PARTS, Reader, keys_of, short_key
 

@@ -9,7 +9,7 @@ import pytest
 from talos_stacks.machineconfig.contracts.both_forms import both_forms, without_unused_form
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 from talos_stacks.machineconfig.impact import FORMAT, Impact, effects_of_texts
-from talos_stacks.versions import Contract
+from talos_stacks.releases.versions import Contract
 from tests.cli.raise_contract.support import (
     MANY_FIELDS,
     MORE_KEYS,

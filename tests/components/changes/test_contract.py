@@ -2,8 +2,8 @@
 
 import pytest
 
+from talos_stacks.releases.versions import Contract
 from talos_stacks.topology.contract_raise import raise_record
-from talos_stacks.versions import Contract
 from tests.components.changes.support import Edit, errors_for, lab_plan, notes_for, versions
 
 

@@ -5,7 +5,7 @@ import re
 import pytest
 from talos_stacks.components.state.deployed import InstalledTalos
 
-from talos_stacks.compatibility import upgrade_path_error
+from talos_stacks.releases.compatibility import upgrade_path_error
 from tests.components.changes.support import (
     Edit,
     change_of,

@@ -14,7 +14,7 @@ from talos_stacks.clients.kubernetes import Client
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.migration.kubeadm.convert import convert
 from talos_stacks.migration.kubeadm.preflight import MigrationTarget, preflight
-from talos_stacks.versions import Version
+from talos_stacks.releases.versions import Version
 
 CORP = Path(__file__).parent / "corp"
 FOLDER = Path(__file__).parents[2] / "golden" / "kubeadm"

@@ -9,8 +9,8 @@ import pytest
 
 from talos_stacks.pulumi_cli.tools import ToolError, cache_folder
 from talos_stacks.pulumi_cli.tools.build import BuildPlan, build
+from talos_stacks.releases.versions import Contract
 from talos_stacks.simulator.tools import kubernetes
-from talos_stacks.versions import Contract
 
 _LAB = Path(kubernetes.__file__).parent
 SHARED = _LAB / "v1.34"

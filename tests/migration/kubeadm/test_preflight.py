@@ -22,7 +22,7 @@ from talos_stacks.migration.kubeadm.preflight import (
     preflight,
     remediation_files,
 )
-from talos_stacks.versions import Version, read_version
+from talos_stacks.releases.versions import Version, read_version
 from tests.migration.kubeadm.clusters import arguments, configuration
 
 NOW = datetime(2026, 12, 1, tzinfo=UTC)

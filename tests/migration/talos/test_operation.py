@@ -15,8 +15,8 @@ from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.migration.talos import images_in
+from talos_stacks.releases.versions import ImageRef, Version
 from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
-from talos_stacks.versions import ImageRef, Version
 from tests.migration.talos.clusters import NAME, PLAIN, STATIC, VIP_ON_DHCP, ExampleCluster, configurations
 from tests.migration.talos.imported import import_example
 

@@ -30,13 +30,13 @@ from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
 from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_for_disruption_budgets
 from talos_stacks.machinery.pki import CLIENT_AUTH
+from talos_stacks.releases.versions import Contract
 from talos_stacks.simulator.machine.kubernetes.host import UNINITIALIZED
 from talos_stacks.simulator.machine.kubernetes.manifests import manifests
 from talos_stacks.simulator.machine.mini_apiserver import operators
 from talos_stacks.simulator.machine.pki import client_context
 from talos_stacks.simulator.machine.storage import StorageLayout
 from talos_stacks.simulator.tools.kubernetes import ensure_programs
-from talos_stacks.versions import Contract
 from tests.checkout import ROOT
 from tests.clients.kubernetes.static_pods import StaticPod, static_pods
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade

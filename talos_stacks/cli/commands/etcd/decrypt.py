@@ -9,10 +9,10 @@ from talos_stacks.cli.deployed.cluster_context import load_topology, run_async
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.terminal import print_result
-from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.project.git_ignore import keep_out_of_git
 
 _ABOUT = """Fetch a snapshot, decrypt it with the stack's age identity, verify its hash, and write it to a new file
 that only you can read. The file contains every Secret of the cluster, so delete it when you are done.

@@ -17,7 +17,7 @@ from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.migration.talos import Machine, images_in
-from talos_stacks.versions import parse_tag
+from talos_stacks.releases.versions import parse_tag
 
 _ABOUT = """Get the list of nodes from a control plane, then read each node's machine config, system disk, Talos
 version and schematic. This needs a talosconfig with the role os:admin, because machine configs contain secrets."""

@@ -8,12 +8,12 @@ from typing import Any
 
 from talos_stacks.cli.commands.kubeadm.reading import STDIN, from_files
 from talos_stacks.cli.errors import CliError
-from talos_stacks.compatibility import DEFAULT_TALOS
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.findings import Finding, Location, format_path
 from talos_stacks.migration.kubeadm.objects import Object
+from talos_stacks.releases.compatibility import DEFAULT_TALOS
+from talos_stacks.releases.versions import Version, read_version
 from talos_stacks.topology.types import LABEL
-from talos_stacks.versions import Version, read_version
 
 
 def add_shared_options(parser: argparse.ArgumentParser, *, waiver: str, waiver_help: str) -> None:

@@ -7,10 +7,10 @@ from typing import Any
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.texts import read_text_file
-from talos_stacks.git_ignore import keep_out_of_git
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
+from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.pulumi_cli import locks
 
 

@@ -11,7 +11,7 @@ from talos_stacks.machineconfig.built_in import built_in_digests, fingerprints
 from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.yaml_writer import Commented
 from talos_stacks.project import DATA, LOCK_FILE, PROJECT
-from talos_stacks.project_lock import ProjectLock, digest
+from talos_stacks.project.lock import ProjectLock, digest
 
 LAUNCHER = "provider/pulumi-resource-talos-lifecycle"
 EXECUTABLES = (LAUNCHER, "pipelines/run")

@@ -8,7 +8,7 @@ from ipaddress import IPv4Address, IPv4Network, ip_network
 from typing import Any, TypeAlias
 
 from talos_stacks.cli.errors import CliError
-from talos_stacks.compatibility import DEFAULT_TALOS
+from talos_stacks.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.topology.platforms import PLATFORMS
 
 Answers: TypeAlias = Mapping[str, str]

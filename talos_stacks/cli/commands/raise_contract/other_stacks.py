@@ -6,15 +6,15 @@ from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
-from talos_stacks.compatibility import OLDEST_CONTRACT
 from talos_stacks.findings import FindingsError
 from talos_stacks.machineconfig.layers import layer_folders
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machinery.values import get
 from talos_stacks.project import stack_names
+from talos_stacks.releases.compatibility import OLDEST_CONTRACT
+from talos_stacks.releases.versions import Contract, read_contract
 from talos_stacks.topology import Topology, load
 from talos_stacks.topology.stackfile import StackFileError
-from talos_stacks.versions import Contract, read_contract
 
 
 @dataclass(frozen=True)

@@ -24,7 +24,7 @@ from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
-from talos_stacks.versions import Contract
+from talos_stacks.releases.versions import Contract
 
 _LOGICAL_LINKS = (*KIND_BY_INTERFACE_KEY.values(), "VLANConfig")
 

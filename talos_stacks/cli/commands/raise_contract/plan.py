@@ -17,7 +17,6 @@ from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile, read
-from talos_stacks.compatibility import NEWEST_TALOS
 from talos_stacks.findings import Finding, did_you_mean
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.contracts.defaults import NewDefault
@@ -26,8 +25,9 @@ from talos_stacks.machineconfig.contracts.proof import Difference, find_differen
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
+from talos_stacks.releases.compatibility import NEWEST_TALOS
+from talos_stacks.releases.versions import Contract, read_contract
 from talos_stacks.topology.contract_raise import declinable_defaults
-from talos_stacks.versions import Contract, read_contract
 
 
 @dataclass(frozen=True)

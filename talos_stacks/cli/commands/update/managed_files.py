@@ -8,7 +8,7 @@ from talos_stacks.cli.commands.new import requirements
 from talos_stacks.cli.commands.new.files import LAUNCHER
 from talos_stacks.cli.commands.update.changes import Changes, FileChange, is_linked, read_file
 from talos_stacks.cli.commands.update.requirements import merge_requirements
-from talos_stacks.project_lock import ProjectLock, digest, file_history
+from talos_stacks.project.lock import ProjectLock, digest, file_history
 
 MERGE_FOLDER = "out/talos-stacks-update"
 """Where the release's version of a file goes if the user has changed the file."""

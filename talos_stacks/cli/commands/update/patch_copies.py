@@ -24,7 +24,7 @@ from talos_stacks.machineconfig.built_in import (
     uses_built_in_patches,
 )
 from talos_stacks.machineconfig.model import project_path
-from talos_stacks.project_lock import ProjectLock, digest, file_history
+from talos_stacks.project.lock import ProjectLock, digest, file_history
 
 _DISABLED_TEXT = b"This project had deleted or renamed its copy of the built-in patch. Delete this file to use it.\n"
 _GUARD_TEXT = b"""This project uses the built-in patches of the talos-stacks package.

@@ -15,7 +15,7 @@ from talos_stacks.machineconfig.built_in import DISABLED, changed_since
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.project import DATA, LOCK_FILE
-from talos_stacks.project_lock import ProjectLock, digest, read_lock
+from talos_stacks.project.lock import ProjectLock, digest, read_lock
 
 
 @dataclass(frozen=True)

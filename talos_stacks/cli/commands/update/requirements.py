@@ -5,7 +5,7 @@ import re
 
 from talos_stacks.cli.commands.new.requirements import FILE, LATEST_RELEASE, LOCAL_NOTE, release_lines, release_pins
 from talos_stacks.project import PROJECT
-from talos_stacks.project_lock import ProjectLock, file_history
+from talos_stacks.project.lock import ProjectLock, file_history
 
 _GENERATED_COMMENTS = (LOCAL_NOTE, LATEST_RELEASE, "# Only this machine has it.")
 _NAME = re.compile(r"([A-Za-z0-9][\w.-]*)\s*(?:[\[=<>~!@;#]|$)")

@@ -10,7 +10,7 @@ from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, Problem, blocker, unknown, warning
 from talos_stacks.ports import KUBERNETES_API_PORT
-from talos_stacks.talos_features import lacks_kubelet_plugin_folder
+from talos_stacks.releases.talos_features import lacks_kubelet_plugin_folder
 
 _AVAILABLE = (
     *("/dev", "/proc", "/run", "/sys", "/tmp", "/var", "/opt", "/etc/cni", "/etc/kubernetes"),  # noqa: S108 - not opened

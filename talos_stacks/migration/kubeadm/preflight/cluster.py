@@ -13,8 +13,8 @@ from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.nodes import address_of, is_control_plane, kubeadm_node_objects
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
+from talos_stacks.releases.versions import Version
 from talos_stacks.topology import Topology
-from talos_stacks.versions import Version
 
 EVIDENCE = "NodeEvidence"
 """The kind of document that a user collects on a machine, with the commands in ``kubeadm preflight --help``."""

@@ -7,11 +7,11 @@ from collections.abc import AsyncIterator, Mapping
 from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen import common_pb2, image_pb2, machine_pb2
+from talos_stacks.releases.versions import ImageRef
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations, releases
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.boot_session import BootSession
-from talos_stacks.versions import ImageRef
 
 _PART = r"[a-z0-9]+(?:(?:\.|_|__|-+)[a-z0-9]+)*"
 _HOST = r"(?:[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?|\[[0-9A-Fa-f:]+\])(?::[0-9]+)?"

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from talos_stacks.pulumi_cli.tools import cache_folder, release_folders, version_output
 from talos_stacks.pulumi_cli.tools.build import BuildPlan, ToolError, build
-from talos_stacks.versions import Contract, Version, read_version
+from talos_stacks.releases.versions import Contract, Version, read_version
 
 PROGRAMS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 KUBEADM = "kubeadm"

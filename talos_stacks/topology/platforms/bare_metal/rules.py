@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
-from talos_stacks.talos_features import uses_documents
+from talos_stacks.releases.talos_features import uses_documents
 from talos_stacks.topology.disk import Disk, is_same_disk
 from talos_stacks.topology.node import Node
 from talos_stacks.topology.platforms.bare_metal.node import BareMetalNode, bmc_of

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from talos_stacks.component_arguments import GATE, table_of
-from talos_stacks.versions import Contract
+from talos_stacks.releases.versions import Contract
 
 _FIRST_TABLE = Contract(1, 29)
 # The generated tables start with 1.29. Source: pkg/features/kube_features.go of k8s.io/kubernetes and k8s.io/apiserver.

@@ -8,7 +8,7 @@ PROJECT = "talos-stacks"
 """The namespace of the stack config, and the name of a standard project in Pulumi.yaml."""
 LOCK_FILE = "talos-stacks.json"
 """The file in which ``talos-stacks new`` and ``talos-stacks update`` record what they wrote."""
-PACKAGE = Path(__file__).resolve().parent
+PACKAGE = Path(__file__).resolve().parents[1]
 """The folder of the installed package."""
 DATA = PACKAGE / "data" if (PACKAGE / "data").is_dir() else PACKAGE.parent
 """The folder with the shipped patches, docs and pipelines: ``data/`` in a wheel, the root of a checkout."""

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from talos_stacks.versions import Contract, Version, parse_tag
+from talos_stacks.releases.versions import Contract, Version, parse_tag
 
 
 @dataclass(frozen=True)

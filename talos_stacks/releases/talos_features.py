@@ -5,7 +5,7 @@ Covers Talos 1.10 to 1.14. A predicate takes a contract, a version or a release.
 
 from dataclasses import dataclass
 
-from talos_stacks.versions import Contract, Release, Version
+from talos_stacks.releases.versions import Contract, Release, Version
 
 
 @dataclass(frozen=True)

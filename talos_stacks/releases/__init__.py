@@ -1,0 +1,1 @@
+"""What is known about the releases of Talos, Kubernetes and etcd: their numbers, features and upgrade paths."""
