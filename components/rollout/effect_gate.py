@@ -10,7 +10,8 @@ import pulumi
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import Backoff, WaitOptions, all_of, poll_until
+from talos_stacks.health.polling import all_of, poll_until
+from talos_stacks.health.probes import ONE_SLOW_TRY
 from talos_stacks.lifecycle.inspection.effects import GATED, Inspection, inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
@@ -25,7 +26,6 @@ from .context import RolloutContext, RolloutPart
 RETRY_SECONDS = 35.0
 """How long a failure must last to be final. Talos retries a failed volume every 30 s (block/volume_manager.go)."""
 _CONCURRENCY = 20
-_ONE_TRY = WaitOptions(timeout=40, backoff=Backoff(first=math.inf))
 _NO_FAULTS = Inspection({}, {})
 _WAITING_FOR = "its config to take effect"
 
@@ -108,7 +108,7 @@ class EffectGate(RolloutPart):
         )
 
     async def _inspect_all(self, nodes: Iterable[Node], config: str = "") -> dict[str, Inspection]:
-        async with _ONE_TRY.client_pool(await self._credentials()) as client_pool:
+        async with ONE_SLOW_TRY.client_pool(await self._credentials()) as client_pool:
             inspections = {node.name: self._inspect(client_pool, node, config) for node in nodes}
             return dict(zip(inspections, await asyncio.gather(*inspections.values()), strict=True))
 
@@ -122,5 +122,5 @@ class EffectGate(RolloutPart):
             except (TalosError, ConfigError) as error:
                 reason = error.message if isinstance(error, TalosError) else "its machine config cannot be parsed"
                 return Inspection({}, {effect.name: reason for effect in GATED})
-            read_node = MachineNode(task, client_pool, _ONE_TRY).read
+            read_node = MachineNode(task, client_pool, ONE_SLOW_TRY).read
             return await inspect_node(RunningNode(self._topology, node, client, parsed, read_node), GATED)

@@ -6,9 +6,9 @@ from functools import partial
 
 import pulumi
 
+from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
-from talos_stacks.lifecycle.rollout.health import QUICK_PROBE
 from talos_stacks.topology import Node
 
 from .context import RolloutContext, RolloutPart
@@ -78,7 +78,7 @@ class MachineChangeSteps(RolloutPart):
 
         if self._prior.pop(node.name, None) is None:
             return
-        wait_options = self._wait_options if wait else replace(self._wait_options, timeout=QUICK_PROBE.timeout)
+        wait_options = self._wait_options if wait else replace(self._wait_options, timeout=NODE_PROBE.timeout)
         if not await uncordon_node(self._outage(node), await self._credentials(), wait_options):
             pulumi.log.warn(f"{node.name}: may still be cordoned; the next successful update uncordons it")
 

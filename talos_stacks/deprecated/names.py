@@ -240,6 +240,8 @@ NAMES = {
     "talos_stacks.components.state.endpoint_migration.talos_endpoint": (
         "talos_stacks.components.deprecated.talos_endpoint"
     ),
+    "talos_stacks.lifecycle.manifests.errors.is_transient": "talos_stacks.deprecated.retired.is_transient",
+    "talos_stacks.lifecycle.rollout.health.QUICK_PROBE": "talos_stacks.health.probes.NODE_PROBE",
     "talos_stacks.lifecycle.node.spec.Machine": "talos_stacks.lifecycle.node.spec.NodeRef",
     "talos_stacks.machineconfig.manifests.manifest_patches": "talos_stacks.deprecated.retired.manifest_patches",
     "talos_stacks.machineconfig.plan.render_stack": "talos_stacks.deprecated.retired.render_stack",

@@ -9,6 +9,7 @@ from talos_stacks.cli.commands.import_.rendered import machines_of_hosts, nodes_
 from talos_stacks.cli.project.foundations import foundation_findings
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.cli.project.texts import read_text_file
+from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.deprecated.members import warn
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.manifests import build_manifest_patches
@@ -36,6 +37,11 @@ def machines_from_config(
     """Return ``machines_of_hosts`` for a tool's ``config``, whose nodes have ``name_key`` and ``address_key``."""
     hosts = {str(node.get(name_key)): str(node.get(address_key) or "") for node in nodes_in(config)}
     return machines_of_hosts(texts, hosts, tuple(images_in(config)), tuple(declared))
+
+
+def is_transient(error: KubernetesError) -> bool:
+    """Return whether the server responded, and a retry may succeed."""
+    return error.status is not None and error.is_transient
 
 
 def read_yaml_map(path: Path) -> dict[str, Any]:

@@ -1,5 +1,6 @@
 """Client for one Kubernetes API server: JSON over HTTPS with a client certificate."""
 
+import re
 import ssl
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -13,6 +14,8 @@ from talos_stacks.clients.json_api import JsonClient
 from talos_stacks.deprecated import renamed
 
 _MAX_MESSAGE = 400  # characters
+_TRANSIENT = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
+_SCHEMA_ERROR = re.compile(r"(?<=\s)\.(\S+): (expected \w+|field not declared in schema)")
 
 
 @dataclass(frozen=True)
@@ -40,6 +43,18 @@ class KubernetesError(Exception):
         self.causes = causes
         self.message = " ".join(message.split())[:_MAX_MESSAGE]
         super().__init__(f"the Kubernetes API at {where}: {self.message}")
+
+    @property
+    def schema_errors(self) -> list[str]:
+        """The fields that do not fit the schema, without their values. Kubernetes reports them with status 500."""
+        return [f"{field}: {problem}" for field, problem in _SCHEMA_ERROR.findall(self.message)]
+
+    @property
+    def is_transient(self) -> bool:
+        """Whether a retry may succeed: the server or a webhook is unavailable, or a concurrent write conflicted."""
+        if self.status is None or self.status in _TRANSIENT:
+            return True
+        return self.status >= HTTPStatus.INTERNAL_SERVER_ERROR and not self.schema_errors
 
 
 @contextmanager

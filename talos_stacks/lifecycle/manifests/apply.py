@@ -9,7 +9,7 @@ from typing import Any
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, managers
 from talos_stacks.clients.kubernetes.gitops import external_owner
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, Resource
-from talos_stacks.lifecycle.manifests.errors import describe_rejection, is_transient
+from talos_stacks.lifecycle.manifests.errors import describe_rejection
 
 _STAGES = {"Namespace": 0, "CustomResourceDefinition": 1, "ConfigMap": 2, "Secret": 2, "ServiceAccount": 2}
 """The apply order: kinds that other objects depend on come first."""
@@ -87,7 +87,7 @@ class Applier:
             except KubernetesError as error:
                 if error.status is None:
                     raise
-                (outcome.waiting if is_transient(error) else outcome.rejected)[reference] = describe_rejection(error)
+                (outcome.waiting if error.is_transient else outcome.rejected)[reference] = describe_rejection(error)
         return outcome
 
     async def _apply_object(self, desired: DesiredObject, resource: Resource, outcome: Outcome) -> None:

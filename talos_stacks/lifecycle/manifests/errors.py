@@ -6,16 +6,7 @@ from http import HTTPStatus
 from talos_stacks.clients.kubernetes import KubernetesError
 
 _WEBHOOK = re.compile(r'webhook "([^"]+)"')
-_SCHEMA_ERROR = re.compile(r"(?<=\s)\.(\S+): (expected \w+|field not declared in schema)")
-"""Schema errors, which Kubernetes reports as an internal server error."""
 _IMMUTABLE = ("immutable", "cannot change", "may not change", "updates to")
-_TRANSIENT = frozenset((HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS))
-
-
-def is_transient(error: KubernetesError) -> bool:
-    """Return whether a retry may succeed: the server or a webhook is unavailable, or a concurrent write conflicted."""
-    is_retryable = error.status in _TRANSIENT or (error.status or 0) >= HTTPStatus.INTERNAL_SERVER_ERROR
-    return is_retryable and not _SCHEMA_ERROR.search(error.message)
 
 
 def is_immutable_error(error: KubernetesError) -> bool:
@@ -25,10 +16,12 @@ def is_immutable_error(error: KubernetesError) -> bool:
 
 def describe_rejection(error: KubernetesError) -> str:
     """Describe what was rejected, and by whom."""
+    if error.status is None:
+        return str(error)
     if webhook := _WEBHOOK.search(error.message):
-        return f"the webhook {webhook[1]} {'does not respond' if is_transient(error) else 'rejects the object'}"
-    if mismatches := _SCHEMA_ERROR.findall(error.message):
-        return "; ".join(f"{field}: {phrase}" for field, phrase in mismatches)
+        return f"the webhook {webhook[1]} {'does not respond' if error.is_transient else 'rejects the object'}"
+    if error.schema_errors:
+        return "; ".join(error.schema_errors)
     fields = ", ".join(dict.fromkeys(cause.field for cause in error.causes if cause.field))
     if fields and is_immutable_error(error):
         return f"{fields} is immutable"

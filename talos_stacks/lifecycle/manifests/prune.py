@@ -7,7 +7,7 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, 
 from talos_stacks.clients.kubernetes.content import find_contained_object
 from talos_stacks.clients.kubernetes.gitops import external_owner
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
-from talos_stacks.lifecycle.manifests.errors import describe_rejection, is_transient
+from talos_stacks.lifecycle.manifests.errors import describe_rejection
 
 _LAST = {"CustomResourceDefinition": 1, "Namespace": 2}
 """The deletion order: kinds that contain other objects come last."""
@@ -67,7 +67,7 @@ class Pruner:
         try:
             await self._client.delete(path, live["metadata"]["uid"])
         except KubernetesError as error:
-            if error.status is None or is_transient(error):
+            if error.is_transient:
                 raise
             return describe_rejection(error)
         return ""

@@ -1,24 +1,21 @@
 """Sync the manifests that the control planes list to Kubernetes. Every retry starts from the live state."""
 
-import math
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import replace
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, rollouts
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
-from talos_stacks.clients.talos import Credentials, NotReady
+from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.missing_api import explain_missing_api
-from talos_stacks.health.polling import Backoff, Report, WaitOptions, poll_until
+from talos_stacks.health.polling import Report, WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests, secret_references
 from talos_stacks.lifecycle.manifests.errors import describe_rejection
 from talos_stacks.lifecycle.manifests.prune import Pruner
 from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, Manifests
-from talos_stacks.lifecycle.node.kubernetes_node import operation_context, ready_api
+from talos_stacks.lifecycle.node.kubernetes_node import operation_context, poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 MANUAL = "docs/how-to/manifests.md#object-ownership"
@@ -143,21 +140,16 @@ async def retry_with_api(
     work: Callable[[Client], Awaitable[str | None]],
     hint: str = "see `kubectl describe`, then run `up` again to resume",
 ) -> None:
-    """Call ``work`` with a ready API server until it no longer fails or returns what is missing."""
-    one_silent_poll = replace(wait_options, backoff=Backoff(first=math.inf), report=lambda _: None)
+    """Run ``poll_api`` for ``work`` that returns what is missing. Errors quote no object, which may be a Secret."""
 
-    async def probe() -> Unmet | None:
-        try:
-            api = await ready_api(client_pool, control_planes, control_planes[-1], one_silent_poll)
-        except NotReady as error:
-            return await explain_missing_api(error, client_pool, control_planes, wait_options)
-        try:
-            missing = await work(api)
-        except KubernetesError as error:
-            missing = str(error) if error.status is None else describe_rejection(error)
+    async def attempt(api: Client) -> Unmet | None:
+        missing = await work(api)
         return Unmet(missing, hint, waiting_for) if missing else None
 
-    await poll_until(control_planes[0], probe, wait_options)
+    try:
+        await poll_api(client_pool, control_planes, control_planes[-1], wait_options, attempt, describe_rejection)
+    except KubernetesError as error:
+        raise OperationError(f"stopped waiting for {waiting_for}: {describe_rejection(error)}; {hint}") from None
 
 
 def format_reasons(reasons: Mapping[Reference, str]) -> str:

@@ -7,13 +7,12 @@ from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import NO_RESPONSE
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.lifecycle.node.reboot import GOING_DOWN
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
 from talos_stacks.lifecycle.node.staged_config import stage_and_reboot, uncordon_node
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts, with_apply_mode
 from talos_stacks.releases.versions import Version, parse_tag
-
-_QUICK_PROBE = WaitOptions(timeout=5)
 
 
 class ConfigChange:
@@ -55,7 +54,7 @@ class ConfigChange:
         With ``wait``, the Kubernetes API gets the full timeout instead of a few seconds.
         """
         if not self._is_uncordoned:
-            wait_options = self._wait_options if wait else _QUICK_PROBE
+            wait_options = self._wait_options if wait else NODE_PROBE
             self._is_uncordoned = await uncordon_node(self._task, self._credentials, wait_options)
         return self._is_uncordoned
 
@@ -93,7 +92,7 @@ class ConfigChange:
 async def has_config(machine: NodeRef, config: str, credentials: Credentials) -> bool:
     """Return whether the node responds, and runs exactly this config."""
     try:
-        async with _QUICK_PROBE.client_pool(credentials) as client_pool:
+        async with NODE_PROBE.client_pool(credentials) as client_pool:
             return await (await client_pool.client(machine)).machine_configuration() == config
     except TalosError:
         return False

@@ -2,10 +2,8 @@
 
 import asyncio
 import contextlib
-import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
-from http import HTTPStatus
 from typing import TypeVar
 
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, drain, nodes
@@ -16,9 +14,9 @@ from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, 
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.findings import join_names
 from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.missing_api import explain_missing_api
 from talos_stacks.health.polling import (
     FAST_BACKOFF,
-    HEARTBEAT_INTERVAL,
     Backoff,
     Report,
     WaitOptions,
@@ -26,6 +24,7 @@ from talos_stacks.health.polling import (
     poll_until,
     warn,
 )
+from talos_stacks.health.probes import NO_RETRY, QUICK_PROBE
 from talos_stacks.health.workload.last_replicas import find_last_replicas, moves_replicas_on_cordon
 from talos_stacks.health.workload.probe import WorkloadProbe
 from talos_stacks.health.workload.spec import is_skipped
@@ -35,11 +34,6 @@ from talos_stacks.lifecycle.node.spec import NodeRef, Task
 
 T = TypeVar("T")
 
-_RETRYABLE = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
-QUICK_PROBE = WaitOptions(timeout=10)
-"""For a query that must not hold up a repair, or the report of an error."""
-ONE_TRY = WaitOptions(timeout=10, backoff=Backoff(first=math.inf))
-"""For a query whose result is only advice."""
 _DRAINS = 3
 """How often to drain a Node that someone uncordons meanwhile, which lets pods return."""
 _READYZ_TIMEOUT = 10.0
@@ -256,34 +250,14 @@ class MachineNode:
             raise OperationError(f"{name}: cannot drain, because its Node is not registered; see `kubectl get nodes`")
         return node
 
-    async def _with_retries(
-        self, operation: Callable[[Client], Awaitable[T]], wait_options: WaitOptions | None = None
-    ) -> T:
-        """Run an idempotent operation on a ready API server, and retry it after transient errors until the timeout.
-
-        A server that has just passed /readyz can still fail a request, for example during an etcd leader election.
-        The timeout never cancels a request in flight, because a canceled write could still take effect later.
-        """
-        wait_options, clock = wait_options or self._wait_options, asyncio.get_running_loop().time
-        deadline, pause, reported = clock() + wait_options.timeout, wait_options.backoff.first, ""
-        repeat_at = 0.0
-        while True:
-            client = await self._api(wait_options)
-            try:
-                return await operation(client)
-            except KubernetesError as error:
-                if not _is_transient(error) or clock() + pause > deadline:
-                    raise
-                if str(error) != reported or clock() >= repeat_at:
-                    reported, repeat_at = str(error), clock() + HEARTBEAT_INTERVAL
-                    wait_options.report(f"{self._task.machine.name}: {error}; retrying")
-            await asyncio.sleep(pause)
-            pause = min(pause * wait_options.backoff.factor, wait_options.backoff.longest)
-
-    async def _api(self, wait_options: WaitOptions | None = None) -> Client:
-        return await ready_api(
-            self._client_pool, self._task.control_planes, self._task.machine, wait_options or self._wait_options
+    async def _with_retries(self, work: Callable[[Client], Awaitable[T]], wait_options: WaitOptions | None = None) -> T:
+        task = self._task
+        return await poll_api(
+            self._client_pool, task.control_planes, task.machine, wait_options or self._wait_options, work
         )
+
+    async def _api(self) -> Client:
+        return await ready_api(self._client_pool, self._task.control_planes, self._task.machine, self._wait_options)
 
 
 @contextlib.asynccontextmanager
@@ -306,6 +280,55 @@ async def any_api(
     """Yield the client of any API server that is ready within seconds. Raises NotReady."""
     async with wait_options.client_pool(credentials) as client_pool:
         yield await ready_api(client_pool, control_planes, control_planes[-1], wait_options)
+
+
+async def poll_api(
+    client_pool: ClientPool,
+    control_planes: Sequence[NodeRef],
+    machine: NodeRef,
+    wait_options: WaitOptions,
+    work: Callable[[Client], Awaitable[T | Unmet]],
+    describe: Callable[[KubernetesError], str] = str,
+) -> T:
+    """Call idempotent ``work`` with a ready API server, and again after an Unmet or a transient error.
+
+    A server that has just passed /readyz can still fail a request, for example during an etcd leader election.
+    The timeout never cancels ``work``, because a canceled write could still take effect later.
+    Raises NotReady after the timeout, and KubernetesError at once if that is not transient.
+    """
+    one_silent_poll = replace(wait_options, backoff=NO_RETRY, report=lambda _: None)
+    latest: asyncio.Task[T | Unmet] | None = None
+
+    async def attempt(api: Client) -> T | Unmet:
+        try:
+            return await work(api)
+        except KubernetesError as error:
+            if not error.is_transient:
+                raise
+            return Unmet(describe(error), "see `talosctl health`, and try again", "Kubernetes to accept a request")
+
+    async def probe() -> T | Unmet:
+        nonlocal latest
+        latest = None
+        try:
+            api = await ready_api(client_pool, control_planes, machine, one_silent_poll)
+        except NotReady as error:
+            return await explain_missing_api(error, client_pool, control_planes, wait_options)
+        latest = asyncio.create_task(attempt(api))
+        return await asyncio.shield(latest)
+
+    try:
+        return await poll_until(machine, probe, wait_options)
+    except NotReady as error:
+        if latest is None:
+            raise
+        result = await latest
+        if isinstance(result, Unmet):
+            raise NotReady(error.node, result.waiting_for, result.seen, result.hint, waited=error.waited) from None
+        return result
+    finally:
+        if latest:
+            latest.cancel()
 
 
 async def ready_api(
@@ -346,10 +369,6 @@ async def _describe_absent_nodes(client: Client) -> str:
         if names := [node.name for node in await nodes.nodes(client) if node.unschedulable or not node.ready]:
             return f"; cordoned or not ready: {join_names(names, limit=3)}"
     return ""
-
-
-def _is_transient(error: KubernetesError) -> bool:
-    return error.status is None or error.status in _RETRYABLE or error.status >= HTTPStatus.INTERNAL_SERVER_ERROR
 
 
 async def lift_own_cordon(client: Client, node: Node, *annotations: str) -> bool:

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import math
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -13,13 +12,13 @@ from talos_stacks.health import kubelet
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.lease import Heartbeat, renewal_timeout
 from talos_stacks.health.polling import Backoff, WaitOptions, poll_until
+from talos_stacks.health.probes import ONE_SLOW_TRY
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.once import Once
 
 CLIENT_ERRORS = (NotReady, KubernetesError, TalosError)
 _BACKOFF = Backoff(first=0.05, longest=1.0)
-_ONE_TRY = WaitOptions(timeout=40, backoff=Backoff(first=math.inf))
 _CONCURRENCY = 20
 _WAITING_FOR = "its kubelet to renew its Lease"
 
@@ -100,7 +99,7 @@ class LeaseReader:
         return True
 
     async def _find_api(self) -> Client:
-        return await ready_api(self.client_pool, self._control_planes, self._control_planes[-1], _ONE_TRY)
+        return await ready_api(self.client_pool, self._control_planes, self._control_planes[-1], ONE_SLOW_TRY)
 
 
 def describe_error(error: Exception) -> str:

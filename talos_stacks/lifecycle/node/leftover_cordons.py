@@ -8,8 +8,9 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health.conditions import BOOTED
 from talos_stacks.health.polling import Report, warn
+from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.node.annotations import COMMAND, command_marker_in
-from talos_stacks.lifecycle.node.kubernetes_node import QUICK_PROBE, any_api, lift_own_cordon, marker_and_cordon
+from talos_stacks.lifecycle.node.kubernetes_node import any_api, lift_own_cordon, marker_and_cordon
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 

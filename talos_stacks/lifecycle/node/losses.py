@@ -9,8 +9,9 @@ from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.kubernetes.volumes import local_volumes
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.findings import join_names
+from talos_stacks.health.probes import ONE_TRY
 from talos_stacks.health.workload.last_replicas import find_last_replicas
-from talos_stacks.lifecycle.node.kubernetes_node import ONE_TRY, any_api
+from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 _CONCURRENT_NODES = 8

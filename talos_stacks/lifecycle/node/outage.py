@@ -21,12 +21,13 @@ from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
 from talos_stacks.health import etcd, vip
 from talos_stacks.health.polling import WaitOptions, label, warn
+from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.quorum import MemberOperation
 from talos_stacks.health.workload.spec import SKIP, is_skipped
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import COMMAND, CommandMarker, command_marker_in, marker_in
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
-from talos_stacks.lifecycle.node.kubernetes_node import QUICK_PROBE, MachineNode
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.quorum_lock import quorum_lock
 from talos_stacks.lifecycle.node.spec import Outage, PriorState, Task
 

@@ -3,8 +3,9 @@
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.conditions import API_RESPONDS
 from talos_stacks.health.polling import FAST_BACKOFF, Report, WaitOptions, label, not_ready, warn
+from talos_stacks.health.probes import ONE_TRY, QUICK_PROBE
 from talos_stacks.lifecycle.node.annotations import CORDON
-from talos_stacks.lifecycle.node.kubernetes_node import ONE_TRY, QUICK_PROBE, MachineNode
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import NodeReboot, PowerProbe
 from talos_stacks.lifecycle.node.spec import Outage, PriorState

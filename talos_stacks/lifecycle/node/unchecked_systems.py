@@ -2,9 +2,10 @@
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import Credentials, NotReady
+from talos_stacks.health.probes import ONE_TRY
 from talos_stacks.health.workload.presets import PRESETS, find_unchecked
 from talos_stacks.health.workload.spec import GUIDE
-from talos_stacks.lifecycle.node.kubernetes_node import ONE_TRY, any_api
+from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.topology import Topology

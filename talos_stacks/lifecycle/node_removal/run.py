@@ -15,6 +15,7 @@ from talos_stacks.clients.talos.volumes import awaits_installation, labels_to_wi
 from talos_stacks.health import etcd
 from talos_stacks.health.conditions import Unmet, in_maintenance
 from talos_stacks.health.polling import Report, WaitOptions, label, poll_until
+from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
@@ -29,8 +30,6 @@ WITHOUT_ETCD = "TALOS_STACKS_WITHOUT_ETCD"
 """The environment variable that names, separated by spaces, the blank machines of a cluster without a bootstrap."""
 _DEAD_AFTER = 30.0
 """Seconds without a response after which a machine counts as dead, if its Node is not ready either."""
-_QUICK_PROBE = WaitOptions(timeout=5)
-_SERVER_ERROR = 500  # from this HTTP status on, the outcome of a request is unknown
 _ATTEMPTS = 5
 """How often to try again after losing the connection to the machine, or to a control plane that is also removed."""
 _RESETS = 3
@@ -60,8 +59,8 @@ async def remove_node(membership: Membership, credentials: Credentials, report: 
 
 async def is_up(membership: Membership, credentials: Credentials) -> bool:
     """Return whether the machine's Node is ready. If Kubernetes cannot tell, it is not."""
-    async with _QUICK_PROBE.client_pool(credentials) as client_pool:
-        node = await MachineNode(membership, client_pool, _QUICK_PROBE).read_if_reachable()
+    async with NODE_PROBE.client_pool(credentials) as client_pool:
+        node = await MachineNode(membership, client_pool, NODE_PROBE).read_if_reachable()
     return bool(node and node.ready)
 
 
@@ -78,7 +77,7 @@ async def _has_no_etcd(membership: Membership, credentials: Credentials, wait_op
     control_planes = [node for node in candidates if membership.is_control_plane or node != membership.machine]
     without_etcd = os.environ.get(WITHOUT_ETCD, "").split()
     detect = partial(etcd.existence, control_planes, credentials, without_etcd=without_etcd)
-    existence = await detect(wait_options=_QUICK_PROBE)
+    existence = await detect(wait_options=NODE_PROBE)
     if existence.exists is None and not any(isinstance(node, KubeadmMachine) for node in control_planes):
         existence = await detect(wait_options=wait_options)  # a control plane may still be booting
         if existence.exists is None:
@@ -301,4 +300,4 @@ def _was_interrupted(error: KubernetesError | TalosError) -> bool:
     """Return whether a call was interrupted rather than rejected. It may have succeeded, so observe again."""
     if isinstance(error, TalosError):
         return error.code in INTERRUPTED
-    return (error.status or _SERVER_ERROR) >= _SERVER_ERROR
+    return error.is_transient

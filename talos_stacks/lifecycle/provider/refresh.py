@@ -11,6 +11,7 @@ from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import in_maintenance
 from talos_stacks.health.polling import Report, WaitOptions, label
+from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.reconfigure import UNVERIFIED, is_confirmed, reconfigure_hint
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
@@ -23,12 +24,11 @@ from talos_stacks.lifecycle.node.spec import MAINTENANCE, NodeRef
 from talos_stacks.lifecycle.node_removal.spec import KUBEADM, REMOVED, Membership
 from talos_stacks.releases.versions import release_of
 
-_QUICK_PROBE = WaitOptions(timeout=10)
 _MAX_CONCURRENT = 50
 
 
 async def release(
-    machine: NodeRef, credentials: Credentials, *, wait_options: WaitOptions = _QUICK_PROBE
+    machine: NodeRef, credentials: Credentials, *, wait_options: WaitOptions = QUICK_PROBE
 ) -> dict[str, str]:
     """Return a node's version and schematic; nothing if it is unreachable."""
     async with wait_options.client_pool(credentials) as client_pool:
@@ -44,7 +44,7 @@ async def membership(
     credentials: Credentials,
     report: Report = lambda _: None,
     *,
-    wait_options: WaitOptions = _QUICK_PROBE,
+    wait_options: WaitOptions = QUICK_PROBE,
 ) -> dict[str, str] | None:
     """Return the outputs that show how a membership has ended: none if it is intact, and None if that is unknown."""
     async with wait_options.client_pool(credentials) as client_pool:
@@ -102,7 +102,7 @@ async def kubernetes(
         async with slots:
             return {**node, "images": await _images(client_pool, member) or last.get(node["node"], member.images)}
 
-    async with _QUICK_PROBE.client_pool(credentials) as client_pool:
+    async with QUICK_PROBE.client_pool(credentials) as client_pool:
         return list(await asyncio.gather(*map(read_node, nodes, spec.members)))
 
 
@@ -118,11 +118,11 @@ async def manifests(spec: Manifests, credentials: Credentials) -> dict[str, Any]
     """Return the ``drift`` output, by object or node; nothing if the cluster cannot be read."""
     control_planes, written = spec.control_planes, secret_references(spec)
     try:
-        async with _QUICK_PROBE.client_pool(credentials) as client_pool:
-            desired = await read_desired_manifests(spec, client_pool, _QUICK_PROBE)
+        async with QUICK_PROBE.client_pool(credentials) as client_pool:
+            desired = await read_desired_manifests(spec, client_pool, QUICK_PROBE)
             drift = dict.fromkeys(desired.staged, STAGED)
             if desired.manifests:
-                api = await ready_api(client_pool, control_planes, control_planes[-1], _QUICK_PROBE)
+                api = await ready_api(client_pool, control_planes, control_planes[-1], QUICK_PROBE)
                 applying = Applier(api, inventory_name=desired.inventory_name, dry_run=True)
                 resolved = await applying.resolve(desired.manifests, written)
                 drift |= _drift(await applying.run(resolved))
@@ -136,8 +136,8 @@ async def manifests(spec: Manifests, credentials: Credentials) -> dict[str, Any]
 async def secrets(spec: Secrets, credentials: Credentials) -> dict[str, Any]:
     """Return the ``drift`` output, by Secret; nothing if the cluster cannot be read."""
     try:
-        async with _QUICK_PROBE.client_pool(credentials) as client_pool:
-            api = await ready_api(client_pool, spec.control_planes, spec.control_planes[-1], _QUICK_PROBE)
+        async with QUICK_PROBE.client_pool(credentials) as client_pool:
+            api = await ready_api(client_pool, spec.control_planes, spec.control_planes[-1], QUICK_PROBE)
             applying = Applier(api, inventory_name=inventory.SECRETS, dry_run=True)
             resolved = await applying.resolve({"": spec.objects})
             untracked = resolved.keys() - await inventory.read(api, inventory.SECRETS)  # as in an older etcd snapshot

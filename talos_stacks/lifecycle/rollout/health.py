@@ -1,7 +1,6 @@
 """The health queries behind the rollout's gates."""
 
 import contextlib
-import math
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -19,7 +18,8 @@ from talos_stacks.health.conditions import (
     control_plane,
     unless_in_maintenance,
 )
-from talos_stacks.health.polling import Backoff, Report, WaitOptions, not_ready, poll_until, wait, wait_for_api
+from talos_stacks.health.polling import Report, WaitOptions, not_ready, poll_until, wait, wait_for_api
+from talos_stacks.health.probes import NO_RETRY, NODE_PROBE
 from talos_stacks.health.quorum import Decision, MemberOperation
 from talos_stacks.health.try_mode import settled_configs
 from talos_stacks.topology import KubeadmNode, Node, Topology
@@ -30,8 +30,6 @@ if TYPE_CHECKING:
 GetCredentials = Callable[[], Awaitable[Credentials]]
 """Returns the os:admin credentials, once Pulumi has resolved them."""
 
-QUICK_PROBE = WaitOptions(timeout=5)
-"""For querying the current state of a node, as opposed to waiting for a change."""
 _ETCD_QUERY_TIMEOUT = 20
 """Seconds for the control planes to report whether they run etcd. This leaves each call its usual timeout."""
 
@@ -82,7 +80,7 @@ class HealthProbe:
 
     async def is_configured(self, node: Node) -> bool:
         """Return whether the node accepts this cluster's credentials right now."""
-        async with QUICK_PROBE.client_pool(await self._credentials()) as client_pool:
+        async with NODE_PROBE.client_pool(await self._credentials()) as client_pool:
             return await API_RESPONDS.unmet(client_pool, node) is None
 
     async def find_unhealthy(self, nodes: Sequence[Node]) -> frozenset[str]:
@@ -93,9 +91,9 @@ class HealthProbe:
         conditions = {"controlplane": control_plane(), "worker": (unless_in_maintenance(*WORKER),)}
         checks = [(node, conditions[node.machine_type]) for node in nodes]
         credentials = await self._credentials()
-        suspects = await not_ready(checks, credentials, wait_options=QUICK_PROBE)
+        suspects = await not_ready(checks, credentials, wait_options=NODE_PROBE)
         rechecks = [(node, checked) for node, checked in checks if node.name in suspects]
-        one_try = WaitOptions(timeout=self._wait_options.timeout, attempts=1, backoff=Backoff(first=math.inf))
+        one_try = WaitOptions(timeout=self._wait_options.timeout, attempts=1, backoff=NO_RETRY)
         unhealthy = frozenset(await not_ready(rechecks, credentials, wait_options=one_try))
         others = [node for node in nodes if node.name not in unhealthy]
         return unhealthy | await (await self.leases()).find_cut_off(others)

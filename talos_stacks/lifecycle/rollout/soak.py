@@ -5,7 +5,6 @@ is interrupted or fails, so only the annotation tells the next rollout to repeat
 """
 
 import asyncio
-import math
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
@@ -13,7 +12,8 @@ from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import READY, WORKER, Condition, Unmet, control_plane, first_unmet
-from talos_stacks.health.polling import Backoff, WaitOptions, label, not_ready, report_heartbeats
+from talos_stacks.health.polling import WaitOptions, label, not_ready, report_heartbeats
+from talos_stacks.health.probes import ONE_SLOW_TRY, QUICK_PROBE
 from talos_stacks.health.workload.spec import SKIP, HealthChecks
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import SOAK
@@ -25,9 +25,6 @@ from talos_stacks.lifecycle.talos_upgrade.interrupted import nodes_by_address
 from talos_stacks.topology import Topology
 
 POLL_SECONDS = 2.0
-_QUICK_PROBE = WaitOptions(timeout=10)
-_CONFIRM = WaitOptions(timeout=40, backoff=Backoff(first=math.inf))
-"""One more try, so that a lost call does not stop the rollout."""
 
 
 class Soak:
@@ -72,7 +69,7 @@ class Soak:
         if problem := await self._annotate(machine, "true"):
             self._report(f"{label(machine)}: an interrupted soak will not be repeated, because {problem}")
         self._checks_passed[machine.name] = False
-        async with _CONFIRM.client_pool(await self._credentials()) as client_pool:
+        async with ONE_SLOW_TRY.client_pool(await self._credentials()) as client_pool:
             await self._check_workload(client_pool, machine)
 
     async def watch(self, machine: Addressable) -> None:
@@ -84,7 +81,7 @@ class Soak:
         """
         clock, name = asyncio.get_running_loop().time, label(machine)
         waiting = f"waiting for the soak of {self._seconds} s"
-        async with _CONFIRM.client_pool(await self._credentials()) as client_pool:
+        async with ONE_SLOW_TRY.client_pool(await self._credentials()) as client_pool:
             if machine.name not in self._checks_passed:
                 await self._resume(client_pool, machine)
             health = control_plane() if NodeRef.of(machine) in self._control_planes else WORKER
@@ -120,7 +117,7 @@ class Soak:
         if not self._health_checks:
             return None
         try:
-            problem = await self._node(client_pool, machine, _QUICK_PROBE).find_workload_problem()
+            problem = await self._node(client_pool, machine, QUICK_PROBE).find_workload_problem()
         except NotReady as error:
             problem = Unmet(error.seen, error.hint)
         self._checks_passed[machine.name] |= problem is None
@@ -139,7 +136,7 @@ class Soak:
     ) -> Unmet | None:
         if await first_unmet(client_pool, machine, conditions):
             await asyncio.sleep(POLL_SECONDS)
-            errors = await not_ready([(machine, conditions)], client_pool.credentials, wait_options=_CONFIRM)
+            errors = await not_ready([(machine, conditions)], client_pool.credentials, wait_options=ONE_SLOW_TRY)
             if error := errors.get(machine.name):
                 return Unmet(f"expected {error.waiting_for}, but {error.seen}", error.hint)
         return None
@@ -148,8 +145,8 @@ class Soak:
         """Set or remove the annotation, and return why that failed."""
         reference = NodeRef.of(machine)
         try:
-            async with _QUICK_PROBE.client_pool(await self._credentials()) as client_pool:
-                api = await ready_api(client_pool, self._control_planes, reference, _QUICK_PROBE)
+            async with QUICK_PROBE.client_pool(await self._credentials()) as client_pool:
+                api = await ready_api(client_pool, self._control_planes, reference, QUICK_PROBE)
                 node = await nodes.node_at(api, reference.address, reference.name)
                 if node is None:
                     return "its Node is not registered"

@@ -2,6 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Iterator
 from http import HTTPStatus
+from typing import TypeVar
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.client import unless_not_found
@@ -9,30 +10,31 @@ from talos_stacks.clients.kubernetes.content import find_contained_object
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import Report, poll_until
+from talos_stacks.health.polling import Report
+from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.manifests.errors import is_transient
-from talos_stacks.lifecycle.node.kubernetes_node import operation_context, ready_api
+from talos_stacks.lifecycle.node.kubernetes_node import operation_context, poll_api
 from talos_stacks.lifecycle.talos_access import objects
 from talos_stacks.lifecycle.talos_access.objects import NAMESPACE_OBJECT, AccessObject, is_managed
 from talos_stacks.lifecycle.talos_access.spec import TalosAccess
 from talos_stacks.topology.talos_access import NAMESPACE, TALOS_ROLES
 
+T = TypeVar("T")
 Drift = dict[str, str]
 """What is not yet as it should be, by object."""
-_REFRESH_TIMEOUT = 10.0
+_HINT = f"see `kubectl describe serviceaccounts.talos.dev -n {NAMESPACE}`, then run `up` again to resume"
 
 
 async def grant(access: TalosAccess, credentials: Credentials, report: Report) -> Drift:
     """Bring all objects up to date, and return what is left for the next update. Raises OperationError."""
-    pending: Drift = {}
 
-    async def attempt(api: Client) -> str:
-        nonlocal pending
+    async def attempt(api: Client) -> Drift | Unmet:
         pending = await _Objects(api, access, report).grant()
-        return _describe(pending) if access.waits else ""
+        if pending and access.waits:
+            return Unmet(_describe(pending), _HINT, "Talos to issue the credentials of talosAccess")
+        return pending
 
-    await _retry(access, credentials, report, attempt, "Talos to issue the credentials of talosAccess", access.timeout)
+    pending = await _run(access, credentials, report, attempt, access.timeout)
     if pending:
         report(f"{_describe(pending)}; run `up` again once all control planes run their new config")
     return pending
@@ -40,52 +42,30 @@ async def grant(access: TalosAccess, credentials: Credentials, report: Report) -
 
 async def revoke(access: TalosAccess, credentials: Credentials, report: Report) -> None:
     """Delete all objects. Raises OperationError."""
-
-    async def attempt(api: Client) -> str:
-        await _Objects(api, access, report).revoke()
-        return ""
-
-    await _retry(access, credentials, report, attempt, "the objects of talosAccess to be deleted", access.timeout)
+    await _run(access, credentials, report, lambda api: _Objects(api, access, report).revoke(), access.timeout)
 
 
 async def find_drift(access: TalosAccess, credentials: Credentials) -> Drift | None:
     """Return what `grant` would change, or None if the cluster cannot be read."""
-    drift: Drift = {}
 
-    async def attempt(api: Client) -> str:
-        drift.update(await _Objects(api, access, _ignore).drift())
-        return ""
+    async def read(api: Client) -> Drift:
+        return await _Objects(api, access, _ignore).drift()
 
     try:
-        await _retry(access, credentials, _ignore, attempt, "the objects of talosAccess", _REFRESH_TIMEOUT)
+        return await _run(access, credentials, _ignore, read, QUICK_PROBE.timeout)
     except OperationError:
         return None
-    return drift
 
 
-async def _retry(
+async def _run(
     access: TalosAccess,
     credentials: Credentials,
     report: Report,
-    attempt: Callable[[Client], Awaitable[str]],
-    waiting_for: str,
+    work: Callable[[Client], Awaitable[T | Unmet]],
     timeout: float,
-) -> None:
-    """Call ``attempt`` with a ready API server until it returns an empty string, which means that it is done."""
-    control_planes = access.control_planes
-    hint = f"see `kubectl describe serviceaccounts.talos.dev -n {NAMESPACE}`, then run `up` again to resume"
+) -> T:
     async with operation_context(timeout, credentials, report) as (client_pool, wait_options):
-
-        async def probe() -> Unmet | None:
-            try:
-                missing = await attempt(await ready_api(client_pool, control_planes, control_planes[-1], wait_options))
-            except KubernetesError as error:
-                if error.status is not None and not is_transient(error):
-                    raise
-                missing = str(error)
-            return Unmet(missing, hint, waiting_for) if missing else None
-
-        await poll_until(control_planes[0], probe, wait_options)
+        return await poll_api(client_pool, access.control_planes, access.control_planes[-1], wait_options, work)
 
 
 class _Objects:

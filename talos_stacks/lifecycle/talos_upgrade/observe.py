@@ -8,6 +8,7 @@ from talos_stacks.clients.talos import Client, Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import READY, Unmet, in_maintenance
 from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import Marker
@@ -16,8 +17,6 @@ from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, is_ready
 from talos_stacks.releases.talos_features import has_lifecycle_service
 from talos_stacks.releases.versions import parse_tag
-
-_QUICK_PROBE = WaitOptions(timeout=5)
 
 
 class Observer:
@@ -108,7 +107,7 @@ class Observer:
     async def _read_annotations(self, *, fail_fast: bool) -> tuple[Marker | None, bool]:
         """Return the Node's marker and cordon. With ``fail_fast``, give up quickly: an adopted cluster may be down."""
         try:
-            return marker_and_cordon(await self._node.read(_QUICK_PROBE if fail_fast else None))
+            return marker_and_cordon(await self._node.read(NODE_PROBE if fail_fast else None))
         except NotReady:
             if fail_fast:
                 return None, False

@@ -11,7 +11,7 @@ async def test_slow_node_does_not_count_as_unhealthy(monkeypatch):
     slow, down, _ = CONTROL_PLANES
 
     async def not_ready(checks, credentials, *, wait_options):
-        failing = {slow, down} if wait_options is health.QUICK_PROBE else {down}
+        failing = {slow, down} if wait_options is health.NODE_PROBE else {down}
         return {node.name for node, _ in checks} & failing
 
     monkeypatch.setattr(health, "not_ready", not_ready)

@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.clients.kubernetes import KubernetesError, inventory
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
-from talos_stacks.lifecycle.manifests.errors import describe_rejection, is_transient
+from talos_stacks.lifecycle.manifests.errors import describe_rejection
 from talos_stacks.lifecycle.manifests.prune import Pruner, PruneResult
 from talos_stacks.lifecycle.manifests.spec import changed, failures
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
@@ -176,7 +176,7 @@ def test_type_error_names_the_field_and_is_not_retried() -> None:
         "failed to create typed patch object (default/a; /v1, Kind=ConfigMap): .data.b: expected string, got 12345"
     )
     error = KubernetesError("", 500, message)
-    assert describe_rejection(error) == "data.b: expected string" and not is_transient(error)
+    assert describe_rejection(error) == "data.b: expected string" and not error.is_transient
 
 
 def test_diff_reports_added_changed_and_removed_manifests() -> None:

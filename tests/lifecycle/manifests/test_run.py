@@ -109,7 +109,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
     one_poll = Backoff(1000.0, 1.0, 1000.0)
     monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.FAST_BACKOFF", one_poll)
     monkeypatch.setattr(ClientPool, "client", client)
-    monkeypatch.setattr("talos_stacks.lifecycle.manifests.run.ready_api", api)
+    monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.ready_api", api)
     monkeypatch.setattr("talos_stacks.lifecycle.provider.refresh.ready_api", api)
     return fake
 
@@ -318,10 +318,10 @@ async def test_wait_for_an_api_server_names_what_the_best_control_plane_lacks(cl
 
     cluster.control_planes["cp2"] = cluster.control_planes["cp1"]
     monkeypatch.setattr(Condition, "unmet", unmet)
-    monkeypatch.setattr("talos_stacks.lifecycle.manifests.run.ready_api", ready_api)
+    monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.ready_api", ready_api)
     monkeypatch.setattr(ClientPool, "kubernetes_context", AsyncMock(side_effect=TimeoutError))
     with pytest.raises(OperationError, match="it is down; see its log"):
         await cluster.sync()
     assert cluster.messages == [
-        "cp1 (cp1): waiting for a ready Kubernetes API server, which needs kubelet to be healthy on cp2"
+        "cp2 (cp2): waiting for a ready Kubernetes API server, which needs kubelet to be healthy on cp2"
     ]

@@ -32,7 +32,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 def without_pulumi_engine(monkeypatch: pytest.MonkeyPatch) -> None:
     for kind in ("resource", "error"):
         monkeypatch.setattr(f"pulumi.resource_hooks.register_{kind}_hook", lambda _: None)
-    monkeypatch.setattr(health, "QUICK_PROBE", WaitOptions(timeout=0.5))
+    monkeypatch.setattr(health, "NODE_PROBE", WaitOptions(timeout=0.5))
 
 
 @pytest.mark.parametrize("name", ["w1", "cp2"])

@@ -75,7 +75,7 @@ async def test_node_that_is_not_installed_is_rebooted(lab: Lab, monkeypatch: pyt
 
 
 async def test_removal_names_the_control_plane_whose_etcd_is_unknown(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("talos_stacks.lifecycle.node_removal.run._QUICK_PROBE", WaitOptions(timeout=0.1))
+    monkeypatch.setattr("talos_stacks.lifecycle.node_removal.run.NODE_PROBE", WaitOptions(timeout=0.1))
     worker, control_plane = NodeRef("w1", f"{lab.network}.21"), NodeRef("cp1", f"{lab.network}.11")
     membership = Membership(worker, False, (control_plane,), 0.1, 0.0, False, labels=(), reboot=True)
     with pytest.raises(OperationError, match=r"has been bootstrapped: cp1 .* run `up --refresh` again"):

@@ -68,7 +68,7 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
         return fake.client()
 
     monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.FAST_BACKOFF", Backoff(0.0, 1.0, 0.0))
-    monkeypatch.setattr("talos_stacks.lifecycle.talos_access.run.ready_api", api)
+    monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.ready_api", api)
     return fake
 
 

@@ -17,7 +17,7 @@ from talos_stacks.cli.output.table import format_table
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result
 from talos_stacks.health import etcd_maintenance
 from talos_stacks.health.etcd_maintenance import EtcdReport
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.probes import COMMAND_PROBE
 
 _ABOUT = """Show each etcd member's role, database size and usage, raft position, version and alarms, followed by
 any problems. If a database is much larger than its used size, run `talos-stacks etcd defragment`.
@@ -32,7 +32,6 @@ exit codes:
   0  every control plane is a voting member, all members agree, and there is no alarm
   1  error, or no etcd member is known to be running
   2  there are problems, listed below the table"""
-_QUICK_PROBE = WaitOptions(timeout=20, attempts=2)
 
 
 def add(parsers: Parsers) -> None:
@@ -62,7 +61,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 async def _inspect(context: ClusterContext) -> EtcdReport:
-    async with _QUICK_PROBE.client_pool(context.credentials) as client_pool:
+    async with COMMAND_PROBE.client_pool(context.credentials) as client_pool:
         return await etcd_maintenance.collect_report(client_pool, context.topology.members)
 
 

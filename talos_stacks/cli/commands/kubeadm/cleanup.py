@@ -18,14 +18,12 @@ from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.findings import plural
 from talos_stacks.health import etcd
 from talos_stacks.health.members import EtcdCluster
-from talos_stacks.health.polling import WaitOptions
+from talos_stacks.health.probes import COMMAND_PROBE
 from talos_stacks.lifecycle.manifests.errors import describe_rejection
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.migration.kubeadm.leftovers import KINDS, PROXY, TOKENS, Leftovers
 from talos_stacks.migration.kubeadm.preflight.token import TYPE
-
-_QUICK_PROBE = WaitOptions(timeout=15)
 
 
 @dataclass(frozen=True)
@@ -44,11 +42,11 @@ class MigrationProgress:
 async def inspect_migration(context: ClusterContext) -> MigrationProgress:
     """Query etcd for its members, and Kubernetes for kubeadm's leftovers. Raises CliError and NotReady."""
     control_planes = context.topology.controlplanes
-    async with _QUICK_PROBE.client_pool(context.credentials) as client_pool:
+    async with COMMAND_PROBE.client_pool(context.credentials) as client_pool:
         members = EtcdCluster.of(await etcd.views(client_pool, control_planes))
         machines = [NodeRef(node.name, str(node.address)) for node in control_planes]
         try:
-            api = await ready_api(client_pool, machines, machines[-1], _QUICK_PROBE)
+            api = await ready_api(client_pool, machines, machines[-1], COMMAND_PROBE)
             lists = {path: await _list_objects(api, path) for path in (*KINDS, PROXY)}
             namespace = await api.get(NAMESPACE)
         except KubernetesError as error:
@@ -110,7 +108,7 @@ async def clean_up(context: ClusterContext, progress: MigrationProgress) -> list
             if progress.key and progress.has_unencrypted_secrets:
                 actions.append(f"encrypted {plural(await rewrite_secrets(api, progress.key), 'Secret')}")
         except KubernetesError as error:
-            reason = str(error) if error.status is None else describe_rejection(error)
+            reason = describe_rejection(error)
             raise CliError("\n".join([f"stopped: {reason}; run the same command again to resume", *actions])) from None
     return actions
 

@@ -22,7 +22,7 @@ from talos_stacks.machinery import ConfigError, Configuration, parse_configurati
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.topology import Node, Topology
 
-_QUICK_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)
+_STATUS_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)
 _CONCURRENCY = 100
 
 
@@ -60,7 +60,7 @@ async def observe_cluster(
 ) -> ClusterObservation:
     """Query the cluster once. ``secrets`` has the cloud's credentials. Raises CredentialsError."""
     slots = asyncio.Semaphore(_CONCURRENCY)
-    async with _QUICK_PROBE.client_pool(credentials) as client_pool:
+    async with _STATUS_PROBE.client_pool(credentials) as client_pool:
 
         async def query_node(node: Node) -> NodeReport:
             async with slots:
@@ -140,7 +140,7 @@ async def _list_kubernetes_nodes(client_pool: ClientPool, topology: Topology) ->
             async with Client(
                 address_map.url(topology.endpoint.host, topology.endpoint.port),
                 context,
-                timeout=_QUICK_PROBE.call_timeout,
+                timeout=_STATUS_PROBE.call_timeout,
             ) as client:
                 renewals = await nodes.last_heartbeats(client)
                 return [Heartbeat(node, renewals.get(node.name, 0.0)) for node in await nodes.nodes(client)]

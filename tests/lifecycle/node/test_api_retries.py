@@ -1,0 +1,43 @@
+"""All Kubernetes operations share one retry policy."""
+
+import asyncio
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.talos import NotReady
+from talos_stacks.health.polling import Backoff, WaitOptions
+from talos_stacks.health.probes import ONE_TRY
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.manifests.run import retry_with_api
+from talos_stacks.lifecycle.node import kubernetes_node
+from talos_stacks.lifecycle.node.spec import NodeRef
+
+NODE = NodeRef("cp1", "192.0.2.1")
+NO_PAUSE = WaitOptions(backoff=Backoff(first=0))
+
+
+@pytest.fixture(autouse=True)
+def ready_api_server(monkeypatch):
+    monkeypatch.setattr(kubernetes_node, "ready_api", AsyncMock())
+
+
+@pytest.mark.parametrize("status", [None, 408, 409, 429, 500, 503])
+async def test_transient_error_is_retried(status):
+    work = AsyncMock(side_effect=[KubernetesError("cp1", status, "later"), "done"])
+    assert await kubernetes_node.poll_api(Mock(), [NODE], NODE, NO_PAUSE, work) == "done"
+
+
+@pytest.mark.parametrize(("status", "options", "raised"), [(422, NO_PAUSE, OperationError), (503, ONE_TRY, NotReady)])
+async def test_error_does_not_quote_the_object(status, options, raised):
+    work = AsyncMock(side_effect=[KubernetesError("cp1", status, "password: hunter2"), ""])
+    with pytest.raises(raised, match=str(status)) as caught:
+        await retry_with_api([NODE], Mock(), options, "the Secret", work)
+    assert "hunter2" not in str(caught.value)
+
+
+async def test_timeout_lets_a_write_finish():
+    timed_out = asyncio.Event()
+    options = WaitOptions(timeout=0, report=lambda _: timed_out.set())
+    assert await kubernetes_node.poll_api(Mock(), [NODE], NODE, options, lambda _: timed_out.wait()) is True
