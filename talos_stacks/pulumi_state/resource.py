@@ -51,6 +51,8 @@ class StateResource:
     """Whether a replacement has created its successor, and has yet to delete this resource."""
     is_pending_replacement: bool
     """Whether a replacement has deleted it, and has yet to create its successor."""
+    created: str = ""
+    """When Pulumi created or last replaced it, in RFC 3339 format. Empty if the state does not say."""
 
     @classmethod
     def of(cls, entry: Resource) -> "StateResource":
@@ -75,6 +77,7 @@ class StateResource:
             is_tainted=bool(entry.get("taint")),
             is_superseded=bool(entry.get("delete")),
             is_pending_replacement=bool(entry.get("pendingReplacement")),
+            created=entry.get("created") or "",
         )
 
     @property

@@ -21,7 +21,7 @@ from talos_stacks.pulumi_cli.lock_holders import LockHolder
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock
 from talos_stacks.pulumi_cli.statefiles import lock_folder
-from talos_stacks.pulumi_state import DeployedCluster
+from talos_stacks.pulumi_state import DeployedCluster, StateIndex
 from tests.cli.machines import Commands
 from tests.clients.kubernetes.server import pod
 from tests.lifecycle.kubernetes_upgrade.support import MACHINES, api
@@ -110,11 +110,9 @@ async def test_up_lists_its_losses_before_it_asks(commands: Commands, monkeypatc
     monkeypatch.setattr("os.environ", dict(os.environ))
     monkeypatch.setattr(losses, "local_volumes", AsyncMock(return_value=["data"]))
     preview = PulumiPreview((Step("delete", "talos-lifecycle", "Membership", "w1", (), {}, {}),), (), ())
-    monkeypatch.setattr("talos_stacks.cli.commands.up.prepare", lambda *_, **__: SimpleNamespace(needs_refresh=False))
-    monkeypatch.setattr("talos_stacks.cli.commands.up.confirmation.run_preview", lambda *_: preview)
-    monkeypatch.setattr(
-        "talos_stacks.cli.commands.up.confirmation.summarize", lambda *_, **__: Preview.of("demo", preview)
-    )
+    monkeypatch.setattr("talos_stacks.cli.commands.up.planning.open_stack", lambda *_, **__: StateIndex())
+    monkeypatch.setattr("talos_stacks.cli.commands.up.planning.run_preview", lambda *_, **__: preview)
+    monkeypatch.setattr("talos_stacks.cli.commands.up.planning.summarize", lambda *_, **__: Preview.of("demo", preview))
     code, out, err = await commands.run("up")
     assert code == 1 and re.search("w1: local volumes.*: data", out) and "confirm with --yes" in err
 

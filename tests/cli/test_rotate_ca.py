@@ -11,6 +11,7 @@ from cryptography import x509
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import accepted_credentials, load_topology
 from talos_stacks.cli.deployed.running_configs import RunningConfig
+from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.main import main
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.clients.talos import Credentials
@@ -20,8 +21,17 @@ from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node
 from tests.cli.states import exported, secret
+from tests.cli.support import Run
+from tests.cli.updates import Keyboard, Updates, fake_updates
 
 APPLIED = {"type": "talos:machine/configurationApply:ConfigurationApply", "urn": "a::cp", "inputs": {}}
+
+
+@pytest.fixture(autouse=True)
+def updates(fake_pulumi: Path, monkeypatch: pytest.MonkeyPatch) -> Updates:
+    step = {"op": "update", "urn": f"urn:pulumi:lab::talos-stacks::{tokens.ROTATION}::lab"}
+    (fake_pulumi / "preview").write_text(json.dumps({"steps": [step]}))
+    return fake_updates(monkeypatch)
 
 
 def as_dict(pair: KeyPair) -> dict[str, str]:
@@ -110,11 +120,15 @@ def test_access_is_rejected_during_rotation(
 
 @pytest.mark.parametrize(("counter", "increments"), [(0, True), (1, True), (2, False)])
 def test_counter_is_incremented_only_after_the_last_rotation_completes(
-    counter: int, increments: bool, fake_pulumi: Path, checkout: Path, capsys: pytest.CaptureFixture[str]
+    counter: int,
+    increments: bool,
+    updates: Updates,
+    fake_pulumi: Path,
+    checkout: Path,
+    capsys: pytest.CaptureFixture[str],
 ) -> None:
     export, _ = state_of(generate_secrets("v1.6"), generated=1, done=1)
     write_state(fake_pulumi, export)
-    (fake_pulumi / "up").write_text("")
     file = checkout / "Pulumi.lab.yaml"
     rotations = f"{{ generate: true, rotations: {{ talos: {counter} }} }}"
     file.write_text(file.read_text().replace("{ generate: true }", rotations))
@@ -123,19 +137,34 @@ def test_counter_is_incremented_only_after_the_last_rotation_completes(
     assert ("set secrets.rotations.talos to 2 in Pulumi.lab.yaml" in output) is increments
     assert ("has a rotation that is not complete yet; resuming it" in output) is not increments
     calls = (fake_pulumi / "arguments").read_text().splitlines()
-    runs = [line for line in calls if line.startswith(("config set", "up"))]
+    runs = [line for line in calls if line.startswith("config set")]
     increment = "config set --path talos-stacks:cluster.secrets.rotations.talos 2 --stack lab --non-interactive"
     increment += " --color never"
-    assert runs == [*([increment] if increments else []), "up --yes --skip-preview --non-interactive --stack lab"]
+    assert runs == ([increment] if increments else []) and updates.options == [["--stack", "lab"]]
 
 
 def test_rotate_token_increments_its_own_counter(fake_pulumi: Path, checkout: Path) -> None:
     write_state(fake_pulumi, state_of(generate_secrets("v1.6"), generated=0, done=0)[0])
-    (fake_pulumi / "up").write_text("")
     assert main(["rotate-token", "--stack", "lab", "--yes"]) == 0
     increment = "config set --path talos-stacks:cluster.secrets.rotations.token 2 --stack lab --non-interactive"
     increment += " --color never"
     assert increment in (fake_pulumi / "arguments").read_text()
+
+
+@pytest.mark.parametrize("is_confirmed", [True, False])
+def test_counter_stays_incremented_only_if_the_rotation_began(
+    is_confirmed: bool, run: Run, updates: Updates, fake_pulumi: Path, checkout: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_state(fake_pulumi, state_of(generate_secrets("v1.6"), generated=0, done=0)[0])
+    file = checkout / "Pulumi.lab.yaml"
+    before = file.read_text()
+    after = before.replace("{ generate: true }", "{ generate: true, rotations: { talos: 1 } }")
+    monkeypatch.setattr("talos_stacks.cli.deployed.backend.set_value", lambda *_: file.write_text(after))
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n" if is_confirmed else "n\n"))
+    updates.results.append(UpdateResult(1, "a node is down"))
+    code, out, _ = run("rotate-ca", "talos")
+    assert (code, file.read_text()) == (1, after if is_confirmed else before)
+    assert ("resume with: talos-stacks rotate-ca talos --stack lab" in out) is is_confirmed
 
 
 def test_rotation_requires_a_deployed_cluster(

@@ -144,12 +144,3 @@ def test_corrupt_secrets_are_reported_but_not_shown(fake_pulumi: Path, checkout:
     with pytest.raises(CliError, match="cannot be read") as caught:
         state.read(read("lab", checkout))
     assert "hunter2" not in str(caught.value)
-
-
-def test_unconfirmed_replace_does_not_refresh_the_stack(fake_pulumi: Path, checkout: Path, run) -> None:
-    urn = "urn:pulumi:lab::talos-stacks::talos-stacks:openstack:Node$openstack:compute/instance:Instance::worker"
-    server = {"urn": urn, "type": "openstack:compute/instance:Instance", "initErrors": [f"updating {urn}: no quota"]}
-    (fake_pulumi / "stack").write_text(json.dumps({"version": 3, "deployment": {"resources": [server]}}))
-    code, _, err = run("replace", "worker", "--yes", "--project", str(checkout), "--stack", "lab")
-    assert code == 1 and "repeat without --yes" in err
-    assert not any(line.startswith("up") for line in (fake_pulumi / "arguments").read_text().splitlines())

@@ -1,11 +1,9 @@
 """What `talos-stacks up` does before and after the update, with a fake Pulumi."""
 
-import io
 import json
 import os
 import socket
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+import time
 from pathlib import Path
 
 import pytest
@@ -16,35 +14,9 @@ from talos_stacks.pulumi_cli.processes import current_user
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex, tokens
 from tests.cli.support import Run
+from tests.cli.updates import Keyboard, Updates, fake_updates
 
 JOIN = {"op": "create", "urn": f"urn:pulumi:lab::talos-stacks::{tokens.CONFIGURATION_APPLY}::lab-worker-01"}
-
-
-@dataclass
-class Updates:
-    """The options of each update so far, and the results of the next ones."""
-
-    options: list[Sequence[str]] = field(default_factory=list)
-    results: list[UpdateResult] = field(default_factory=list)
-
-    def run(self, _: object, options: Sequence[str], *__: object, **___: object) -> UpdateResult:
-        self.options.append(options)
-        return self.results.pop(0) if self.results else UpdateResult(0)
-
-
-class Keyboard(io.StringIO):
-    """A terminal at which the user does something else, and then answers."""
-
-    def __init__(self, answer: str, meanwhile: Callable[[], object] = lambda: None) -> None:
-        super().__init__()
-        self._answer, self._meanwhile = answer, meanwhile
-
-    def isatty(self) -> bool:
-        return True
-
-    def readline(self, *_: object) -> str:  # type: ignore[override]
-        self._meanwhile()
-        return self._answer
 
 
 @pytest.fixture(autouse=True)
@@ -52,14 +24,7 @@ def updates(checkout: Path, fake_pulumi: Path, monkeypatch: pytest.MonkeyPatch) 
     """An empty stack whose preview has one step."""
     for name, output in {"whoami": {"url": "gs://state"}, "stack": {}, "preview": {"steps": [JOIN]}}.items():
         (fake_pulumi / name).write_text(json.dumps(output))
-    updates = Updates()
-    monkeypatch.setattr("talos_stacks.cli.commands.up.run_update", updates.run)
-    monkeypatch.setattr("sys.stdin", io.StringIO("y\n"))
-    for name in ("CI", "PULUMI_CONFIG_PASSPHRASE_FILE", "no_grpc_proxy"):
-        monkeypatch.setenv(name, "")  # so that it is restored
-        monkeypatch.delenv(name)
-    monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "words")
-    return updates
+    return fake_updates(monkeypatch)
 
 
 def test_change_without_a_terminal_is_shown_but_not_applied(run: Run, updates: Updates) -> None:
@@ -75,13 +40,41 @@ def test_only_yes_confirms(answer: str, code: int, run: Run, updates: Updates, m
     assert (result, len(updates.options), err.count("[y/N]")) == (code, 1 - code, 1)
 
 
-@pytest.mark.parametrize("file", ["checkout/patches/all/80-new.yaml", "engine/preview"])
-def test_change_during_the_question_is_not_applied(
-    file: str, run: Run, updates: Updates, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def count_previews(fake_pulumi: Path) -> int:
+    return (fake_pulumi / "arguments").read_text().count("preview --json")
+
+
+def test_confirmed_update_runs_one_preview(run: Run, fake_pulumi: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n"))
+    assert (run("up")[0], count_previews(fake_pulumi)) == (0, 1)
+
+
+def test_patch_added_during_the_question_is_not_applied(
+    run: Run, updates: Updates, checkout: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("sys.stdin", Keyboard("y\n", lambda: (tmp_path / file).write_text("{}")))
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", lambda: (checkout / "patches/all/80-new.yaml").write_text("{}")))
     code, _, err = run("up")
     assert (code, updates.options) == (1, []) and "lab has changed since this preview" in err
+
+
+@pytest.mark.parametrize("steps", [[JOIN], []], ids=["same", "different"])
+@pytest.mark.parametrize("reason", ["the state has changed", "__main__.py has changed", "over 10 minutes old"])
+def test_doubtful_plan_is_applied_only_if_a_second_preview_agrees(
+    reason: str, steps: list[object], run: Run, checkout: Path, fake_pulumi: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def meanwhile() -> None:
+        (fake_pulumi / "preview").write_text(json.dumps({"steps": steps}))
+        if "state" in reason:
+            (fake_pulumi / "stack").write_text(json.dumps({"deployment": {"resources": [{"urn": JOIN["urn"]}]}}))
+        elif "old" in reason:
+            later = time.time() + 601
+            monkeypatch.setattr(time, "time", lambda: later)
+        else:
+            (checkout / "__main__.py").touch()
+
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", meanwhile))
+    code, out, _ = run("up")
+    assert (code, count_previews(fake_pulumi)) == (0 if steps else 1, 2) and reason in out
 
 
 def test_options_reach_the_preview_and_the_update(run: Run, updates: Updates, fake_pulumi: Path) -> None:

@@ -56,7 +56,7 @@ def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster:
     cluster.fault(WORKER, "image-missing")
     failed = cluster.cli("up", "--yes", fails=True)
     assert "each node is drained, upgraded and rebooted" in failed and "hook" not in failed
-    assert f"{WORKER} (127.0.10.21): cannot pull" in failed and "resume with: talos-stacks up --stack lab" in failed
+    assert f"{WORKER} (127.0.10.21): cannot pull" in failed and "-- talos-stacks up --stack lab" in failed
     cluster.clear(WORKER, "image-missing")
 
     cluster.fault(WORKER, "never-back")
@@ -68,7 +68,7 @@ def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster:
     assert (
         f"{CONTROL_PLANE}: runs Talos v1.13.10" in interrupted and f"not finished  {WORKER}: upgrading" in interrupted
     )
-    assert "To resume, run: talos-stacks up --stack lab" in interrupted and "error" not in interrupted
+    assert "To resume, run: talos-stacks lab run --stack lab" in interrupted and "error" not in interrupted
 
     with waiting_for_worker(cluster) as up:
         os.killpg(up.pid, signal.SIGKILL)

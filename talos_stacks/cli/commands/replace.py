@@ -2,17 +2,22 @@
 
 import argparse
 
-from talos_stacks.cli.deployed import backend, pulumi
+from talos_stacks.cli.commands.up.planning import UpdateRequest
+from talos_stacks.cli.commands.up.preparation import open_stack
+from talos_stacks.cli.commands.up.stack_update import update_stack
+from talos_stacks.cli.deployed import pulumi
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
+from talos_stacks.cli.deployed.labs import resume_command
+from talos_stacks.cli.deployed.replacements import ReplacementMarker, urns_to_replace
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option
-from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex
 
-_ABOUT = """Replace a node's machine in one `pulumi up`, which shows a preview and asks for confirmation. The
-node keeps its name and address.
+_ABOUT = """Replace a node's machine in one update. Like `up`, this shows the plan, which includes all other
+pending changes, and asks for confirmation. The node keeps its name and address.
 
 The old machine leaves the cluster first: it is drained, leaves etcd if it is a control plane and the
 others keep quorum, and is reset. Its Kubernetes Node is deleted. A dead machine is removed through
@@ -20,7 +25,7 @@ the other nodes. A VM is then deleted and recreated. On bare metal, the same or 
 wait in maintenance mode at the node's address, or be powered off and have a `bmc`. It is then
 configured. A VM whose creation failed is only deleted and recreated.
 
-After an interruption, run the same command again to resume."""
+After an interruption, run the same command again to resume. It keeps the new machine."""
 _EPILOG = """examples:
   talos-stacks replace talos-worker-01 --stack homelab
   talos-stacks replace talos-worker-01 --stack homelab --yes"""
@@ -35,42 +40,40 @@ def add(parsers: Parsers) -> None:
     parser.add_argument(
         "--power-cycle", action="store_true", help="let the node's BMC cut the power of a server that hangs"
     )
+    parser.add_argument("--again", action="store_true", help="erase the new machine of an unfinished replacement too")
 
 
 def run(options: argparse.Namespace) -> int:
     """Run `pulumi up --replace` on the machine's resources, or on its Membership if it has none."""
-    stack = selected_stack(options)
-    state = StateIndex(backend.resources(stack))
+    stack, node = selected_stack(options), options.node
+    environment = power_cycle_environment(stack, [node] if options.power_cycle else [])
+    state = open_stack(stack, yes=options.yes, may_create=False)
+    _require_in_state(stack, state, node)
     deployed = DeployedCluster.of(state)
-    urns = state.replacement_urns()
-    if options.node not in urns:
-        hint = (
-            f"available nodes: {', '.join(sorted(urns))}"
-            if urns
-            else f"run `talos-stacks up --stack {stack.name}` first"
-        )
-        raise CliError(f"node {options.node} is not in the state of {stack.name}; {hint}")
-    environment = power_cycle_environment(stack, [options.node] * options.power_cycle)
-    replace_flags = [word for urn in urns[options.node] for word in ("--replace", urn)]
-    flags = ["--refresh"] if state.needs_refresh else []  # which the program demands in that case
-    if flags and options.yes:
-        raise CliError(
-            f"an earlier update of {stack.name} failed, so this one must refresh the state, which can change other"
-            " nodes too; repeat without --yes to review that, or first run"
-            f" `talos-stacks pulumi refresh --stack {stack.name}`"
-        )
-    if deployed.is_bootstrapped:
-        from talos_stacks.cli.deployed.outages import stack_loss_lines  # slow to import
+    if not deployed.is_bootstrapped:
+        environment |= _before_bootstrap(stack, deployed)
 
-        for line in stack_loss_lines(stack, [options.node], [options.node]):
-            print_progress(line)
-    pulumi.migrate_state(stack)
-    if options.yes:
-        # Only a preview can tell that the platform would reject the new VM while the old one still exists.
-        flags += ["--yes", "--non-interactive", *([] if state.machines else ["--skip-preview"])]
-    environment |= {} if deployed.is_bootstrapped else _before_bootstrap(stack, deployed)
-    pulumi.run(stack, "up", *replace_flags, *flags, environment=environment)
-    return 0
+    marker = ReplacementMarker(pulumi.pulumi_stack(stack), node)
+    began = None if options.again else marker.unfinished_since()
+    urns = urns_to_replace(state, node, began)
+    if urns:
+        pulumi.migrate_state(stack)
+    else:
+        print_result(f"==> resuming the replacement of {node}; its new machine is kept, unless you add --again")
+    flags = ["--message", marker.message, *(word for urn in urns for word in ("--replace", urn))]
+    command = resume_command(stack, options.project, ["replace", node])
+    request = UpdateRequest(stack, command, flags, environment, yes=options.yes)
+    code = update_stack(request, state, on_confirmed=lambda: marker.begin(began))
+    if code == 0:
+        marker.finish()
+    return code
+
+
+def _require_in_state(stack: StackFile, state: StateIndex, node: str) -> None:
+    names = sorted(state.replacement_urns())
+    if node not in names:
+        hint = f"available nodes: {', '.join(names)}" if names else f"run `talos-stacks up --stack {stack.name}` first"
+        raise CliError(f"node {node} is not in the state of {stack.name}; {hint}")
 
 
 def _before_bootstrap(stack: StackFile, deployed: DeployedCluster) -> dict[str, str]:

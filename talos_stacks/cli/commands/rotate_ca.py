@@ -1,16 +1,23 @@
 """`talos-stacks rotate-ca`: rotate the Talos or Kubernetes CA of a running cluster."""
 
 import argparse
+from contextlib import ExitStack
+from pathlib import Path
 
-from talos_stacks.cli.deployed import backend, pulumi, state
+from talos_stacks.cli.commands.up.planning import UpdateRequest
+from talos_stacks.cli.commands.up.preparation import open_stack
+from talos_stacks.cli.commands.up.stack_update import update_stack
+from talos_stacks.cli.deployed import backend, state
 from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_progress
+from talos_stacks.cli.project.stackfile import read
 from talos_stacks.lifecycle.rotation.spec import CA_KINDS
 
 _ABOUT = """Rotate a CA of a running cluster. This increments `secrets.rotations` in the stack file and runs
-`pulumi up`, which shows a preview and asks for confirmation. You can also edit the counter yourself.
+`up`, which shows the plan and asks for confirmation. You can also edit the counter yourself.
 
 The new CA is saved in the state before any node sees it. All nodes then trust both CAs, switch to the
 new one, and drop the old one. Each phase is verified on all nodes before the next. Nothing reboots.
@@ -39,15 +46,26 @@ def run(options: argparse.Namespace) -> int:
 
 
 def rotate(options: argparse.Namespace, kind: str) -> int:
-    """Increment a rotation counter, unless a rotation is still pending, and run `pulumi up`."""
+    """Increment a rotation counter, unless a rotation is still pending, and update the stack. Return the exit code."""
     stack = selected_stack(options)
     requested = getattr(load_topology(stack).secrets.rotations, kind)
+    deployed = open_stack(stack, yes=options.yes, may_create=False)
     completed = state.completed_rotations(stack)[kind]
-    if requested > completed:
-        print_progress(f"{stack.path.name} has a rotation that is not complete yet; resuming it")
-    else:
-        path = f"secrets.rotations.{kind}"
-        backend.set_value(stack, path, completed + 1)
-        print_progress(f"set {path} to {completed + 1} in {stack.path.name}; commit that change")
-    pulumi.run(stack, "up", *(["--yes", "--skip-preview", "--non-interactive"] if options.yes else []))
-    return 0
+    command = resume_command(stack, options.project, ["rotate-ca", kind] if kind in CA_KINDS else ["rotate-token"])
+    with ExitStack() as unless_confirmed:
+        if requested > completed:
+            print_progress(f"{stack.path.name} has a rotation that is not complete yet; resuming it")
+        else:
+            path, original = f"secrets.rotations.{kind}", stack.path.read_bytes()
+            backend.set_value(stack, path, completed + 1)
+            unless_confirmed.callback(_undo_increment, stack.path, original, stack.path.read_bytes())
+            print_progress(f"set {path} to {completed + 1} in {stack.path.name}; commit that change")
+        request = UpdateRequest(read(stack.name, stack.folder), command, yes=options.yes)
+        return update_stack(request, deployed, on_confirmed=unless_confirmed.pop_all)
+
+
+def _undo_increment(file: Path, original: bytes, incremented: bytes) -> None:
+    """Keep the next update from running a rotation that was declined. A file that was edited since is left alone."""
+    if file.read_bytes() == incremented:
+        file.write_bytes(original)
+        print_progress(f"restored {file.name}, because the rotation did not begin")

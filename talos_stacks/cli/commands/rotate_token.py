@@ -8,7 +8,7 @@ from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.lifecycle.rotation.spec import TOKEN
 
 _ABOUT = """Rotate the bootstrap token of a running cluster. This increments `secrets.rotations.token` in the stack
-file and runs `pulumi up`, which shows a preview and asks for confirmation. You can also edit the
+file and runs `up`, which shows the plan and asks for confirmation. You can also edit the
 counter yourself.
 
 The new token's Secret is created, all nodes receive the token, and the old Secret is deleted. Kubelets

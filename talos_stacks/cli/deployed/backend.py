@@ -100,6 +100,11 @@ def run_in_project(folder: Path, *arguments: str) -> Result:
         raise CliError(_describe_timeout(arguments, error)) from None
 
 
+def explain_failure(stack: StackRef, stderr: str) -> str:
+    """Return the problem and the fix for a Pulumi command that could not use a stack."""
+    return _explain(stack.name, stderr) + labs.running_lab_hint(stack)
+
+
 def _describe_timeout(arguments: Sequence[str], error: subprocess.TimeoutExpired) -> str:
     return (
         f"`pulumi {arguments[0]}` did not finish within {error.timeout:g} seconds; check the connection to the state"
@@ -141,7 +146,7 @@ def _run(executable: Path, stack: StackRef, *arguments: str, stdin: str = "") ->
     except OSError as error:
         raise CliError(f"cannot run pulumi for stack {stack.name}: {type(error).__name__}") from None
     if result.returncode:  # stdout may contain secrets, so only stderr is shown
-        raise CliError(_explain(stack.name, result.stderr) + labs.running_lab_hint(stack))
+        raise CliError(explain_failure(stack, result.stderr))
     return result.stdout
 
 

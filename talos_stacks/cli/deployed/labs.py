@@ -2,6 +2,8 @@
 
 import json
 import os
+import shlex
+from collections.abc import Sequence
 from pathlib import Path
 
 from talos_stacks.cli.project.stack import StackRef
@@ -12,6 +14,15 @@ from talos_stacks.pulumi_cli.processes import command_line
 def is_inside_lab(stack: StackRef) -> bool:
     """Return whether this command runs inside the stack's lab."""
     return simulated_stack() == stack.name
+
+
+def resume_command(stack: StackRef, project: Path | None, command: Sequence[str], flags: Sequence[str] = ()) -> str:
+    """Return the line that runs a command on this stack again. Pasted outside a lab, it still means the lab."""
+    selection = ["--stack", stack.name, *(["--project", str(project)] if project else [])]
+    words = ["talos-stacks", *command, *selection, *flags]
+    if is_inside_lab(stack):
+        words = ["talos-stacks", "lab", "run", *selection, "--", *words]
+    return shlex.join(words)
 
 
 def running_lab_hint(stack: StackRef) -> str:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_topology, run_async
+from talos_stacks.cli.deployed.pulumi import as_cli_error
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
@@ -16,7 +17,7 @@ from talos_stacks.lifecycle.node.losses import describe_losses
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.pulumi_cli import locks
 from talos_stacks.pulumi_cli.lock_holders import can_read_locks, require_unlocked
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_cli.stack_lock import hold_stack_lock, remove_killed_command_locks
 from talos_stacks.pulumi_cli.tools import PULUMI, find_tool
 from talos_stacks.topology import KubeadmNode, Node
@@ -37,7 +38,7 @@ class CommandLock:
             name = context.stack.name
             print_progress(f"warning: only Pulumi can take this backend's lock; make sure that {name} has no update")
             return
-        with _as_cli_error():
+        with as_cli_error():
             remove_killed_command_locks(self._target)
             require_unlocked(self._target, consequence)
 
@@ -50,7 +51,7 @@ class CommandLock:
             if not self._target:
                 yield lambda: None
                 return
-            with _as_cli_error(), hold_stack_lock(self._target, self._consequence) as check:
+            with as_cli_error(), hold_stack_lock(self._target, self._consequence) as check:
                 yield check
 
 
@@ -70,11 +71,3 @@ def stack_loss_lines(stack: StackFile, drained: Collection[str], erased: Collect
         return loss_lines(ClusterContext.of(stack, load_topology(stack), state.read(stack)), drained, erased)
     except CliError as error:
         return [f"{WARNING_PREFIX}it is unknown which pods and local volumes will be lost: {error}"]
-
-
-@contextmanager
-def _as_cli_error() -> Iterator[None]:
-    try:
-        yield
-    except PulumiError as error:
-        raise CliError(str(error)) from None

@@ -2,7 +2,8 @@
 
 import os
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.errors import CliError
@@ -17,14 +18,26 @@ from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 _NO_VARIABLES: Mapping[str, str] = {}
 
 
+def pulumi_stack(stack: StackFile) -> PulumiStack:
+    """Return the Pulumi stack of a stack file."""
+    return PulumiStack(pulumi_executable(), stack.name, stack.folder)
+
+
+@contextmanager
+def as_cli_error() -> Iterator[None]:
+    """Raise a PulumiError of the block as CliError."""
+    try:
+        yield
+    except PulumiError as error:
+        raise CliError(str(error)) from None
+
+
 def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_VARIABLES) -> None:
     """Run a Pulumi command on a stack, with additional environment variables. Raises CliError if it fails."""
     executable, command = pulumi_executable(), [*arguments, "--stack", stack.name]
     variables = with_language_host(os.environ | dict(environment), executable)
-    try:
+    with as_cli_error():
         require_unlocked(PulumiStack(executable, stack.name, stack.folder))
-    except PulumiError as error:
-        raise CliError(str(error)) from None
     code = None
     if arguments[0] in NODE_COMMANDS:
         code = port_forwards.run_with_open_ports(executable, command, stack.folder, variables)
@@ -38,7 +51,7 @@ def run(stack: StackFile, *arguments: str, environment: Mapping[str, str] = _NO_
 
 def migrate_state(stack: StackFile) -> None:
     """Run any state migration that is due, as Pulumi rejects one in a run with --replace. Raises CliError."""
-    target = PulumiStack(pulumi_executable(), stack.name, stack.folder)
+    target = pulumi_stack(stack)
     if migrations.pending_changes(target):
         print_progress("==> running the state migrations first; no node is changed")
         try:

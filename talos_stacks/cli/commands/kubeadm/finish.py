@@ -1,6 +1,7 @@
 """`talos-stacks kubeadm finish`: list and remove what is left of kubeadm once all nodes run Talos."""
 
 import argparse
+import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -109,7 +110,10 @@ def _replace_token(options: argparse.Namespace, stack: StackFile) -> None:
             f" update of its own; run `talos-stacks up --stack {stack.name}`, then this command again"
         )
     with stdout_to_stderr():
-        rotate(options, rotation_spec.TOKEN)
+        code = rotate(options, rotation_spec.TOKEN)
+        sys.stdout.flush()
+    if code:
+        raise CliError("the bootstrap token was not replaced, so nothing was deleted; resume the rotation first")
 
 
 def _cluster_steps(context: ClusterContext, progress: MigrationProgress) -> Iterator[RemainingStep]:

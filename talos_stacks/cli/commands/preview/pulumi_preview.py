@@ -55,10 +55,11 @@ class PulumiPreview:
     """Informational messages, and what the program and the providers have printed."""
 
 
-def run_preview(stack: StackFile, *options: str) -> PulumiPreview:
-    """Run a preview with additional Pulumi options. Raises CliError if Pulumi prints no JSON."""
+def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:
+    """Run a preview with additional Pulumi options and variables. Raises CliError if Pulumi prints no JSON."""
     pulumi = PulumiStack(pulumi_executable(), stack.name, stack.folder)
-    result = pulumi.run("preview", "--json", *options, environment=with_language_host(os.environ, pulumi.executable))
+    variables = with_language_host({**os.environ, **(environment or {})}, pulumi.executable)
+    result = pulumi.run("preview", "--json", *options, environment=variables)
     try:
         preview = parse_json(result.stdout)
     except ValueError:

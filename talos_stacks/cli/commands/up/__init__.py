@@ -1,30 +1,18 @@
 """`talos-stacks up`: create or update a stack."""
 
 import argparse
-import os
-import shlex
-import sys
-import time
 from collections.abc import Sequence
-from datetime import UTC, datetime
-from pathlib import Path
 
-from talos_stacks.cli.commands.up import summary
-from talos_stacks.cli.commands.up.confirmation import confirm_change
-from talos_stacks.cli.commands.up.preparation import prepare, recover_dead_update
+from talos_stacks.cli.commands.up.planning import UpdateRequest
+from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
-from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, run_update
+from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
 from talos_stacks.cli.output.confirm import add_yes_option
-from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
-from talos_stacks.pulumi_cli.lock_holders import holders_in_error, require_dead_holders
-from talos_stacks.pulumi_cli.shims import with_language_host
-from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
-from talos_stacks.pulumi_cli.stack_errors import LOCKED, precheck_error
+from talos_stacks.pulumi_cli.stack_errors import precheck_error
 
 _SKIP_PREVIEW = {"-f", "--skip-preview"}
 _REJECTED = {
@@ -35,7 +23,6 @@ _REJECTED = {
     **dict.fromkeys(("--dry-run", "--preview-only"), "run `talos-stacks preview`"),
     "--show-secrets": "the log file must not contain secrets",
 }
-_KEPT_LOGS = 20
 _ABOUT = """Create or update a stack. This shows which nodes are created, removed, upgraded or rebooted, asks once,
 and then shows each node's step and what it waits for. Pulumi's output goes to a log file.
 
@@ -72,76 +59,33 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Prepare the stack, show and confirm the change, and apply it."""
-    stack = selected_stack(options)
-    target = PulumiStack(pulumi_executable(), stack.name, stack.folder)
-    os.environ |= with_language_host(os.environ, target.executable) | power_cycle_environment(
-        stack, options.power_cycle
-    )
-    try:
-        return _update(stack, target, options)
-    except PulumiError as error:
-        raise CliError(str(error)) from None
+    return update_stack(update_request(selected_stack(options), options))
 
 
-def _update(stack: StackFile, target: PulumiStack, options: argparse.Namespace) -> int:
+def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateRequest:
+    """Return the update that the command's options ask for. Raises CliError for those that cannot be used."""
     flags = [word for word in options.pulumi_options if word not in _SKIP_PREVIEW]
     has_preview = flags == options.pulumi_options
-    _check_flags(target, flags, is_confirmable=has_preview or options.yes)
-    repeated = [*["--refresh"] * options.refresh, *(["--project", str(options.project)] if options.project else [])]
-    command = shlex.join(["talos-stacks", "up", "--stack", stack.name, *repeated, *flags])
-    try:
-        needs_refresh = prepare(stack, target, yes=options.yes).needs_refresh
-        if needs_refresh:
-            print_result("==> an earlier update failed on the platform, so this one refreshes the state")
-        flags += ["--refresh"] if options.refresh or needs_refresh else []
-        preview = confirm_change(stack, flags, yes=options.yes, reverts_edits=options.refresh) if has_preview else None
-    except KeyboardInterrupt:
-        print_result("\nInterrupted before the update began; no node was changed.")
-        return INTERRUPTED
-    is_unchanged = preview is not None and not preview.steps
-    if is_unchanged and not (options.yes or sys.stdin.isatty()):
-        return 0
-    # An update without steps still lifts leftover cordons, and saves refreshed values and the stack's outputs.
-    log, started = _new_log(stack), time.monotonic()
-    result = run_update(
-        PULUMI_WRAPPER,
-        ["--stack", stack.name, *flags],
-        f"==> {'checking the nodes and saving the outputs of' if is_unchanged else 'updating'} {stack.name}",
-        log,
-        os.environ,
-        folder=stack.folder,
-        verbose=options.verbose or "--diff" in flags,  # the view cannot read that format
-        known_warnings=preview.warnings if preview else (),
+    _check_flags(flags, is_confirmable=has_preview or options.yes)
+    repeated = ["--refresh", *flags] if options.refresh else flags
+    return UpdateRequest(
+        stack,
+        resume_command(stack, options.project, ["up"], repeated),
+        flags,
+        power_cycle_environment(stack, options.power_cycle),
+        yes=options.yes,
+        refresh=options.refresh,
+        verbose=options.verbose,
+        skip_preview=not has_preview,
     )
-    if result.code != INTERRUPTED and LOCKED.search(result.cause):
-        # Only Pulumi can read this backend's lock, or another update has begun during the preview.
-        require_dead_holders(target, holders_in_error(result.cause), force=False)
-        recover_dead_update(target, yes=options.yes)
-        return _update(stack, target, options)
-    if is_unchanged and not result.code:
-        print_result(f"{stack.name} is up to date.")
-        return 0
-    for line in summary.lines(stack.name, result, time.monotonic() - started, log, command):
-        print_result(line)
-    return result.code if result.code in (0, INTERRUPTED) else 1
 
 
-def _check_flags(target: PulumiStack, flags: Sequence[str], *, is_confirmable: bool) -> None:
+def _check_flags(flags: Sequence[str], *, is_confirmable: bool) -> None:
     """Raise CliError with every option that cannot be passed on."""
     names = (flag.partition("=")[0] for flag in flags)
     problems = [f"{name} cannot be passed on to Pulumi; {_REJECTED[name]}" for name in names if name in _REJECTED]
-    problems += filter(None, [precheck_error(target.executable, flags)])
+    problems += filter(None, [precheck_error(pulumi_executable(), flags)])
     if not is_confirmable:
         problems.append("--skip-preview leaves nothing to confirm; add --yes")
     if problems:
         raise CliError("\n".join(problems))
-
-
-def _new_log(stack: StackFile) -> Path:
-    """Return the path of a new log, in a private folder that Git ignores, and delete the stack's oldest logs."""
-    folder = stack.folder / ".engine" / "logs" / stack.name
-    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    (folder.parent / ".gitignore").write_text("*\n", encoding="utf-8")
-    for old in sorted(folder.iterdir())[: 1 - _KEPT_LOGS]:
-        old.unlink(missing_ok=True)
-    return folder / f"{datetime.now(UTC):%Y%m%dT%H%M%SZ}.log"

@@ -5,12 +5,14 @@ import os
 import sys
 
 from talos_stacks.cli.deployed import backend, labs
+from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli import recover
 from talos_stacks.pulumi_cli.lock_holders import current_holders, require_dead_holders
 from talos_stacks.pulumi_cli.port_forwards import close_leftover_ports
+from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_cli.stack_errors import NO_STACK, explain_error
 from talos_stacks.pulumi_state import StateIndex
@@ -18,7 +20,15 @@ from talos_stacks.pulumi_state import StateIndex
 _PASSPHRASE = "PULUMI_CONFIG_PASSPHRASE"  # noqa: S105 - the name of a variable
 
 
-def prepare(stack: StackFile, target: PulumiStack, *, yes: bool) -> StateIndex:
+def open_stack(stack: StackFile, *, yes: bool, may_create: bool = True) -> StateIndex:
+    """Supply a language host, prepare the stack and return its state. Raises CliError."""
+    target = pulumi_stack(stack)
+    os.environ |= with_language_host(os.environ, target.executable)
+    with as_cli_error():
+        return prepare(stack, target, yes=yes, may_create=may_create)
+
+
+def prepare(stack: StackFile, target: PulumiStack, *, yes: bool, may_create: bool = True) -> StateIndex:
     """Return the state of a stack that exists and that no update holds. Raises CliError and PulumiError."""
     holders = current_holders(target)
     require_dead_holders(target, holders, force=False)
@@ -28,6 +38,8 @@ def prepare(stack: StackFile, target: PulumiStack, *, yes: bool) -> StateIndex:
     except PulumiError as error:
         if not NO_STACK.search(str(error)):
             raise CliError(explain_error(str(error), stack.name) or str(error)) from None
+        if not may_create:
+            raise CliError(backend.explain_failure(stack, str(error))) from None
         _create(stack, target, yes=yes)
         deployment = {}
     if deployment is None or deployment.get("pending_operations"):

@@ -1,0 +1,58 @@
+"""Tell whether a preview still holds, without running the program again."""
+
+import contextlib
+import os
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Self
+
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.pulumi_cli.plans import digest_files
+from talos_stacks.pulumi_state import StateIndex, StateResource
+
+_FRESH_MINUTES = 10
+"""How long a preview is trusted for what no file shows: the platform, the nodes and a foundation's outputs."""
+
+
+@dataclass(frozen=True)
+class Fingerprint:
+    """The inputs of a preview at one moment."""
+
+    stack_files: str
+    """A digest of the stack file and the patches."""
+    modified: Mapping[Path, int] = field(repr=False)
+    """The modification time of each file in the project. A program can read any of them."""
+    resources: tuple[StateResource, ...] = field(repr=False)
+    taken: float
+    """The wall-clock time, which also advances while a laptop sleeps."""
+
+    @classmethod
+    def of(cls, stack: StackFile, state: StateIndex) -> Self:
+        """Take the fingerprint now."""
+        return cls(digest_files(stack.folder, stack.name), _modification_times(stack.folder), tuple(state), time.time())
+
+    def reason_to_preview_again(self, earlier: Self) -> str:
+        """Return why the steps may no longer be those of the earlier preview, or "" if nothing suggests that."""
+        if self.resources != earlier.resources:
+            return "the state has changed"
+        if changed := self.modified.items() ^ earlier.modified.items():
+            return f"{min(path for path, _ in changed)} has changed"
+        if self.taken - earlier.taken > _FRESH_MINUTES * 60:
+            return f"the preview is over {_FRESH_MINUTES} minutes old"
+        return ""
+
+
+def _modification_times(project: Path) -> dict[Path, int]:
+    times = {}
+    for folder, subfolders, names in os.walk(project):
+        subfolders[:] = [name for name in subfolders if not _is_generated(Path(folder, name))]
+        for file in (Path(folder, name) for name in names):
+            with contextlib.suppress(OSError):  # a broken link, or a file that was just deleted
+                times[file.relative_to(project)] = file.stat().st_mtime_ns
+    return times
+
+
+def _is_generated(folder: Path) -> bool:
+    return folder.name.startswith(".") or folder.name in ("__pycache__", "venv")

@@ -1,0 +1,106 @@
+"""Plan an update: get the stack ready, run one preview, and describe the change in the cluster's terms."""
+
+import sys
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from talos_stacks.cli.commands.preview import text
+from talos_stacks.cli.commands.preview.changes import Preview, summarize
+from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, run_preview
+from talos_stacks.cli.commands.up.fingerprint import Fingerprint
+from talos_stacks.cli.commands.up.preparation import open_stack
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.machineconfig.manual_edits import REVERT_EDITS
+from talos_stacks.pulumi_state import StateIndex
+
+_NOT_IN_PREVIEW = {"--continue-on-error", "--strict"}
+
+
+@dataclass(frozen=True)
+class UpdateRequest:
+    """The update that a command wants."""
+
+    stack: StackFile
+    command: str
+    """The command line that resumes the update."""
+    flags: Sequence[str] = ()
+    """Options for ``pulumi up``."""
+    environment: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """Additional variables for the preview and the update."""
+    yes: bool = False
+    """Whether the user has answered every question in advance."""
+    refresh: bool = False
+    """Whether to revert drift, including manual edits of machine configs."""
+    verbose: bool = False
+    skip_preview: bool = False
+
+
+@dataclass(frozen=True)
+class PlannedUpdate:
+    """An update that is ready to be confirmed. ``preview`` and ``changes`` are None if the preview was skipped."""
+
+    request: UpdateRequest
+    flags: Sequence[str]
+    """The request's options, and those that the state requires."""
+    environment: Mapping[str, str] = field(repr=False)
+    fingerprint: Fingerprint
+    preview: PulumiPreview | None = None
+    changes: Preview | None = None
+    lines: Sequence[str] = ()
+    """What the user confirms: the changes, and the pods and volumes that will be lost."""
+
+    @property
+    def has_steps(self) -> bool:
+        """Whether Pulumi may change a resource."""
+        return self.preview is None or bool(self.preview.steps)
+
+    def run_preview(self) -> PulumiPreview:
+        """Run the program for a preview of this update."""
+        flags = [flag for flag in self.flags if flag not in _NOT_IN_PREVIEW]
+        return run_preview(self.request.stack, *flags, environment=self.environment)
+
+
+def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> PlannedUpdate:
+    """Return the plan, without showing it or changing a node. Raises CliError if the change is rejected.
+
+    ``state`` is the result of ``open_stack``, if the caller has needed that to build the request.
+    """
+    stack, flags = request.stack, [*request.flags]
+    if state is None:
+        state = open_stack(stack, yes=request.yes)
+    if state.needs_refresh:
+        print_result("==> an earlier update failed on the platform, so this one refreshes the state")
+    if request.refresh or state.needs_refresh:
+        flags.append("--refresh")
+    plan = PlannedUpdate(request, flags, request.environment, Fingerprint.of(stack, state))
+    if request.skip_preview:
+        return plan
+    print_result(f"==> previewing {stack.name}")
+    sys.stdout.flush()
+    preview, changes = _preview(plan)
+    if request.refresh and changes.edits(overwritten=False):
+        # Only now is it known which nodes need their config again, and the program must check those steps too.
+        edited = sorted({name for edit in changes.edited for name in edit.machines})
+        plan = replace(plan, environment={**plan.environment, REVERT_EDITS: ",".join(edited)})
+        preview, changes = _preview(plan)
+    return replace(plan, preview=preview, changes=changes, lines=_describe(stack, preview, changes))
+
+
+def _preview(plan: PlannedUpdate) -> tuple[PulumiPreview, Preview]:
+    stack, preview = plan.request.stack, plan.run_preview()
+    if preview.errors:
+        raise CliError("\n".join([*preview.errors, f"nothing was changed in {stack.name}"]))
+    return preview, summarize(stack, preview, query_nodes=plan.request.refresh, query_reapplied=True)
+
+
+def _describe(stack: StackFile, preview: PulumiPreview, changes: Preview) -> list[str]:
+    lines = [*text.lines(changes)]
+    if preview.steps and not changes.has_changes:  # in place of "no changes"
+        lines[-1:] = [f"{step.op} {step.kind} {step.name}" for step in preview.steps]
+    if changes.drained_nodes:
+        from talos_stacks.cli.deployed.outages import stack_loss_lines  # slow to import
+
+        lines += stack_loss_lines(stack, changes.drained_nodes, changes.erased_nodes)
+    return lines

@@ -1,0 +1,86 @@
+"""The one way in which a command updates a stack: plan, confirm, apply and summarize.
+
+A command for several stacks calls the parts itself: ``plan_update`` and ``show_plan`` for each stack, ``ask`` once,
+and then ``require_unchanged`` and ``apply_update`` for each.
+"""
+
+import os
+import sys
+import time
+from collections.abc import Callable
+from datetime import UTC, datetime
+from pathlib import Path
+
+from talos_stacks.cli.commands.up import summary
+from talos_stacks.cli.commands.up.confirmation import confirm_plan
+from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_update
+from talos_stacks.cli.commands.up.preparation import recover_dead_update
+from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
+from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, run_update
+from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.lock_holders import holders_in_error, require_dead_holders
+from talos_stacks.pulumi_cli.stack_errors import LOCKED
+from talos_stacks.pulumi_state import StateIndex
+
+_KEPT_LOGS = 20
+
+
+def update_stack(
+    request: UpdateRequest, state: StateIndex | None = None, *, on_confirmed: Callable[[], object] = lambda: None
+) -> int:
+    """Plan, confirm and apply an update, and return the exit code. Raises CliError if the update does not begin.
+
+    ``state`` is the result of ``open_stack``, if the caller has needed that to build the request.
+    """
+    try:
+        plan = plan_update(request, state)
+        confirm_plan(plan)
+    except KeyboardInterrupt:
+        print_result("\nInterrupted before the update began; no node was changed.")
+        return INTERRUPTED
+    on_confirmed()
+    return apply_update(plan)
+
+
+def apply_update(plan: PlannedUpdate) -> int:
+    """Run a confirmed update with its progress view, log and summary. Return 0, 1 or INTERRUPTED. Raises CliError."""
+    request, stack = plan.request, plan.request.stack
+    if not (plan.has_steps or request.yes or sys.stdin.isatty()):
+        return 0
+    # An update without steps still lifts leftover cordons, and saves refreshed values and the stack's outputs.
+    log, started = _new_log(stack), time.monotonic()
+    result = run_update(
+        PULUMI_WRAPPER,
+        ["--stack", stack.name, *plan.flags],
+        f"==> {'updating' if plan.has_steps else 'checking the nodes and saving the outputs of'} {stack.name}",
+        log,
+        {**os.environ, **plan.environment},
+        folder=stack.folder,
+        verbose=request.verbose or "--diff" in plan.flags,  # that flag asks for Pulumi's own output
+        known_warnings=plan.preview.warnings if plan.preview else (),
+    )
+    if result.code != INTERRUPTED and LOCKED.search(result.cause):
+        # Only Pulumi can read this backend's lock, or another update has begun during the preview.
+        with as_cli_error():
+            target = pulumi_stack(stack)
+            require_dead_holders(target, holders_in_error(result.cause), force=False)
+            recover_dead_update(target, yes=request.yes)
+        return update_stack(request)
+    if not plan.has_steps and not result.code:
+        print_result(f"{stack.name} is up to date.")
+        return 0
+    for line in summary.lines(stack.name, result, time.monotonic() - started, log, request.command):
+        print_result(line)
+    return result.code if result.code in (0, INTERRUPTED) else 1
+
+
+def _new_log(stack: StackFile) -> Path:
+    """Return the path of a new log, in a private folder that Git ignores, and delete the stack's oldest logs."""
+    folder = stack.folder / ".engine" / "logs" / stack.name
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    (folder.parent / ".gitignore").write_text("*\n", encoding="utf-8")
+    for old in sorted(folder.iterdir())[: 1 - _KEPT_LOGS]:
+        old.unlink(missing_ok=True)
+    return folder / f"{datetime.now(UTC):%Y%m%dT%H%M%SZ}.log"
