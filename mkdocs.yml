@@ -67,6 +67,7 @@ nav:
           - reference/stack-file-openstack.md
           - reference/stack-file-scaleway.md
           - reference/stack-file-foundation.md
+          - reference/extends.md
       - reference/example-stacks.md
       - Commands:
           - reference/cli.md

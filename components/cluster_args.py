@@ -13,7 +13,7 @@ from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.inputs import TopologyArgs
 from talos_stacks.trees import walk
 
-from .plan import Plan, default_config, prepare, read_config_object, validation_error
+from .plan import Plan, default_config, prepare, read_config_object, validation_error, with_shared_settings
 from .project_folder import use_project_folder
 from .sdk_patches import require_pulumi_version
 
@@ -38,7 +38,7 @@ class ClusterArgs:
 
     @classmethod
     def from_config(cls, config: pulumi.Config | None = None, *, folder: str | Path | None = None) -> Self:
-        """Read the topology from the config key ``cluster``."""
+        """Read the topology from the config key ``cluster`` and the files that it extends."""
         config = config or default_config()
         topology: Any = read_config_object(config, "cluster")
         if topology is None:
@@ -46,11 +46,13 @@ class ClusterArgs:
             raise validation_error(
                 [f"{key}: missing key; add it to Pulumi.{pulumi.get_stack()}.yaml, with the topology below it"]
             )
-        return cls(topology, config, folder)
+        use_project_folder(folder)
+        return cls(with_shared_settings(topology), config, folder)
 
     @property
     def name(self) -> str:
         """The cluster name in the topology."""
+        use_project_folder(self.folder)
         return (self._plan.topology if self._plan else load_topology(self.topology)).name
 
     def validate(self, *, opts: pulumi.ResourceOptions | None = None, other_errors: Sequence[str] = ()) -> Plan:
@@ -76,12 +78,12 @@ def load_topology(topology: TopologyInput) -> Topology:
     try:
         return load(to_mapping(topology))
     except TopologyError as error:
-        raise validation_error(error.lines) from None
+        raise validation_error(error.findings) from None
 
 
 def to_mapping(topology: TopologyInput) -> Mapping[str, object]:
     """Convert a topology to the form it has in a stack file, so that all forms get the same validation."""
-    mapping: Mapping[str, object] = _to_plain(topology)
+    mapping: Mapping[str, object] = with_shared_settings(_to_plain(topology))
     message = "is a Pulumi Output, but the topology must be known before any resource exists"
     outputs = (path for path, value in walk(mapping) if isinstance(value, pulumi.Output))
     errors = [Finding.at(path, NOTHING, message, "pass a plain value") for path in outputs]

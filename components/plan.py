@@ -2,7 +2,7 @@
 
 import os
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 import pulumi
@@ -30,6 +30,10 @@ from talos_stacks.topology import Node, Topology, stackfile
 from talos_stacks.topology.misplaced_keys import WRONG_DEPTH
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
 from talos_stacks.topology.platforms import platform_secrets
+from talos_stacks.topology.stackfile.layers import Layer
+from talos_stacks.topology.stackfile.merging import has_extends
+from talos_stacks.topology.stackfile.reading import merge_in_folder
+from talos_stacks.topology.stackfile.syntax import InvalidKeysError
 from talos_stacks.validation import validate_stack
 
 from .changes.analysis import ERRORS, WARNINGS, analyze, describe
@@ -39,6 +43,7 @@ from .nodes import PLATFORMS
 from .nodes.base import SecretInputs
 from .project_folder import project_folder
 from .providers import check_lifecycle_plugin, has_provider
+from .registry import current_program
 from .state.address_mapping import check_port_forwards
 
 _FORMAT_CHECKS = ("form-of-contract", "document-and-field", "host-name", "json-patch", "kernel-arguments")
@@ -120,7 +125,7 @@ def prepare(
         opts: The cluster's resource options, which may hold the platform's provider.
     """
     read_stack_file()
-    raw = read_config_object(config, "cluster") if topology is None else topology
+    raw = with_shared_settings(read_config_object(config, "cluster") if topology is None else topology)
     validation = validate_stack(raw, project_folder(), _import_secrets(config))
     rendered, errors = (
         validation.plan,
@@ -136,7 +141,7 @@ def prepare(
         raise validation_error(errors)
     orphans = find_orphaned_patches(rendered.topology, project_folder())
     for warning in (*validation.warnings, *orphans, *check_firewall_lockout(rendered.topology)):
-        pulumi.log.warn(str(warning))
+        pulumi.log.warn(str(_with_line(warning)))
     if note := describe_differences(rendered.topology, project_folder()):
         pulumi.log.info(note)
     return Plan(
@@ -193,7 +198,7 @@ def check_changes(edits: StackChange, other_errors: Iterable[Finding]) -> None:
     if errors := [*analyze(edits, ERRORS), *other_errors]:
         raise validation_error(errors)
     for warning in analyze(edits, WARNINGS):
-        pulumi.log.warn(str(warning))
+        pulumi.log.warn(str(_with_line(warning)))
     for note in describe(edits):
         pulumi.log.info(note)
 
@@ -214,19 +219,42 @@ def validation_error(faults: Iterable[Finding | str]) -> pulumi.RunError:
 def read_stack_file() -> stackfile.StackFileContents | None:
     """Return the stack's file, if the project has it. Raises ``pulumi.RunError`` for keys that Pulumi would drop."""
     try:
-        return stackfile.read(pulumi.get_stack(), project_folder())
-    except stackfile.MisplacedKeysError as error:
+        file = stackfile.read(pulumi.get_stack(), project_folder())
+    except InvalidKeysError as error:
         raise validation_error(error.lines) from None
     except (stackfile.NoStackError, stackfile.StackFileError):  # Pulumi got the config from elsewhere
         return None
+    if ignored := stackfile.project_file_errors(project_folder(), file.config):
+        raise validation_error(map(str, ignored))
+    if file.inherited:
+        current_program().origins = file.origins
+    return file
+
+
+def with_shared_settings(cluster: Any) -> Any:
+    """Return a raw cluster, merged with the files that it extends. Raises ``pulumi.RunError``."""
+    if not has_extends(cluster):
+        return cluster
+    try:
+        merged = merge_in_folder(Layer("", cluster), project_folder())
+    except stackfile.StackFileError as error:
+        raise validation_error(error.lines) from None
+    if merged.misread:
+        raise validation_error(merged.misread)
+    program = current_program()
+    program.origins = program.origins or merged.origins
+    return merged.values
 
 
 def _with_line(error: Finding | str) -> Finding | str:
-    """Add the line to the error for a misplaced key, whose path is not the one that the user meant."""
-    if isinstance(error, str) or error.message != WRONG_DEPTH or not (file := read_stack_file()):
+    """Add the file and line where the path is not enough: with shared settings, and for a misplaced key."""
+    if isinstance(error, str):
         return error
-    line = file.lines.get(error.location.path)
-    return replace(error, location=replace(error.location, file=file.path.name, line=line)) if line else error
+    if origins := current_program().origins:
+        return origins.locate(error)
+    if error.message != WRONG_DEPTH or not (file := read_stack_file()):
+        return error
+    return file.origins.locate(error) if error.location.path in file.lines else error
 
 
 def check_environment(expected: Mapping[str, str | None], environment: Mapping[str, str]) -> list[str]:

@@ -11,6 +11,7 @@ from .nodes.base import FoundationNetwork
 
 if TYPE_CHECKING:
     from talos_stacks.topology.platforms.scaleway.foundation import Foundation as FoundationSettings
+    from talos_stacks.topology.stackfile.origins import ValueOrigins
 
 
 @dataclass
@@ -24,6 +25,8 @@ class ProgramRegistry:
     """Whether this update has stored its etcd snapshot, or has warned that the stack has no ``backup``."""
     folder: Path | None = None
     """The project's folder, once it is known."""
+    origins: "ValueOrigins | None" = None
+    """The file and line of each setting, if the cluster has shared settings."""
 
 
 # Unit tests and the Automation API run several programs in one process, each with its own resource monitor.

@@ -5,6 +5,8 @@ import subprocess
 from pathlib import Path
 from zipfile import ZipFile
 
+import yaml
+
 from tests.compatibility.releases import FORMAT_2
 
 _ARCHIVES = Path(__file__).parent / "compatibility/releases"
@@ -49,3 +51,14 @@ def files_added_by_git(folder: Path) -> set[str]:
         subprocess.run(["git", *arguments], cwd=folder, check=True)
     listed = subprocess.run(["git", "ls-files", "-z"], cwd=folder, check=True, capture_output=True, text=True).stdout
     return {name for name in listed.split("\0") if name and not name.endswith(".gitignore")}
+
+
+def share_settings(stack_file: Path, *own: str) -> Path:
+    """Move all keys of a stack's cluster but ``own`` into shared/base.yaml, and return that file."""
+    document, shared = yaml.safe_load(stack_file.read_text()), stack_file.parent / "shared/base.yaml"
+    cluster = document["config"]["talos-stacks:cluster"]
+    shared.parent.mkdir(exist_ok=True)
+    shared.write_text(yaml.safe_dump({key: cluster.pop(key) for key in [*cluster] if key not in own}, sort_keys=False))
+    cluster["extends"] = "shared/base.yaml"
+    stack_file.write_text(yaml.safe_dump(document, sort_keys=False))
+    return shared

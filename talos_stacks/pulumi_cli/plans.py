@@ -92,8 +92,10 @@ def _summarize(stack: PulumiStack, flags: Sequence[str]) -> dict[str, Any]:
 
 
 def digest_files(folder: Path, stack: str) -> str:
-    """Return a digest of a stack's file and of the patches."""
-    files = [folder / f"Pulumi.{stack}.yaml", *sorted((folder / "patches").rglob("*"))]
+    """Return a digest of a stack's file, its shared files and the patches."""
+    from talos_stacks.topology.stackfile import settings_files  # slow to import, and rarely needed
+
+    files = [*settings_files(stack, folder), *sorted((folder / "patches").rglob("*"))]
     digests = {
         file.relative_to(folder).as_posix(): hashlib.sha256(file.read_bytes()).hexdigest()
         for file in files

@@ -14,6 +14,7 @@ from pydantic_core import ErrorDetails
 from talos_stacks.findings import NOTHING, Finding, Path, join_names, nearest, show
 from talos_stacks.topology.hints import current_name, key_hint, missing_key_hint, number_hint, value_hint
 from talos_stacks.topology.introspection import example_of, field_at, keys_at
+from talos_stacks.topology.key_tree import EXTENDS
 from talos_stacks.trees import walk
 
 _OPTIONAL = ", or remove the key"
@@ -119,6 +120,8 @@ def _unknown_key(loc: Path, model: type[BaseModel], sibling_keys: Collection[str
         hint = f'it was renamed to "{new}"'
     elif suggestion := nearest(key, keys_at(model, loc[:-1], sibling_keys)):
         hint = f'did you mean "{suggestion}"?'
+    elif len(loc) == 1 and key != EXTENDS and nearest(key, [EXTENDS]):
+        hint = f'did you mean "{EXTENDS}"?'
     else:
         hint = f"valid keys: {', '.join(keys)}"
     return NOTHING, "unknown key", hint

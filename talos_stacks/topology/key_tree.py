@@ -15,8 +15,11 @@ from talos_stacks.findings import Path
 from talos_stacks.topology.introspection import entry_type, fields_of, model_of, unwrap
 from talos_stacks.topology.node import Node
 from talos_stacks.topology.node_ranges import RANGE_KEYS
+from talos_stacks.topology.topology import Topology
 
 ANY_NAME, ANY_INDEX = "NAME", "[]"
+EXTENDS = "extends"
+"""The cluster's key for its shared files. It is in no model, because the files are merged before validation."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -37,6 +40,8 @@ class KeyTree:
         keys = {key: KeyTree(info.annotation, info, self.node) for key, info in fields_of(model).items()}
         if self.node and "nodes" in keys and keys["nodes"].is_free_form:
             keys["nodes"] = KeyTree(self.node, keys["nodes"].definition, self.node)
+        if issubclass(model, Topology):
+            keys[EXTENDS] = KeyTree(str | list[str])
         return keys | dict.fromkeys(RANGE_KEYS if issubclass(model, Node) else (), KeyTree(int))
 
     @cached_property

@@ -11,6 +11,7 @@ from talos_stacks.cli.main import main
 from tests.checkout import ROOT
 from tests.docs.examples import EXCERPT, OTHER_FILE, PATCH, STACK_FILE, merge
 from tests.docs.pages import PAGES, Block, blocks
+from tests.projects import write_files
 
 RECIPES = "docs/how-to/patch-recipes.md"
 """tests/machineconfig/test_recipes.py checks this page."""
@@ -45,6 +46,8 @@ def check(block: Block, tmp_path: Path, capsys: pytest.CaptureFixture[str]):
     def run(stack: str, text: str) -> dict:
         shutil.copy(ROOT / "Pulumi.yaml", tmp_path)
         (tmp_path / f"Pulumi.{stack}.yaml").write_text(text)
+        shared = (item.text for item in blocks(block.page, "yaml") if item.text.startswith("# shared/"))
+        write_files(tmp_path, {content.split()[1]: content.encode() for content in shared})
         platform = yaml.safe_load(text)["config"].get("talos-stacks:cluster", {}).get("platform", {})
         if foundation := platform.get("foundation"):
             (tmp_path / f"Pulumi.{foundation}.yaml").write_text(stack_files(block.page)[foundation])

@@ -23,7 +23,7 @@ from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.findings import Finding, format_path, plural
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import CHECKS
-from talos_stacks.topology.stackfile import StackFileError
+from talos_stacks.topology.stackfile import StackFileError, project_file_errors
 from talos_stacks.validation import validate_stack
 
 _ABOUT = """Validate stacks as a preview would, but from their files alone. All findings are reported at once, each
@@ -161,8 +161,10 @@ def _finish_result(
     """Print the warnings, and add line numbers to all findings."""
     all_warnings = tuple(warnings)
     for warning in all_warnings:
-        warn(f"{file.path.name}: {warning}")
-    errors, located = (*file.misread_values, *_without_misread(file, findings)), file.locate
+        is_inherited = file.locate(warning).location.file != file.path.name
+        warn(f"{file.path.name}: {file.locate(warning) if is_inherited else warning}")
+    ignored = project_file_errors(file.folder, file.config)
+    errors, located = (*ignored, *file.misread_values, *_without_misread(file, findings)), file.locate
     return _StackResult(
         file.name, tuple(map(located, errors)), plan, tuple(map(located, all_warnings)), file.has_cluster
     )

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.findings import plural
+from talos_stacks.findings import FindingsError, plural
 from talos_stacks.machineconfig import Patch, Plan, PlanError, make_plan
 from talos_stacks.machineconfig.generation import argument_sources, generate_args
 from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_objects
@@ -126,11 +126,11 @@ class PreparedStack:
 
     def _stack_file_origins(self, node: Node) -> dict[tuple[str | int, ...], Origin]:
         """Return the stack file lines behind the values that Talos generates from the topology."""
-        name, lines = self.file.path.name, self.file.lines
         by_path = {}
         for path, keys in argument_sources(self.plan.topology, node).items():
-            key = next((key for key in keys if key in lines), keys[-1])
-            by_path[path] = Origin(name, self.file.line_of(key), folder="")
+            key = next((key for key in keys if key in self.file.lines), keys[-1])
+            location = self.file.origins.location_of(key)
+            by_path[path] = Origin(location.file, location.line, folder="")
         return by_path
 
     def _arguments(self, node: Node) -> GenerateArgs:
@@ -147,7 +147,7 @@ def prepare_with(planning: Callable[[], Plan], stack: StackFile, state: "State |
     try:
         plan = planning()
     except PlanError as error:
-        raise _stack_error(stack, error.lines) from None
+        raise _stack_error(stack, FindingsError(map(stack.origins.locate_if_shared, error.findings)).lines) from None
     prepared = PreparedStack(stack, plan, placeholder_bundle())
     return prepared.with_secrets(state) if state else prepared
 

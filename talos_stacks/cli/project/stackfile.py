@@ -5,7 +5,7 @@ Nothing is decrypted. Encrypted values are replaced with placeholders.
 
 import os
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +16,8 @@ from talos_stacks.findings import Finding, secret_placeholder
 from talos_stacks.project import PROJECT
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.stackfile import KEYS, PARTS
+from talos_stacks.topology.stackfile.origins import ValueOrigins
+from talos_stacks.topology.stackfile.values import is_encrypted
 
 LAB_COPIES_VARIABLE = "TALOS_STACKS_COPIES"
 """The environment variable with the folder of the stack file copies that Pulumi reads in a rehearsal."""
@@ -36,6 +38,13 @@ class StackFile(StackRef):
     """Whether the stack imports more config from a Pulumi ESC environment."""
     lab_keys: frozenset[str] = frozenset()
     """The config keys in the lab's copy of this file, during a rehearsal."""
+    inherited: Mapping[findings.Path, str] = field(default_factory=dict, repr=False)
+    """The shared file of each value that the cluster inherits."""
+
+    @property
+    def origins(self) -> ValueOrigins:
+        """The file and line of each value."""
+        return ValueOrigins(self.path.name, self.lines, self.inherited)
 
     @property
     def has_cluster(self) -> bool:
@@ -66,11 +75,8 @@ class StackFile(StackRef):
         return not (self.has_environment or key in self.config or key in self.lab_keys)
 
     def locate(self, finding: Finding) -> Finding:
-        """Return a finding with the line of its value in this file, or of the nearest parent."""
-        if not finding.location.is_in_stack_file or finding.location.file not in ("", self.path.name):
-            return finding
-        location = replace(finding.location, file=self.path.name, line=self.line_of(finding.location.path))
-        return replace(finding, location=location)
+        """Return a finding with the file and line of its value, or of the nearest parent."""
+        return self.origins.locate(finding)
 
     def format_findings(self, findings: Iterable[Finding]) -> str:
         """Format findings, one per line, with their line numbers."""
@@ -78,11 +84,7 @@ class StackFile(StackRef):
 
     def line_of(self, path: findings.Path) -> int | None:
         """Return the line of a value, or of its nearest parent."""
-        if str(path[0]).startswith(f"{PROJECT}:"):
-            return self.lines.get(path)
-        while path and path not in self.lines:
-            path = path[:-1]
-        return self.lines.get(path or ("cluster",))
+        return self.origins.location_of(path).line
 
 
 def read(name: str, folder: Path) -> StackFile:
@@ -111,6 +113,7 @@ def read(name: str, folder: Path) -> StackFile:
         parsed.lines,
         "environment" in parsed.top,
         _lab_config_keys(name),
+        parsed.inherited,
     )
 
 
@@ -122,12 +125,8 @@ def _lab_config_keys(name: str) -> frozenset[str]:
         return frozenset()
 
 
-def _is_encrypted(value: Any) -> bool:
-    return isinstance(value, dict) and set(value) == {"secure"}
-
-
 def _encrypted_paths(value: Any, path: str) -> Iterator[str]:
-    if _is_encrypted(value):
+    if is_encrypted(value):
         yield path
     elif isinstance(value, dict):
         for key, item in value.items():
@@ -138,7 +137,7 @@ def _encrypted_paths(value: Any, path: str) -> Iterator[str]:
 
 
 def _with_placeholders(value: Any, key: str) -> Any:
-    if _is_encrypted(value):
+    if is_encrypted(value):
         return secret_placeholder(key)
     if isinstance(value, dict):
         return {name: _with_placeholders(item, key) for name, item in value.items()}

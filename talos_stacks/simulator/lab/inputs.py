@@ -10,6 +10,7 @@ from pathlib import Path
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.lock import digest
 from talos_stacks.simulator.stackfile import StackError, read, strings_in
+from talos_stacks.topology.stackfile import settings_files
 
 
 def digest_inputs(folder: Path, stack: str, *, with_program: bool) -> str:
@@ -22,7 +23,10 @@ def digest_inputs(folder: Path, stack: str, *, with_program: bool) -> str:
     with contextlib.suppress(StackError):  # the deployment reports it
         for layer in read(stack, folder).deploy_order:
             names = strings_in([layer.cluster, layer.foundation])
-            files |= {layer.path, *(folder / name for name in names if not Path(name).is_absolute())}
+            files |= {
+                *settings_files(layer.name, folder),
+                *(folder / name for name in names if not Path(name).is_absolute()),
+            }
     # Unlike Path.is_file, os.path.isfile accepts any text, such as a name that is too long.
     lines = sorted(
         f"{os.path.relpath(file, folder)} {digest(file.read_bytes())}" for file in filter(os.path.isfile, files)
@@ -31,8 +35,8 @@ def digest_inputs(folder: Path, stack: str, *, with_program: bool) -> str:
 
 
 def named_schematics(folder: Path, stack: str) -> set[str]:
-    """Return everything in the stack file and the patches that has the form of a schematic id."""
-    files = filter(os.path.isfile, (folder / f"Pulumi.{stack}.yaml", *_files_below(folder / "patches")))
+    """Return everything in a stack's settings and the patches that has the form of a schematic id."""
+    files = filter(os.path.isfile, (*settings_files(stack, folder), *_files_below(folder / "patches")))
     return {match.decode() for file in files for match in re.findall(rb"\b[0-9a-f]{64}\b", file.read_bytes())}
 
 

@@ -5,7 +5,7 @@ import shutil
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from shlex import join, quote
+from shlex import join
 
 from talos_stacks.pulumi_cli.shims import write_language_host, write_script
 from talos_stacks.simulator.run import Run
@@ -29,8 +29,19 @@ def uses_real_plugins() -> bool:
     return is_enabled("LAB_PLUGINS")
 
 
+SHARED_LIST_SUFFIX = ".shared"
+"""Follows the name of a stack file's copy in that of the file which lists its shared files, one on each line."""
+_IS_STALE = f"""is_stale() {{
+  [ "$1" -nt "$2" ] && return
+  [ -f "$2{SHARED_LIST_SUFFIX}" ] && while IFS= read -r shared; do
+    if [ "$shared" -nt "$2" ] || [ ! -e "$shared" ]; then return 0; fi
+  done <"$2{SHARED_LIST_SUFFIX}"
+  return 1
+}}"""
+
+
 def write(run: Run, pulumi: Path, sources: Sequence[Path]) -> None:
-    """Recreate the lab's ``bin``. Its ``pulumi`` first refreshes the stack file copies if ``sources`` are newer."""
+    """Recreate the lab's ``bin``. Its ``pulumi`` first refreshes the stack file copies if their settings changed."""
     shutil.rmtree(run.bin, ignore_errors=True)
     run.bin.mkdir()
     python = [sys.executable, "-P"]
@@ -45,12 +56,12 @@ def write(run: Run, pulumi: Path, sources: Sequence[Path]) -> None:
             write_script(
                 run.bin / f"pulumi-resource-{name}", [*python, "-m", "talos_stacks.simulator.fake_providers", name]
             )
-    newer = " || ".join(f"[ {quote(str(source))} -nt {quote(str(run.project / source.name))} ]" for source in sources)
+    newer = " || ".join(join(["is_stale", str(source), str(run.project / source.name)]) for source in sources)
     refresh = join([*python, "-m", "talos_stacks.simulator.lab.project", run.stack])
     write_script(
         run.bin / "pulumi",
         [str(pulumi), "--cwd", str(run.project)],
-        before=f"if {newer}; then {refresh} || exit; fi",
+        before=f"{_IS_STALE}\nif {newer}; then {refresh} || exit; fi",
     )
 
 

@@ -18,6 +18,7 @@ from typing import Any
 
 from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
+from ruamel.yaml.scalarstring import DoubleQuotedScalarString
 
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.project import DATA, PROJECT
@@ -31,9 +32,13 @@ from talos_stacks.simulator.lab.health_checks import fit_checks
 from talos_stacks.simulator.lab.passphrase import Passphrase
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
-from talos_stacks.simulator.stackfile import StackError, StackFile, read
+from talos_stacks.simulator.stackfile import StackError, StackFile, read, strings_in
 from talos_stacks.simulator.tools.kubernetes import find_programs, version_in
+from talos_stacks.topology import stackfile
 from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.stackfile.merging import has_extends
+from talos_stacks.topology.stackfile.values import is_encrypted, short_key
+from talos_stacks.trees import map_strings
 
 _SECRET_FORMATS = {
     "proxmoxApiToken": "lab@pve!talos={uuid}",
@@ -73,6 +78,7 @@ def _copy(stack: StackFile, run: Run, root: Path) -> None:
     for key in ENCRYPTION_KEYS:
         copy.pop(key, None)
     config = copy.setdefault("config", {})
+    _inline_shared_settings(config, stack)
     for key in _NOT_GENERATED:
         config.pop(key, None)
     lab.replace_in(config)
@@ -87,6 +93,8 @@ def _copy(stack: StackFile, run: Run, root: Path) -> None:
     for name, pattern in required.items():
         config.setdefault(f"{PROJECT}:{name}", lab.secret((f"{PROJECT}:{name}",), pattern))
     copy["encryptionsalt"] = passphrase.state
+    _, *shared = stackfile.settings_files(stack.name, stack.path.parent.absolute())
+    Path(f"{target}{plugins.SHARED_LIST_SUFFIX}").write_text("".join(f"{path}\n" for path in shared))
     _dump(copy, target)
 
 
@@ -96,7 +104,7 @@ def _forget_changed_secrets(generated: dict[str, Any], source: Mapping[str, Any]
     ``record`` keeps the digests of the encrypted values. Those of another key or passphrase cannot be compared.
     """
     encryption = _digest([source.get(key) for key in ENCRYPTION_KEYS])
-    current = {key: _digest(value) for key, value in (source.get("config") or {}).items() if _is_encrypted(value)}
+    current = {key: _digest(value) for key, value in (source.get("config") or {}).items() if is_encrypted(value)}
     before = json.loads(record.read_text()).get(encryption, {}) if record.exists() else {}
     for key, value in current.items():
         if before.get(key, value) != value and key not in _NOT_GENERATED:
@@ -110,8 +118,11 @@ def _digest(value: object) -> str:
     return hashlib.sha256(json.dumps(value, default=str).encode()).hexdigest()
 
 
-def _is_encrypted(value: object) -> bool:
-    return isinstance(value, dict) and set(value) == {"secure"} and isinstance(value["secure"], str)
+def _inline_shared_settings(config: dict[str, Any], stack: StackFile) -> None:
+    """Merge the shared files into the copy, so that the lab also replaces the real hosts and imports in them."""
+    for key in [key for key in config if short_key(key) == "cluster" and has_extends(config[key])]:
+        cluster = stackfile.read(stack.name, stack.path.parent).config["cluster"]
+        config[key] = map_strings(DoubleQuotedScalarString, cluster, keys=True)
 
 
 def replace_secrets_import(config: dict[str, Any]) -> None:
@@ -185,7 +196,7 @@ class LabSecrets:
         """Replace every encrypted value in a mapping or list, recursively."""
         entries = enumerate(container) if isinstance(container, list) else container.items()
         for key, value in list(entries):
-            if _is_encrypted(value):
+            if is_encrypted(value):
                 container[key] = self.secret((*path, key), self._patterns.get(str(key), "{value}"))
             elif isinstance(value, dict | list):
                 self.replace_in(value, (*path, key))
@@ -216,8 +227,9 @@ def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
     names |= dict.fromkeys(stack.passphrases, "{value}")
     if not stack.cluster:
         return names
-    for template in (*Sources(root / "patches").templates, stack.path):  # chart values use secret() too
-        for name in _SECRET_CALL.findall(template.read_text()):
+    templates = (template.read_text() for template in Sources(root / "patches").templates)
+    for text in (*templates, *strings_in(stack.cluster)):  # chart values use secret() too
+        for name in _SECRET_CALL.findall(text):
             names.setdefault(name, _SECRET_FORMATS.get(name, "{value}"))
     return names
 

@@ -8,10 +8,13 @@ from talos_stacks.topology.stackfile.reading import (
     MisplacedKeysError,
     NoStackError,
     StackFileContents,
-    StackFileError,
     missing_cluster_error,
     names,
     path_of,
+    project_file_errors,
     read,
+    read_clusters,
+    settings_files,
 )
+from talos_stacks.topology.stackfile.syntax import StackFileError
 from talos_stacks.topology.stackfile.values import KEYS, PARTS

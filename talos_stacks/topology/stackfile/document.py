@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, Self
 
 from talos_stacks.findings import Finding, Path
-from talos_stacks.topology.stackfile.reading import parse_root, yaml_errors
+from talos_stacks.topology.stackfile.syntax import parse_root, yaml_errors
 from talos_stacks.topology.stackfile.values import Reader, short_key
 
 _NOT_ASCII = re.compile(r"[^ -~]")

@@ -11,7 +11,7 @@ from talos_stacks.findings import NOTHING, Finding, Location, Path, plural
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.project import PROJECT
-from talos_stacks.topology.key_tree import KeyTree, key_tree
+from talos_stacks.topology.key_tree import EXTENDS, KeyTree, key_tree
 from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.misplaced_keys import CONFIG, WRONG_DEPTH, describe_section, find_misplaced, wrong_depth
 from talos_stacks.topology.node_ranges import mapping
@@ -61,7 +61,7 @@ def _config_key_error(entry: Entry, parts: Mapping[str, Any]) -> Finding | None:
     if written in KEYS and (written != "environment" or isinstance(value, list)):
         return Finding.at((written,), NOTHING, WRONG_DEPTH, "it belongs at the top of the file, so do not indent it")
     # `pulumi config set` writes secrets and single values with a prefix. They are not the result of indentation.
-    if "secure" in mapping(value) or (written != key and not isinstance(value, dict | list)):
+    if "secure" in mapping(value) or (key not in (written, EXTENDS) and not isinstance(value, dict | list)):
         return None
     homes = _homes(key, value, parts) or _homes_of_entry(key, value, mapping(parts.get("cluster")))
     return wrong_depth((written,), homes, "indent it there") if homes else None

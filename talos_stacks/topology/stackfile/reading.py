@@ -2,22 +2,32 @@
 
 import os
 import re
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
-from dataclasses import dataclass, field
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from talos_stacks import findings
-from talos_stacks.deprecated import renamed
-from talos_stacks.findings import Finding, FindingsError, Location, nearest
+from talos_stacks.findings import Finding, nearest
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import ConfigProblem
-from talos_stacks.machinery.yaml.entries import Entry, parse_entries
-from talos_stacks.machinery.yaml.load import MappingNode
+from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.project import PROJECT, stack_names
 from talos_stacks.project.key_readers import reads_config_key
+from talos_stacks.project.shared_files import read_shared_file
+from talos_stacks.topology.stackfile.layers import Layer
+from talos_stacks.topology.stackfile.merging import MergedCluster, has_extends, merge_cluster
+from talos_stacks.topology.stackfile.origins import ValueOrigins
 from talos_stacks.topology.stackfile.placement import keys_outside_parts, misindented_key
+from talos_stacks.topology.stackfile.project_settings import PROJECT_FILE, find_ignored_settings
+from talos_stacks.topology.stackfile.syntax import (
+    InvalidKeysError,
+    StackFileError,
+    decode_text,
+    parse_root,
+    yaml_errors,
+)
 from talos_stacks.topology.stackfile.values import PARTS, Reader, keys_of, short_key
 
 CLUSTER = f"{PROJECT}:cluster"
@@ -25,19 +35,8 @@ _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")
 """The stack names that Pulumi accepts."""
 
 
-@renamed(cure="hint")
-class StackFileError(FindingsError):
-    """A file cannot be read as a stack file. ``line`` starts at 1."""
-
-    def __init__(self, file: str, line: int | None, message: str, hint: str = "fix the file") -> None:
-        super().__init__([Finding(Location(file, line), message, hint)])
-
-
-class MisplacedKeysError(StackFileError):
+class MisplacedKeysError(InvalidKeysError):
     """Keys at the wrong depth would be ignored, or make the file invalid YAML."""
-
-    def __init__(self, errors: Iterable[Finding]) -> None:
-        FindingsError.__init__(self, errors)
 
 
 class NoStackError(Exception):
@@ -58,6 +57,13 @@ class StackFileContents:
     """The line numbers of the top-level keys, of the prefixed ``config`` keys, and of the values in ``PARTS``."""
     top: tuple[str, ...]
     """The file's top-level keys, including ``config``."""
+    inherited: Mapping[findings.Path, str] = field(default_factory=dict, repr=False)
+    """The shared file of each value that the cluster inherits. Its entry in ``lines`` is a line of that file."""
+
+    @property
+    def origins(self) -> ValueOrigins:
+        """The file and line of each value."""
+        return ValueOrigins(self.path.name, self.lines, self.inherited)
 
 
 def names(folder: Path) -> tuple[str, ...]:
@@ -73,8 +79,11 @@ def path_of(name: str, folder: Path) -> Path:
     return path
 
 
-def read(name: str, folder: Path) -> StackFileContents:
-    """Read a stack's file. Raise NoStackError if it is missing, or StackFileError if it is invalid."""
+def read(name: str, folder: Path, *, merge: bool = True) -> StackFileContents:
+    """Read a stack's file. Raise NoStackError if it is missing, or StackFileError if it is invalid.
+
+    The cluster is merged with the files that it extends, unless ``merge`` is false.
+    """
     path = path_of(name, folder)
     if not _NAME.fullmatch(name):
         raise StackFileError(path.name, None, f"{name!r} is not a valid stack name: use letters, digits, -, _ and .")
@@ -82,19 +91,40 @@ def read(name: str, folder: Path) -> StackFileContents:
         if not path.is_file():
             raise StackFileError(path.name, None, _describe_non_file(path), "replace it with a regular file")
         with yaml_errors(path.name):
-            return _read_or_explain(name, path)
+            own = _read_or_explain(name, path)
     except OSError as error:
         raise StackFileError(path.name, None, f"cannot be read: {error.strerror}", "make it readable") from None
+    return _with_shared_settings(own) if merge and has_extends(own.config.get("cluster")) else own
 
 
-@contextmanager
-def yaml_errors(file: str) -> Iterator[None]:
-    """Turn the parser's ConfigError into a StackFileError."""
+def merge_in_folder(own: Layer, folder: Path) -> MergedCluster:
+    """Merge a cluster with the shared files of a project. Raises StackFileError."""
+    return merge_cluster(own, partial(read_shared_file, folder))
+
+
+def read_clusters(name: str, folder: Path) -> Iterator[MergedCluster]:
+    """Yield a stack's clusters in any config namespace, as a user's program may have. Raises StackFileError."""
+    for key, value in read(name, folder, merge=False).config.items():
+        if key.rpartition(":")[2] == "cluster":
+            yield merge_in_folder(Layer(path_of(name, folder).name, value), folder)
+
+
+def settings_files(name: str, folder: Path) -> tuple[Path, ...]:
+    """Return the paths of a stack's file and, unless one of them is invalid, of its shared files."""
     try:
-        yield
-    except ConfigError as error:
-        (problem,) = error.problems
-        raise StackFileError(file, problem.line, f"is not valid YAML: {problem.message}") from None
+        shared = [folder / layer.file for cluster in read_clusters(name, folder) for layer in cluster.layers]
+    except (NoStackError, StackFileError):
+        shared = []
+    return folder / f"Pulumi.{name}.yaml", *shared
+
+
+def project_file_errors(folder: Path, config: Mapping[str, Any]) -> list[Finding]:
+    """Report the settings in Pulumi.yaml that have no effect on a stack with this config."""
+    try:
+        root, _ = parse_root(PROJECT_FILE, (folder / PROJECT_FILE).read_bytes())
+        return list(find_ignored_settings(root, config, partial(reads_config_key, folder)))
+    except (OSError, ConfigError, StackFileError):  # an inline program needs no such file, and Pulumi validates it
+        return []
 
 
 def _describe_non_file(path: Path) -> str:
@@ -107,13 +137,20 @@ def _read_or_explain(name: str, path: Path) -> StackFileContents:
     try:
         return _read(name, path)
     except ConfigError as error:
-        if cause := misindented_key(path.name, _decode(path.read_bytes()), error.problems[0].line or 0):
+        if cause := misindented_key(path.name, decode_text(path.name, path.read_bytes()), error.problems[0].line or 0):
             raise MisplacedKeysError([cause]) from None
         raise
 
 
-def _decode(content: bytes) -> str:
-    return re.sub(r"\r\n?", "\n", content.decode("utf-8-sig"))
+def _with_shared_settings(own: StackFileContents) -> StackFileContents:
+    merged = merge_in_folder(Layer(own.path.name, own.config["cluster"], own.lines), own.path.parent)
+    return replace(
+        own,
+        config={**own.config, "cluster": merged.values},
+        misread=(*own.misread, *merged.misread),
+        lines={**own.lines, **merged.origins.lines},
+        inherited=merged.origins.inherited,
+    )
 
 
 def _read(name: str, path: Path) -> StackFileContents:
@@ -138,21 +175,6 @@ def _read(name: str, path: Path) -> StackFileContents:
         },
         tuple(top),
     )
-
-
-def parse_root(file: str, content: bytes) -> tuple[Entry, MappingNode]:
-    """Return the top-level map of a stack file. Raises StackFileError, or ConfigError for invalid YAML."""
-    try:
-        documents = parse_entries(_decode(content))
-    except UnicodeDecodeError:
-        raise StackFileError(file, None, "is not UTF-8 text") from None
-    root = documents[0] if documents else None
-    if root is None or not isinstance(root.node, MappingNode):
-        raise StackFileError(file, None, "has no configuration: it must be a map with the key config")
-    if len(documents) > 1:
-        line = documents[1].line
-        raise StackFileError(file, line, "starts a second YAML document, which Pulumi ignores", "remove it")
-    return root, root.node
 
 
 def _config_entries(path: Path, top: Mapping[str, Entry]) -> dict[str, Entry]:

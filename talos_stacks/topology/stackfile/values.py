@@ -117,6 +117,11 @@ def keys_of(entry: Entry, node: MappingNode) -> dict[str, tuple[Entry, ScalarNod
     return entries
 
 
+def is_encrypted(value: object) -> bool:
+    """Return whether a value has the form in which Pulumi stores a secret."""
+    return isinstance(value, dict) and set(value) == {"secure"} and isinstance(value["secure"], str)
+
+
 def short_key(key: object) -> str:
     """Return a key of ``config`` without the project's namespace, which Pulumi accepts in three spellings."""
     return str(key).replace(":config:", ":").removeprefix(f"{PROJECT}:")

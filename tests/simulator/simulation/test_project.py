@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from ruamel.yaml import YAML
 
-from talos_stacks.simulator.lab import project
+from talos_stacks.simulator.lab import plugins, project
 from talos_stacks.simulator.lab.server import Simulator
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, StackError, read
@@ -59,6 +59,22 @@ def write_copy(run: Run, checkout: Path) -> dict[str, object]:
     document = YAML(typ="safe").load((run.project / "Pulumi.trial.yaml").read_text())
     assert isinstance(document, dict)
     return document
+
+
+def test_copy_follows_shared_files_and_drops_their_imports(run: Run, checkout: Path) -> None:
+    source, shared = checkout / "Pulumi.trial.yaml", checkout / "a base.yaml"
+    source.write_text(f"{STACK}    extends: a base.yaml\n")
+    shared.write_text("secrets: { importFrom: real.yaml }\ndata: { mode: '010' }\n")
+    run.save(root=str(checkout))
+    cluster = write_copy(run, checkout)["config"]["talos-stacks:cluster"]
+    assert (cluster["secrets"], cluster["data"]["mode"]) == ({"generate": True}, "010") and "extends" not in cluster
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("sys.executable", "echo")
+        plugins.write(run, Path("true"), [source])
+    assert subprocess.check_output([run.bin / "pulumi"]) == b""
+    os.utime(shared, (0, shared.stat().st_mtime + 3600))
+    assert b"lab.project trial" in subprocess.check_output([run.bin / "pulumi"])
 
 
 def test_copy_points_to_the_original_program(run: Run, checkout: Path) -> None:

@@ -1,0 +1,79 @@
+"""Merge a cluster with the shared files that it extends: mappings merge, null unsets, and other values replace."""
+
+from dataclasses import dataclass, field
+from functools import reduce
+from typing import Any
+
+from talos_stacks.findings import Finding
+from talos_stacks.topology.key_tree import EXTENDS, KeyTree
+from talos_stacks.topology.loader import cluster_keys
+from talos_stacks.topology.node_ranges import mapping
+from talos_stacks.topology.stackfile.layers import FileReader, Layer, read_layers
+from talos_stacks.topology.stackfile.origins import ValueOrigins
+from talos_stacks.trees import walk
+
+_UNSET = object()
+
+
+@dataclass(frozen=True)
+class MergedCluster:
+    """A cluster as one stack file without ``extends`` would have it."""
+
+    values: Any = field(repr=False)
+    origins: ValueOrigins
+    layers: tuple[Layer, ...] = ()
+    """The shared files."""
+
+    @property
+    def misread(self) -> tuple[Finding, ...]:
+        """The inherited values that would not mean in a stack file what they appear to."""
+        return tuple(
+            self.origins.locate(finding)
+            for layer in self.layers
+            for finding in layer.misread
+            if self.origins.inherited.get(finding.location.path) == layer.file
+        )
+
+
+def has_extends(cluster: object) -> bool:
+    """Return whether a raw cluster has yet to be merged."""
+    return EXTENDS in mapping(cluster)
+
+
+def merge_cluster(own: Layer, read: FileReader) -> MergedCluster:
+    """Apply a cluster's own settings on top of its shared files. Raises StackFileError."""
+    if not has_extends(own.values):
+        return MergedCluster(own.values, ValueOrigins(own.file, own.lines))
+    shared = read_layers(own, read)
+    merged = reduce(_merge, (layer.values for layer in (*shared, own)), {})
+    del merged[EXTENDS]
+    last = {path: layer for layer in (*shared, own) for path, _ in walk(layer.values)}
+    sources = {path: last[path] for path, _ in walk(merged)}
+    origins = ValueOrigins(
+        own.file,
+        {path: layer.lines.get(path, 0) for path, layer in sources.items()},
+        {path: layer.file for path, layer in sources.items() if layer is not own},
+    )
+    return MergedCluster(_without_unset(merged, cluster_keys(merged)), origins, shared)
+
+
+def _merge(base: Any, override: Any) -> Any:
+    if not isinstance(override, dict):
+        return override
+    merged = dict(mapping(base))
+    for key, value in override.items():
+        merged[key] = _UNSET if value is None and key in merged else _merge(merged.get(key), value)
+    return {key: merged[key] for key in sorted(merged, key=str)}  # the order in which Pulumi passes a mapping
+
+
+def _without_unset(values: Any, tree: KeyTree | None) -> Any:
+    """Drop the unset keys. A null that overrides nothing stays where it is a valid value, as in a chart's values."""
+    if not isinstance(values, dict):
+        return values
+    types = {key: child for key, child, _ in tree.children(values)} if tree else {}
+    result = {}
+    for key, value in values.items():
+        is_needless_null = value is None and key in types and not types[key].accepts(None)
+        if value is not _UNSET and not is_needless_null:
+            result[key] = _without_unset(value, types.get(key))
+    return result

@@ -1,0 +1,70 @@
+"""The commands on a stack that extends a shared file."""
+
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.pulumi_cli.plans import digest_files
+from talos_stacks.simulator.lab.inputs import digest_inputs
+from tests.cli.support import Run
+from tests.pipelines.gitlab import clone
+from tests.projects import share_settings
+
+
+@pytest.fixture
+def shared(checkout: Path) -> Path:
+    return share_settings(checkout / "Pulumi.lab.yaml", "name", "nodes")
+
+
+def edit(file: Path, old: str, new: str) -> None:
+    file.write_text(file.read_text().replace(old, new))
+
+
+@pytest.mark.parametrize("command", ["check", "render", "draw"])
+@pytest.mark.parametrize("value", ["latest", "1.10"])
+def test_error_names_the_shared_file(run: Run, shared: Path, command: str, value: str) -> None:
+    edit(shared, "v1.13.9", value)
+    code, out, err = run(command)
+    assert code and f"shared/base.yaml:2: versions.talos: {value}" in out + err
+
+
+def test_explain_names_the_shared_file(run: Run, shared: Path) -> None:
+    assert "set by shared/base.yaml:3" in run("explain", "lab-worker-01", "machine.kubelet.image")[1]
+
+
+def test_diff_reads_the_shared_file_of_the_revision(run: Run, checkout: Path, shared: Path) -> None:
+    clone(checkout)
+    edit(shared, "v1.36.2", "v1.36.3")
+    _, out, _ = run("diff", "--from-rev", "HEAD")
+    assert "kubelet:v1.36.2" in out and "kubelet:v1.36.3" in out
+
+
+def test_saved_plan_and_rehearsal_notice_a_shared_change(checkout: Path, shared: Path) -> None:
+    plan, base = digest_files(checkout, "lab"), digest_inputs(checkout, "lab", with_program=False)
+    edit(shared, "v1.36.2", "v1.36.3")
+    assert plan != digest_files(checkout, "lab") and base != digest_inputs(checkout, "lab", with_program=False)
+
+
+@pytest.mark.parametrize("key", ["extends", "  extends", "  talos-stacks:extends", "    extend"])
+def test_misplaced_or_misspelled_key_is_an_error(run: Run, checkout: Path, key: str) -> None:
+    with (checkout / "Pulumi.lab.yaml").open("a") as file:
+        file.write(f"{key}: shared/base.yaml\n")
+    code, out, _ = run("check")
+    assert code == 2 and "extends" in out
+
+
+@pytest.mark.parametrize(
+    ("text", "is_error"),
+    [
+        ("config: { talos-stacks:cluster: { value: { firewall: {} } } }", True),
+        ("config: { cluster: { type: object, default: { firewall: {} } } }", True),
+        ("config: { firewall: { value: { talosApi: [10.0.0.0/8] } } }", True),
+        ("config: { cluster.versions.talos: v1.13.8 }", True),
+        ("extends: shared/base.yaml", True),
+        ("config: { cluster: { type: object }, pulumi:tags: { value: { a: b } }, owner: me }", False),
+    ],
+)
+def test_settings_in_the_project_file_are_an_error(run: Run, checkout: Path, text: str, is_error: bool) -> None:
+    (checkout / "Pulumi.yaml").write_text(f"name: talos-stacks\nruntime: python\n{text}\n")
+    code, out, _ = run("check", "--stack", "lab")
+    assert (code, "Pulumi.yaml:3: " in out and "`extends`" in out) == (2 * is_error, is_error)
