@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable
 
 from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.topology import Node, Topology
 
 _MAX_NAMES = 5
@@ -20,6 +21,5 @@ def node_list(nodes: Iterable[Node]) -> str:
 
 def api_outage_suffix(topology: Topology, rebooted: Collection[str]) -> str:
     """Return a warning to append to a message if one of fewer than three control planes reboots."""
-    control_planes = {node.name for node in topology.controlplanes}
-    has_outage = len(control_planes) < 3 and not control_planes.isdisjoint(rebooted)
+    has_outage = RolloutOrder.of(topology).needed_for_api(rebooted)
     return "; the Kubernetes API is unavailable during the reboot" if has_outage else ""

@@ -6,6 +6,7 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.machineconfig.immutable_fields import immutable_changes, parse_pair
 from talos_stacks.machineconfig.impact import Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.network_changes import network_changes, reason_not_to_try, subject_of, trial_seconds
@@ -73,7 +74,10 @@ class ConfigImpactReporter:
         for effect, names in sorted(self._nodes_by_effect.items(), key=lambda item: item[0].path):
             line = f"{effect.path}: {effect.impact.value} ({name_list(sorted(names))})"
             outage = api_outage_suffix(self._topology, names) if effect.impact is Impact.REBOOT else ""
-            (pulumi.log.warn if outage or effect.impact is Impact.REJECTED else pulumi.log.info)(f"{line}{outage}")
+            if effect.impact is Impact.REJECTED:
+                pulumi.log.warn(line)
+            else:
+                pulumi.log.info(f"{PLAN_NOTE}{line}{outage}")
         for (reason, seconds), nodes in sorted(self._network_changes.items()):
             subjects = name_list(sorted({subject for subjects in nodes.values() for subject in subjects}))
             change = f"the network change of {name_list(sorted(nodes))} ({subjects})"

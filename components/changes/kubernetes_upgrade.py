@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE, Argument, arguments, tag
 from talos_stacks.findings import Finding, join_names, plural
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.releases.kubernetes_removals import removed_in
 from talos_stacks.releases.versions import Contract, Version, image_version, parse_tag
 from talos_stacks.topology import Node
@@ -65,9 +66,9 @@ def check_removed_arguments(change: StackChange) -> Iterator[Finding]:
 def describe_upgrade(change: StackChange) -> Iterator[str]:
     """Describe the steps of the upgrade. Image changes that keep the version are not mentioned."""
     by_version = _nodes_by_other_version(change)
-    if not by_version:
+    names = {node.name for nodes in by_version.values() for node in nodes if not node.hold}
+    if not names:
         return
-    names = {node.name for nodes in by_version.values() for node in nodes}
     batches = len(list(RolloutOrder.of(change.topology).batches(names)))
     pace = "one at a time" if batches == len(names) else f"in {batches} {'batch' if batches == 1 else 'batches'}"
     steps = f"{plural(len(names), 'kubelet')}, {pace}; no node reboots"
@@ -75,7 +76,7 @@ def describe_upgrade(change: StackChange) -> Iterator[str]:
         components = join_names(component.name for component in CONTROL_PLANE)
         order = "one component and one control plane at a time"
         steps = f"{components} on {node_list(control_planes)}, {order}; then {steps}"
-    yield f"Kubernetes {join_names(sorted(by_version))} to {change.topology.versions.kubernetes}: {steps}"
+    yield f"{PLAN_NOTE}Kubernetes {join_names(sorted(by_version))} to {change.topology.versions.kubernetes}: {steps}"
 
 
 def _obstacle(argument: Argument, minor: Contract) -> str:

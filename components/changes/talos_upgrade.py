@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from talos_stacks.clients.talos.kubernetes_images import tag
 from talos_stacks.findings import Finding, Path
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.releases.compatibility import SUPPORT, upgrade_path_error
 from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology import Node
@@ -60,11 +61,13 @@ def describe_upgrades(change: StackChange) -> Iterator[str]:
     for node, old, new in _upgrades(change):
         running, desired = parse_tag(old.version), parse_tag(new.version)
         verb = "downgraded" if running and desired and desired < running else "upgraded"
-        affected[_describe_difference(old, new), verb].append(node)
+        if not node.hold:
+            affected[_describe_difference(old, new), verb].append(node)
     order = f"one control plane at a time, then {RolloutOrder.of(change.topology).describe_workers('worker')}"
     for (difference, verb), nodes in affected.items():
         outage = api_outage_suffix(change.topology, [node.name for node in nodes])
-        yield f"Talos {difference} on {node_list(nodes)}: each node is drained, {verb} and rebooted; {order}{outage}"
+        steps = f"each node is drained, {verb} and rebooted; {order}{outage}"
+        yield f"{PLAN_NOTE}Talos {difference} on {node_list(nodes)}: {steps}"
 
 
 def _managed_nodes(change: StackChange) -> Iterator[Node]:

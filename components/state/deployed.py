@@ -12,6 +12,9 @@ from talos_stacks.lifecycle.kubeadm_removal.spec import BACK
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig.config_images import ConfigImages as ConfigImages
+from talos_stacks.machineconfig.config_images import differ_by_images_only
+from talos_stacks.machineconfig.config_images import kubernetes_images as kubernetes_images
 from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.machinery import Configuration, KeyPair, parse_configuration
 from talos_stacks.machinery.secrets import encode_pem
@@ -20,46 +23,7 @@ from talos_stacks.pulumi_state import DeployedCluster, StateIndex, StateResource
 from talos_stacks.topology import Node
 
 _NO_RESOURCE = StateResource.of({})
-_ROLE = re.compile(r"^machine:\n    type: (\S+)$", re.MULTILINE)
-
-
-def _image_pattern(section: str, kind: str) -> re.Pattern[str]:
-    """Match a component's image in its v1alpha1 section or, from contract 1.14 on, in its own document.
-
-    The pattern relies on the provider's formatting. Parsing every config as YAML would add a second to a preview.
-    """
-    in_section = rf"^    {section}:\n(?: {{8}}.*\n)*? {{8}}image: (\S+)$"
-    in_document = rf"^kind: {kind}\n(?:(?!---).*\n)*? *image: (\S+)$"
-    return re.compile(f"{in_section}|{in_document}", re.MULTILINE)
-
-
-_INSTALLER = _image_pattern("install", "UnattendedInstallConfig")
-_KUBELET = _image_pattern("kubelet", "KubeletConfig")
-_KUBERNETES = {
-    "kube-apiserver": _image_pattern("apiServer", "KubeAPIServerConfig"),
-    "kube-controller-manager": _image_pattern("controllerManager", "KubeControllerManagerConfig"),
-    "kube-scheduler": _image_pattern("scheduler", "KubeSchedulerConfig"),
-    "kube-proxy": _image_pattern("proxy", "KubeProxyConfig"),
-    "kubelet": _KUBELET,
-}
-
-
-@dataclass(frozen=True)
-class ConfigImages:
-    """The installer and kubelet images of a machine config. An image that is not set is an empty string."""
-
-    installer: str
-    kubelet: str
-
-    @classmethod
-    def of(cls, config: str) -> "ConfigImages":
-        """Read the images from a config that the Talos provider has formatted."""
-        return cls(_search(_INSTALLER, config), _search(_KUBELET, config))
-
-
-def kubernetes_images(config: str) -> dict[str, str]:
-    """Return the image of each Kubernetes component in a config that the Talos provider has formatted."""
-    return {name: image for name, pattern in _KUBERNETES.items() if (image := _search(pattern, config))}
+_CONTROL_PLANE = re.compile(r"^machine:\n    type: controlplane$", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -91,7 +55,7 @@ class AppliedConfig:
     @property
     def is_controlplane(self) -> bool:
         """Whether the node was configured as a control plane."""
-        return _search(_ROLE, self.text) == "controlplane"
+        return bool(_CONTROL_PLANE.search(self.text))
 
     @cached_property
     def configuration(self) -> Configuration:
@@ -120,13 +84,7 @@ class AppliedConfig:
 
     def differs_by_images_only(self, config: str) -> bool:
         """Return whether another config differs only in images that the upgrades of Talos and Kubernetes roll out."""
-        return _without_images(self.text) == _without_images(config)
-
-
-def _without_images(config: str) -> str:
-    for image in (ConfigImages.of(config).installer, *kubernetes_images(config).values()):
-        config = config.replace(image, "")
-    return config
+        return differ_by_images_only(self.text, config)
 
 
 @dataclass(frozen=True)
@@ -255,8 +213,3 @@ def _server_url(kubeconfig: StateResource) -> str:
 
 def _string(value: Any) -> str:
     return value if isinstance(value, str) else ""
-
-
-def _search(pattern: re.Pattern[str], text: str) -> str:
-    match = pattern.search(text)
-    return match[match.lastindex or 1].strip("'\"") if match else ""

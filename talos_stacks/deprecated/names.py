@@ -40,6 +40,7 @@ MODULES = {
         f"talos_stacks.{name}": f"talos_stacks.releases.{name}"
         for name in ("compatibility", "kubernetes_removals", "talos_features", "versions")
     },
+    "talos_stacks.cli.commands.preview.batches": "talos_stacks.cli.commands.preview.rollout",
     "talos_stacks.git_ignore": "talos_stacks.project.git_ignore",
     "talos_stacks.key_readers": "talos_stacks.project.key_readers",
     "talos_stacks.project_lock": "talos_stacks.project.lock",

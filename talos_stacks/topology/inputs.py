@@ -36,6 +36,9 @@ class _NodeArgs:
     retire: bool | None = None
     """Remove the node from the cluster: it is drained, leaves etcd and is reset. Delete its entry after that
     update."""
+    hold: bool | None = None
+    """Leave the node as it is, running or not, while the rest of the cluster changes. Remove this to let it catch
+    up."""
     replaces: str | None = None
     """The name of the machine in `kubeadm.nodes` that this node replaces. That machine is removed once this node has
     joined."""

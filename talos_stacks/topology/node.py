@@ -42,6 +42,9 @@ class Node(Model):
     stack file's interface, gateway and VIP."""
     retire: Flag = False
     """Remove the node from the cluster: it is drained, leaves etcd and is reset. Delete its entry after that update."""
+    hold: Flag = False
+    """Leave the node as it is, running or not, while the rest of the cluster changes. Remove this to let it catch
+    up."""
     replaces: Domain | None = None
     """The name of the machine in `kubeadm.nodes` that this node replaces. That machine is removed once this node has
     joined."""

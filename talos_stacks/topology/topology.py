@@ -159,6 +159,19 @@ class Topology(Model):
         return staying
 
     @property
+    def held(self) -> tuple[Node, ...]:
+        """The nodes that updates leave as they are, in file order."""
+        return tuple(node for node in self.nodes if node.hold)
+
+    def without_held_nodes(self) -> Topology:
+        """Return a copy with the nodes that a rollout changes or waits for. It always needs a control plane."""
+        has_other = any(not node.hold for node in self.controlplanes)
+        nodes = tuple(node for node in self.nodes if not node.hold or (node.is_controlplane and not has_other))
+        if len(nodes) == len(self.nodes):
+            return self
+        return self.model_copy(update={"nodes": nodes, "bootstrap_node": None})
+
+    @property
     def retiring(self) -> tuple[Node, ...]:
         """The nodes to remove from the cluster, in file order."""
         return tuple(node for node in self._written if node.retire)

@@ -16,6 +16,8 @@ from talos_stacks.cli.commands.preview.text import lines, sections
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
+from talos_stacks.lifecycle.rollout.steps import Step as NodeStep
 from talos_stacks.machineconfig.impact import Impact
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.cli.fake_nodes import FakeNodes
@@ -29,6 +31,7 @@ DIAGNOSTICS = json.loads(Path(__file__).with_name("preview_diagnostics.json").re
 """By platform, the diagnostics of a first preview in the lab, as Pulumi prints them in text and with `--json`. The
 program also logged a note, and printed a line to each stream."""
 EDITED = ("disableManifestsDirectory: true", "disableManifestsDirectory: false")
+UPGRADE = NodeStep(StepKind.UPGRADE, drains=True, reboots=True)
 NO_STEPS = PulumiPreview((), (), ())
 
 
@@ -171,19 +174,18 @@ def test_json_has_the_pinned_keys() -> None:
     resources = (Step("create", "proxmoxve", "Vm", "w1", (), {}, {}),)
     summary = Preview("lab", talos=versions, kubernetes=versions, changed=changes, edited=changes, resources=resources)
     order = RolloutOrder((Group({"cp1": "controlplane"}),))
-    assert_pinned_keys("preview", json_format.to_json(replace(summary, order=order)))
+    plan = RolloutPlan({"cp1": (UPGRADE,)}, order, {"w1": (StepKind.CONFIG,)})
+    assert_pinned_keys("preview", json_format.to_json(replace(summary, rollout=plan)))
 
 
 def test_each_change_lists_its_batches_unless_an_upgrade_makes_it() -> None:
     workers = ("b1", "a1", "b2", "b3")
-    changes = (
-        ValueChange("machine.kubelet.image", "image", Impact.SERVICE, "", workers),
-        ValueChange("machine.env.A", "env", Impact.REBOOT, "", ("a1", "b3")),
-    )
-    order = RolloutOrder.of(zoned_topology(workers, workersAtOnce=2, soak=60))
-    summary = Preview("lab", talos=(VersionChange("v1", "v2", workers),), changed=changes, order=order)
+    changes = (ValueChange("machine.sysctls.a", "sysctl", Impact.LIVE, "", ("a1", "b3")),)
+    steps = dict.fromkeys(workers, (UPGRADE,)) | dict.fromkeys(("a1", "b3"), (UPGRADE, NodeStep(StepKind.CONFIG)))
+    plan = RolloutPlan(steps, RolloutOrder.of(zoned_topology(workers, workersAtOnce=2, soak=60)))
+    summary = Preview("lab", talos=(VersionChange("v1", "v2", workers),), changed=changes, rollout=plan)
     text = list(lines(summary))
-    assert "workers, 2 at a time, zone by zone" in text[0]
+    assert "workers, 2 at a time, zone by zone" in text[1]
     assert [line.strip() for line in text if "batches" in line] == [
         "batches in zone b: [b1] (soak 60 s) [b2, b3]",
         "batches in zone a: [a1]",
@@ -238,7 +240,7 @@ def test_every_format_shows_the_effect_under_the_apply_mode(nodes, mode, patch, 
     summary = summarize(nodes, query_nodes=False)
     assert {row["impact"] for row in json_format.to_json(summary)["configurations"]} == {impact.name.lower()}
     assert impact.value in "".join(lines(summary)) and impact.value in "".join(markdown.lines(summary))
-    assert summary.drained_nodes == (WORKERS if impact is Impact.REBOOT else ())
+    assert summary.rollout.drained == (WORKERS if impact is Impact.REBOOT else ())
 
 
 def test_removed_document_has_its_effect(fake_nodes):
@@ -261,24 +263,24 @@ def test_memberships_decide_which_nodes_leave_and_are_erased():
         step("replace", "replaced"),
         step("replace", "already-reset", stage="maintenance"),
         step("delete", "old-name", address="same"),
-        step("create", "new-name", address="same"),
+        step("create", "new-name", "ConfigurationApply", node="same"),
         step("create", "kubeadm-1", "Departure"),
     )
     summary = Preview.of("lab", PulumiPreview(steps, (), ()))
     assert dict(sections(summary))["Nodes that leave"] == ["half-retired, old-name"]
-    assert summary.drained_nodes == summary.erased_nodes == ("half-retired", "kubeadm-1", "replaced")
+    assert summary.rollout.drained == summary.rollout.erased == ("replaced", "half-retired", "kubeadm-1")
 
 
 def test_vm_is_drained_only_for_a_change_that_powers_it_off(nodes, monkeypatch):
-    monkeypatch.setattr("talos_stacks.cli.commands.preview.changes.PLATFORMS", {"bare-metal": PLATFORMS["proxmox"]})
+    monkeypatch.setattr("talos_stacks.cli.commands.preview.rollout.PLATFORMS", {"bare-metal": PLATFORMS["proxmox"]})
     old = {"cpu": {"cores": 2}, "disks": [{"size": 20}]}
-    changes = {"more-cores": {"cpu": {"cores": 4}}, "larger-disk": {"disks": [{"size": 40}]}}
+    changes = {WORKERS[0]: {"cpu": {"cores": 4}}, WORKERS[1]: {"disks": [{"size": 40}]}}
     steps = tuple(
         Step("update", "proxmoxve", "VmLegacy", name, (), old, old | new, old) for name, new in changes.items()
     )
     stack = read("lab", nodes.checkout)
     summary = build_preview(stack, PulumiPreview(steps, (), ()), nodes.state(stack))
-    assert (summary.drained_nodes, summary.erased_nodes) == (("more-cores",), ())
+    assert (summary.rollout.drained, summary.rollout.erased) == ((WORKERS[0],), ())
 
 
 def test_up_shows_the_manual_edits_that_it_overwrites(nodes):
@@ -289,4 +291,33 @@ def test_up_shows_the_manual_edits_that_it_overwrites(nodes):
     summary = build_preview(stack, NO_STEPS, nodes.state(stack), query_reapplied=True)
     shown = "\n".join(lines(summary)).partition("reverted by this update")[2]
     assert "- EnvironmentConfig:variables.SITE (not shown)  (needs a reboot; lab-worker-02)" in shown
-    assert "left alone" not in shown and summary.drained_nodes == ("lab-worker-02",)
+    assert "left alone" not in shown and summary.rollout.drained == ("lab-worker-02",)
+
+
+def test_version_change_fits_in_eight_lines_and_states_everything_once(nodes):
+    file = nodes.checkout / "Pulumi.lab.yaml"
+    file.write_text(file.read_text().replace("v1.13.9", "v1.13.10"))
+    old, new = ({"version": version, "schematic": "a" * 64} for version in ("v1.13.9", "v1.13.10"))
+    steps = [Step("update", "talos-lifecycle", "Release", name, (), old, new) for name in nodes.texts]
+    steps.append(Step("update", "talos-lifecycle", "Manifests", "manifests", (), {}, {}))
+    stack = read("lab", nodes.checkout)
+    digest = PulumiPreview(tuple(steps), (), (), ("plan: Talos v1.13.9 to v1.13.10",))
+    assert list(lines(build_preview(stack, digest, nodes.state(stack)))) == [
+        "Drained and rebooted: all 5 nodes",
+        "1. Talos: control planes one at a time, then workers, 1 at a time",
+        "   v1.13.9 -> v1.13.10",
+    ]
+
+
+@pytest.mark.parametrize("is_held", [False, True])
+def test_up_names_the_choices_for_a_dead_node_unless_it_is_held(nodes, is_held):
+    del nodes.texts["lab-worker-01"]
+    file = nodes.checkout / "Pulumi.lab.yaml"
+    values = yaml.safe_load(file.read_text())
+    values["config"]["talos-stacks:cluster"]["nodes"][3]["hold"] = is_held
+    file.write_text(yaml.safe_dump(values, sort_keys=False))
+    (nodes.checkout / "patches/worker/70-own.yaml").write_text(SYSCTL)
+    stack = read("lab", nodes.checkout)
+    shown = "\n".join(lines(build_preview(stack, NO_STEPS, nodes.state(stack), query_reapplied=True)))
+    assert ("Held: lab-worker-01, which misses a config change" in shown) is is_held
+    assert ("lab-worker-01: it is off" in shown and "`hold: true`" in shown) is not is_held

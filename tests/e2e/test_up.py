@@ -55,7 +55,7 @@ def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster:
     since = set_talos_version(cluster, "v1.13.10")
     cluster.fault(WORKER, "image-missing")
     failed = cluster.cli("up", "--yes", fails=True)
-    assert "each node is drained, upgraded and rebooted" in failed and "hook" not in failed
+    assert "Drained and rebooted: " in failed and "hook" not in failed
     assert f"{WORKER} (127.0.10.21): cannot pull" in failed and "-- talos-stacks up --stack lab" in failed
     cluster.clear(WORKER, "image-missing")
 

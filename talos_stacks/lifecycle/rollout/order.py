@@ -52,7 +52,7 @@ class RolloutOrder:
 
         def limit(pool: str) -> int:
             own = topology.roles[pool].workers_at_once if pool else None
-            return _count(own or topology.rollout.workers_at_once, len(pools[pool]))
+            return _count(own or topology.rollout.workers_at_once, sum(not node.hold for node in pools[pool]))
 
         workers = (Group(roles, limit(pool), zone) for zone, parts in zones.items() for pool, roles in parts.items())
         control_planes = Group({node.name: node.role for node in topology.controlplanes})
@@ -93,6 +93,11 @@ class RolloutOrder:
                     batch.append(name)
             if batch:
                 yield Batch(tuple(batch), group.zone)
+
+    def needed_for_api(self, names: Collection[str]) -> list[str]:
+        """Return those of the nodes without which the Kubernetes API is unavailable."""
+        control_planes = self.groups[0].roles if self.groups else {}
+        return [name for name in control_planes if name in names] if len(control_planes) < 3 else []
 
     def describe_workers(self, noun: str = "") -> str:
         """Describe the pace of the workers, such as ``2 at a time, zone by zone``. ``noun`` follows the number."""

@@ -42,7 +42,7 @@ _PLACEMENT = _keys("controlplane worker")
 _ZONE_NETWORK = _keys("gateway nameservers timeServers registryMirrors", proxy=_keys("http https noProxy"))
 
 _NODE = _keys(
-    "name role address zone image interface customLinks retire replaces data count from"
+    "name role address zone image interface customLinks retire hold replaces data count from"
     " cores memory diskSize vmId bios cpu mac tpm flavor availabilityZone type",
     reuse="host",
     review="adopt port bmc",

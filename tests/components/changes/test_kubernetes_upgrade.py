@@ -31,7 +31,7 @@ def test_next_minor_version_and_any_patch_release_are_accepted(old, new):
 
 def test_upgrade_note_lists_components_and_nodes_in_order():
     assert notes(upgrade("v1.35.2", "v1.36.1")) == [
-        "Kubernetes v1.35.2 to v1.36.1: kube-apiserver, kube-controller-manager, kube-scheduler and kube-proxy on"
+        "plan: Kubernetes v1.35.2 to v1.36.1: kube-apiserver, kube-controller-manager, kube-scheduler and kube-proxy on"
         " lab-controlplane-01, lab-controlplane-02 and lab-controlplane-03, one component and one control plane at a"
         " time; then 5 kubelets, one at a time; no node reboots"
     ]
@@ -41,7 +41,7 @@ def test_upgrade_note_lists_components_and_nodes_in_order():
 def test_note_for_one_drifted_worker_mentions_only_its_kubelet():
     change = upgrade("v1.36.1", "v1.36.1")
     change.state.kubernetes["lab-worker-02"] = {"kubelet": "ghcr.io/siderolabs/kubelet:v1.36.0"}
-    assert notes(change) == ["Kubernetes v1.36.0 to v1.36.1: 1 kubelet, one at a time; no node reboots"]
+    assert notes(change) == ["plan: Kubernetes v1.36.0 to v1.36.1: 1 kubelet, one at a time; no node reboots"]
 
 
 def test_each_component_of_a_partly_upgraded_node_is_checked():

@@ -34,7 +34,7 @@ def canary(talos: str) -> Edit:
 
 def test_upgrade_has_one_note_with_nodes_and_steps():
     assert notes_for(versions(talos="v1.13.10")) == [
-        f"Talos v1.13.9 to v1.13.10 on {ALL_NODES}: each node is drained, upgraded and rebooted; one control plane at"
+        f"plan: Talos v1.13.9 to v1.13.10 on {ALL_NODES}: each node is drained, upgraded and rebooted; one control plane at"
         " a time, then 1 worker at a time"
     ]
 
@@ -46,7 +46,7 @@ def test_older_patch_release_is_called_a_downgrade():
 
 def test_canary_image_upgrades_only_its_nodes():
     (note,) = notes_for(canary("v1.14.0"))
-    assert note.startswith("Talos v1.13.9 to v1.14.0 on lab-worker-02: ")
+    assert note.startswith("plan: Talos v1.13.9 to v1.14.0 on lab-worker-02: ")
     assert errors_for(canary("v1.14.0"), talos="v1.12.4") == [
         f"images.canary.talos: v1.14.0 cannot be installed on lab-worker-02; {upgrade_path_error('v1.12.4', 'v1.14.0')}"
     ]
@@ -57,12 +57,12 @@ def test_note_omits_nodes_that_are_already_upgraded():
     for name in ("lab-controlplane-01", "lab-controlplane-02", "lab-controlplane-03", "lab-worker-01"):
         change.state.releases[name] = InstalledTalos("v1.13.10", change.plan.schematics[name].id)
     (note,) = notes(change)
-    assert note.startswith("Talos v1.13.9 to v1.13.10 on lab-worker-02: ")
+    assert note.startswith("plan: Talos v1.13.9 to v1.13.10 on lab-worker-02: ")
 
 
 def test_version_drift_found_by_a_refresh_is_corrected():
     (note,) = notes_for(unchanged, talos="v1.13.7")
-    assert note.startswith("Talos v1.13.7 to v1.13.9 on lab-controlplane-01, ")
+    assert note.startswith("plan: Talos v1.13.7 to v1.13.9 on lab-controlplane-01, ")
 
 
 @pytest.mark.parametrize(("running", "desired"), [("v1.11.6", "v1.13.9"), ("v1.14.2", "v1.12.9")])
@@ -101,7 +101,7 @@ def test_long_node_list_is_shortened():
 
 def test_changed_extensions_count_as_an_upgrade():
     (note,) = notes_for(lambda cluster: cluster["images"]["default"]["extensions"].pop())
-    assert re.match(r"Talos v1\.13\.9 with other extensions or kernel arguments \(\w{8} to \w{8}\) on lab-", note)
+    assert re.match(r"plan: Talos v1\.13\.9 with other extensions or kernel arguments \(\w{8} to \w{8}\) on lab-", note)
 
 
 def test_downgrade_from_a_prerelease_gets_the_checks_of_its_release():

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from typing import Self
 
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
+from talos_stacks.cli.commands.preview.rollout import plan_of
 from talos_stacks.cli.commands.render import origins_table
 from talos_stacks.cli.configs.compare import ComparableConfig, running_and_rendered
 from talos_stacks.cli.configs.difference import cause_finder, format_change
@@ -18,19 +19,17 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
 from talos_stacks.health.reconfigure import reconfigure_hint
-from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan
 from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.impact import FORMAT, Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.manual_edits import manual_edits
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.pulumi_state import tokens
-from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.topology import Node, port_forwards
-from talos_stacks.topology.platforms import PLATFORMS
 
 _RELEASE, _KUBERNETES, _APPLY, _MANIFESTS = "Release", "Kubernetes", "ConfigurationApply", "Manifests"
 _SECRETS, _TALOS_ACCESS = "ManifestSecrets", "TalosAccess"
-_MEMBERSHIP, _DEPARTURE = "Membership", "Departure"
+_MEMBERSHIP = "Membership"
 KUBERNETES_IMAGES = {
     *(".".join((*component.path, "image")) for component in COMPONENTS),
     *(format_config_path(component.document, ("image",)) for component in COMPONENTS),
@@ -79,14 +78,12 @@ class Preview:
     manifests: bool = False
     """Whether manifests or their Secrets will be applied to the running cluster again."""
     resources: tuple[Step, ...] = ()
-    order: RolloutOrder = field(default=RolloutOrder(()))
+    rollout: RolloutPlan = field(default_factory=RolloutPlan)
     notes: tuple[str, ...] = ()
     talos_access: tuple[str, ...] = ()
     """The changes that follow from the stack key ``talosAccess``."""
-    erased_nodes: tuple[str, ...] = ()
-    """The existing nodes whose local data the cluster loses: those removed or replaced, including kubeadm nodes."""
-    restarted_machines: tuple[str, ...] = ()
-    """The nodes whose VMs the platform powers off for a change."""
+    changes_own_manifests: bool = False
+    """Whether ``manifests`` has another cause than the new versions, after which they are always synced."""
     reapplied: frozenset[str] = frozenset()
     """The existing nodes that get a config, which overwrites their manual edits."""
 
@@ -114,11 +111,12 @@ class Preview:
             tuple(sorted(leaving)),
             manifests=any(step.kind in (_MANIFESTS, _SECRETS) for step in digest.steps),
             resources=tuple(step for step in digest.steps if step.package not in tokens.NODE_PACKAGES),
+            changes_own_manifests=any(map(_changes_own_manifests, digest.steps)),
             notes=digest.notes,
             talos_access=tuple(
                 row for step in digest.steps if step.kind == _TALOS_ACCESS for row in _access_rows(step)
             ),
-            erased_nodes=tuple(sorted(_erased_nodes(digest.steps))),
+            rollout=plan_of(digest.steps),
         )
 
     def edits(self, *, overwritten: bool) -> list[ValueChange]:
@@ -128,15 +126,6 @@ class Preview:
             if names := tuple(name for name in edit.machines if (name in self.reapplied) == overwritten):
                 edits.append(replace(edit, machines=names))
         return edits
-
-    @property
-    def drained_nodes(self) -> tuple[str, ...]:
-        """The existing nodes that the update drains, in order to reboot, upgrade, power off or erase them."""
-        upgraded = (name for change in self.talos for name in change.machines)
-        applied = (*self.changed, *self.edits(overwritten=True))
-        rebooted = (name for change in applied if change.impact is Impact.REBOOT for name in change.machines)
-        staying = {*upgraded, *rebooted, *self.restarted_machines}.difference(self.rejoining)
-        return tuple(sorted(staying.union(self.erased_nodes)))
 
     @property
     def has_changes(self) -> bool:
@@ -169,38 +158,41 @@ def build_preview(
 ) -> Preview:
     """Create a preview with the machine config changes of deployed nodes. ``query_nodes`` adds manual edits.
 
-    ``query_reapplied`` adds only the edits that the update overwrites. Raises CliError if the stack is invalid.
+    ``query_reapplied`` adds only the edits that the update overwrites, and the nodes that it would wait for in vain.
+    Raises CliError if the stack is invalid.
     """
     summary = Preview.of(stack.name, digest)
     if summary.errors:
         return summary
     prepared = prepare(stack, state)
     topology = prepared.plan.topology
-    nodes = [node for node in topology.nodes if node.name in state.configurations]
+    nodes = [node for node in topology.nodes if node.name in state.configurations and not node.hold]
     planned = {
         node.name: _config_changes(prepared, node, state.configurations[node.name], upgrades=topology.installs(node))
         for node in nodes
     }
-    summary = replace(
-        summary,
-        changed=_merge_config_changes(planned),
-        order=RolloutOrder.of(topology),
-        restarted_machines=tuple(_restarted_machines(digest.steps, topology.platform.kind)),
-    )
     reapplied = {step.name for step in digest.steps if step.kind == _APPLY and step.op == "update"}
     reapplied.update(name for name, changes in planned.items() if changes)
-    summary = replace(summary, reapplied=frozenset(reapplied))
-    if query_nodes:
-        return _with_manual_edits(summary, prepared, state, nodes)
+    summary = replace(summary, changed=_merge_config_changes(planned), reapplied=frozenset(reapplied))
+    current = dict(state.configurations)
     # Ports that open only during an update are still closed. Its gates then warn about the edits.
-    if query_reapplied and reapplied and topology.platform.port_forward_mode != "during-up":
-        return _with_manual_edits(summary, prepared, state, [node for node in nodes if node.name in reapplied])
-    return summary
+    can_query = topology.platform.port_forward_mode != "during-up"
+    changes_nodes = reapplied or summary.rollout.steps or any(step.is_machine_update for step in digest.steps)
+    if query_nodes or (query_reapplied and can_query and changes_nodes):
+        address_map.use(port_forwards.forwarded_addresses(topology))
+        answers = running_configs.fetch_configs(nodes, accepted_credentials(nodes, state))
+        compared = [answer for answer in answers if query_nodes or answer.error or answer.node.name in reapplied]
+        summary = _with_manual_edits(summary, prepared, state, compared)
+        current |= {
+            answer.node.name: answer.text for answer in answers if answer.text and answer.node.name in reapplied
+        }
+    configs = {node.name: (current[node.name], prepared.final(node)) for node in topology.nodes if node.name in current}
+    return replace(summary, rollout=plan_of(digest.steps, topology, configs))
 
 
-def _with_manual_edits(summary: Preview, prepared: PreparedStack, state: State, nodes: Sequence[Node]) -> Preview:
-    address_map.use(port_forwards.forwarded_addresses(prepared.plan.topology))
-    answers = running_configs.fetch_configs(nodes, accepted_credentials(nodes, state))
+def _with_manual_edits(
+    summary: Preview, prepared: PreparedStack, state: State, answers: Sequence[running_configs.RunningConfig]
+) -> Preview:
     edited = {
         answer.node.name: _reverting_changes(
             prepared, answer.node, state.configurations[answer.node.name], answer.persistent or answer.text
@@ -264,21 +256,10 @@ def _rows(
     return [*rows, *(ValueChange(effect.path, f"~ {effect.path}", effect.impact, "") for effect in others)]
 
 
-def _erased_nodes(steps: Sequence[Step]) -> Iterator[str]:
-    """Yield the nodes that leave with their data. A renamed node keeps running, and a reset node has no data left."""
-    memberships = [step for step in steps if step.kind == _MEMBERSHIP]
-    new_addresses = {step.new.get("address") for step in memberships if step.op == "create"}
-    for step in memberships:
-        is_retired = step.op == "delete" and step.old.get("address") not in new_addresses
-        if (is_retired or step.op == "replace") and not step.old.get("stage"):
-            yield step.name
-    yield from (step.name for step in steps if step.kind == _DEPARTURE and step.op != "delete")
-
-
-def _restarted_machines(steps: Sequence[Step], platform: str) -> Iterator[str]:
-    for step in steps:
-        if step.is_machine_update and reboot_causes(step.old_inputs, step.new, PLATFORMS[platform].reboots, step.old):
-            yield step.name
+def _changes_own_manifests(step: Step) -> bool:
+    return step.kind == _SECRETS or (
+        step.kind == _MANIFESTS and not {"talos", "settings"}.issuperset(step.diff_reasons)
+    )
 
 
 def _merge_config_changes(changes: Mapping[str, Sequence[ValueChange]]) -> tuple[ValueChange, ...]:
@@ -323,6 +304,6 @@ def _kubernetes_rows(step: Step) -> Iterator[tuple[str, str, str]]:
         yield step.old["version"], step.new["version"], ""
         return
     before = {entry["node"]: entry["images"] for entry in step.old["nodes"]}
-    for entry in step.new["nodes"]:
+    for entry in (entry for entry in step.new["nodes"] if not entry.get("hold")):
         for component, image in entry["images"].items():
             yield before.get(entry["node"], entry["images"])[component], image, entry["node"]

@@ -2,8 +2,15 @@
 
 from typing import Any
 
-from talos_stacks.cli.commands.preview.batches import preview_batches
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
+from talos_stacks.lifecycle.rollout.steps import Step, StepKind
+
+_BATCHES = {
+    "machines": StepKind.MACHINE,
+    "talos": StepKind.UPGRADE,
+    "kubelets": StepKind.KUBERNETES,
+    "configurations": StepKind.CONFIG,
+}
 
 
 def to_json(summary: Preview) -> dict[str, Any]:
@@ -29,9 +36,21 @@ def to_json(summary: Preview) -> dict[str, Any]:
         "leaving": list(summary.leaving),
         "batches": [
             {"change": change, "zone": batch.zone or None, "machines": list(batch.nodes), "soak": batch.soak}
-            for change, batches in preview_batches(summary).items()
-            for batch in batches
+            for change, kind in _BATCHES.items()
+            for batch in summary.rollout.batches(kind)
         ],
+        "plan": [{"node": name, "steps": [*map(_step_json, steps)]} for name, steps in summary.rollout.steps.items()],
+        "held": [{"node": name, "misses": list(kinds)} for name, kinds in summary.rollout.held.items()],
+    }
+
+
+def _step_json(step: Step) -> dict[str, Any]:
+    return {
+        "kind": step.kind,
+        "drains": step.drains,
+        "reboots": step.reboots,
+        "erases": step.erases,
+        "tried": step.is_tried,
     }
 
 

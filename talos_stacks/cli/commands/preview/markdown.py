@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange
-from talos_stacks.cli.commands.preview.text import format_nodes, sections
+from talos_stacks.cli.commands.preview.text import format_nodes, headline, other_notes, sections
 from talos_stacks.findings import plural
 
 _MAX_LENGTH = 60_000
@@ -42,9 +42,8 @@ def _marker(stack: str) -> str:
 def _summary(preview: Preview) -> str:
     if preview.errors:
         return f"failed with {plural(len(preview.errors), 'error')}"
-    upgrades, changed = (*preview.talos, *preview.kubernetes), (*preview.changed, *preview.edited)
-    groups = [change.machines for change in upgrades] + [change.machines for change in changed]
-    machines = {name for names in (*groups, preview.joining, preview.rejoining, preview.leaving) for name in names}
+    edited = (name for change in (*preview.changed, *preview.edited) for name in change.machines)
+    machines = {*preview.rollout.steps, *edited}
     if not preview.has_changes:
         return "no changes"
     return f"changes to {plural(len(machines), 'node')}"
@@ -56,13 +55,15 @@ def _body(preview: Preview) -> Iterator[tuple[Sequence[str], str]]:
         fence = _fence(error, 3)
         # GitLab looks for quick actions and quotes at the start of a line. The fence's indent is not rendered.
         yield [f" {line}" for line in (fence, *error.splitlines(), fence)], f" {fence}"
+    if rows := [f"- **{title}:** {_code(nodes)}" for title, nodes in headline(preview.rollout)]:
+        yield [*rows, ""], ""
     yield _messages("warning", preview.warnings), ""
     for number, (title, rows) in enumerate(sections(preview), 1):
         changes = [row for row in rows if isinstance(row, ValueChange)]
         items = [f"   - {_code(row)}" for row in rows if isinstance(row, str)]
         table = [*_table(changes), *([""] if items else ())] if changes else []
         yield [f"{number}. **{title}**", "", *table, *items, ""], ""
-    yield _messages("note", preview.notes), ""
+    yield _messages("note", other_notes(preview)), ""
 
 
 def _messages(severity: str, messages: Sequence[str]) -> Sequence[str]:

@@ -3,25 +3,37 @@
 import re
 from collections.abc import Iterator, Sequence
 
-from talos_stacks.cli.commands.preview.batches import preview_batches
 from talos_stacks.cli.commands.preview.changes import KUBERNETES_IMAGES, Preview, ValueChange, VersionChange
 from talos_stacks.cli.output.batches import format_batches
 from talos_stacks.cli.output.terminal import colorize
 from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
+from talos_stacks.lifecycle.rollout.order import Batch
+from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE, RolloutPlan, StepKind
+from talos_stacks.machineconfig.impact import Impact
 
+_WITH_SCHEMATIC = re.compile(r"(v\S+) \((.+)\)")
+_TIMES = {1: "once", 2: "twice", 3: "three times"}
+_MISSED = {
+    StepKind.UPGRADE: "a Talos upgrade",
+    StepKind.KUBERNETES: "a Kubernetes upgrade",
+    StepKind.CONFIG: "a config change",
+}
 _DRIFT_HINT = "add the edit to a patch, or revert it with `talos-stacks up --refresh`"
 
 
 def lines(preview: Preview) -> Iterator[str]:
-    """Yield the errors, the warnings, the changes in rollout order, the notes, and whether it is rejected."""
+    """Yield the errors, who goes down, the changes in rollout order, the messages, and whether it is rejected."""
     for error in preview.errors:
         yield f"{colorize('error:', 'red')} {error}"
-    for warning in preview.warnings:
-        yield f"{colorize('warning:', 'yellow')} {warning}"
+    for title, nodes in headline(preview.rollout):
+        yield f"{colorize(f'{title}:', 'bold')} {nodes}"
     for number, (title, rows) in enumerate(sections(preview), 1):
         yield colorize(f"{number}. {title}", "bold")
         yield from (f"   {_format_config_change(row) if isinstance(row, ValueChange) else row}" for row in rows)
-    for note in preview.notes:
+    for warning in preview.warnings:
+        yield f"{colorize('warning:', 'yellow')} {warning}"
+    for note in other_notes(preview):
         yield f"{colorize('note:', 'bold')} {note}"
     if preview.errors:
         # Scripts look for a line that starts with this word, which is also the key of the errors in the JSON.
@@ -30,37 +42,63 @@ def lines(preview: Preview) -> Iterator[str]:
         yield f"no changes in {preview.stack}"
 
 
+def headline(plan: RolloutPlan) -> Iterator[tuple[str, str]]:
+    """Yield who is erased, rebooted or held, each as a title and its nodes."""
+    if plan.erased:
+        yield "Drained and erased", ", ".join(plan.erased)
+    rebooted: dict[str, list[str]] = {}
+    for name in plan.rebooted:
+        drains, reboots = sum(step.drains for step in plan.steps[name]), sum(step.reboots for step in plan.steps[name])
+        title = "Drained and rebooted" if reboots == 1 else f"Drained {_TIMES[drains]} and rebooted {_TIMES[reboots]}"
+        rebooted.setdefault(title, []).append(name)
+    for title, names in rebooted.items():
+        yield title, f"all {len(names)} nodes" if len(names) == len(plan.order.positions) > 2 else format_nodes(names)
+    if control_planes := plan.order.needed_for_api(plan.rebooted):
+        yield "The Kubernetes API is unavailable", f"during the reboot of {join_names(control_planes)}"
+    for name, kinds in plan.held.items():
+        yield (
+            "Held",
+            f"{name}, which misses {join_names(_MISSED[kind] for kind in kinds if kind in _MISSED) or 'nothing'}",
+        )
+
+
+def other_notes(preview: Preview) -> list[str]:
+    """Return the notes, without those in which the program tells the plan to users of plain Pulumi."""
+    return [note for note in preview.notes if not note.startswith(PLAN_NOTE)]
+
+
 def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange]]]:
     """Yield the title and rows of each section: the changes in rollout order, then what `up` leaves alone."""
-    order = f"control planes one at a time, then workers, {preview.order.describe_workers()}"
-    batches = {change: format_batches(batches) for change, batches in preview_batches(preview).items()}
-    changed = [change for change in preview.changed if not _repeats_upgrade(change, preview.kubernetes)]
-    manifests = [
-        "objects that differ from Talos's or the stack's manifests are applied, right after the control planes"
-    ]
+    plan = preview.rollout
+    order = f"control planes one at a time, then workers, {plan.order.describe_workers()}"
+    batches = {kind: _batch_rows(plan.batches(kind)) for kind in StepKind}
+    changed = [change for change in preview.changed if not _repeats_upgrade(change, preview)]
+    manifests = ["objects that differ from them are applied after the control planes"]
+    is_upgrade_only = (preview.talos or preview.kubernetes) and not (changed or preview.changes_own_manifests)
+    choices = [describe_choices("NODE")] if preview.unreachable else []
     candidates: tuple[tuple[str, Sequence[str | ValueChange]], ...] = (
         (
             "Platform resources",
             [f"{step.op} {step.kind} {step.name}{_format_reasons(step.diff_reasons)}" for step in preview.resources]
-            + batches["machines"],
+            + batches[StepKind.MACHINE],
         ),
-        (f"Talos, with a reboot: {order}", [_format_version(change) for change in preview.talos] + batches["talos"]),
+        (f"Talos: {order}", _talos_rows(preview) + batches[StepKind.UPGRADE]),
         (
             "Kubernetes, component by component",
-            [_format_version(change) for change in preview.kubernetes] + batches["kubelets"],
+            [_format_version(change) for change in preview.kubernetes] + batches[StepKind.KUBERNETES],
         ),
         ("Nodes that join", _node_rows(preview.joining)),
         ("Nodes that rejoin after being reset or recreated", _erased_rows(preview.rejoining)),
-        (f"Machine configs: {order}", [*changed, *batches["configurations"]]),
+        (f"Machine configs: {order}", [*changed, *batches[StepKind.CONFIG]]),
         (
             "Edited on the nodes, and reverted by this update: to keep an edit, add it to a patch",
             preview.edits(overwritten=True),
         ),
-        ("Manifests", manifests if preview.manifests else ()),
+        ("Manifests", manifests if preview.manifests and not is_upgrade_only else ()),
         ("Talos API access", preview.talos_access),
         ("Nodes that leave", _erased_rows(preview.leaving)),
         (f"Edited on the nodes, and left alone by `up`: {_DRIFT_HINT}", preview.edits(overwritten=False)),
-        ("Not compared, because the nodes are unreachable", preview.unreachable),
+        ("Unreachable, so a change of the other nodes waits for these", [*preview.unreachable, *choices]),
     )
     yield from ((title, rows) for title, rows in candidates if rows)
 
@@ -70,10 +108,32 @@ def format_nodes(names: Sequence[str]) -> str:
     return join_names(names, limit=4, conjunction="")
 
 
-def _repeats_upgrade(change: ValueChange, upgrades: Sequence[VersionChange]) -> bool:
-    """Return whether a change only sets the image, or the tag of one, that the Kubernetes section already shows."""
-    patterns = (rf": (\S+:|){re.escape(upgrade.old)} -> \1{re.escape(upgrade.new)}$" for upgrade in upgrades)
+def _repeats_upgrade(change: ValueChange, preview: Preview) -> bool:
+    """Return whether a change only sets the image, or the tag of one, that an upgrade's section already shows."""
+    if change.impact is Impact.UPGRADE:
+        return set(change.machines) <= set(preview.rollout.nodes_with(StepKind.UPGRADE))
+    patterns = (rf": (\S+:|){re.escape(upgrade.old)} -> \1{re.escape(upgrade.new)}$" for upgrade in preview.kubernetes)
     return change.path in KUBERNETES_IMAGES and any(re.search(pattern, change.text) for pattern in patterns)
+
+
+def _batch_rows(batches: Sequence[Batch]) -> list[str]:
+    """List the batches if they say more than the section's title."""
+    has_detail = any(batch.soak for batch in batches) or len({batch.zone for batch in batches} - {""}) > 1
+    return format_batches(batches) if has_detail else []
+
+
+def _talos_rows(preview: Preview) -> list[str]:
+    """Show a schematic only if it changes, and the nodes only if the headline has not named them."""
+    rows: dict[tuple[str, str], list[str]] = {}
+    for change in preview.talos:
+        old, new = _WITH_SCHEMATIC.fullmatch(change.old), _WITH_SCHEMATIC.fullmatch(change.new)
+        versions = (old[1], new[1]) if old and new and old[2] == new[2] else (change.old, change.new)
+        rows.setdefault(versions, []).extend(change.machines)
+    rebooted = set(preview.rollout.rebooted)
+    return [
+        _format_version(VersionChange(*versions, () if set(names) == rebooted else tuple(names)))
+        for versions, names in rows.items()
+    ]
 
 
 def _node_rows(names: Sequence[str]) -> Sequence[str]:

@@ -99,8 +99,8 @@ def _describe(stack: StackFile, preview: PulumiPreview, changes: Preview) -> lis
     lines = [*text.lines(changes)]
     if preview.steps and not changes.has_changes:  # in place of "no changes"
         lines[-1:] = [f"{step.op} {step.kind} {step.name}" for step in preview.steps]
-    if changes.drained_nodes:
+    if changes.rollout.drained:
         from talos_stacks.cli.deployed.outages import stack_loss_lines  # slow to import
 
-        lines += stack_loss_lines(stack, changes.drained_nodes, changes.erased_nodes)
+        lines += stack_loss_lines(stack, changes.rollout.drained, changes.rollout.erased)
     return lines

@@ -1,0 +1,69 @@
+"""Read and replace the images in a generated machine config, without parsing it."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+
+def _image_pattern(section: str, kind: str) -> re.Pattern[str]:
+    """Match a component's image in its v1alpha1 section or, from contract 1.14 on, in its own document.
+
+    The pattern relies on the provider's formatting. Parsing every config as YAML would add a second to a preview.
+    """
+    in_section = rf"^    {section}:\n(?: {{8}}.*\n)*? {{8}}image: (\S+)$"
+    in_document = rf"^kind: {kind}\n(?:(?!---).*\n)*? *image: (\S+)$"
+    return re.compile(f"{in_section}|{in_document}", re.MULTILINE)
+
+
+_INSTALLER = _image_pattern("install", "UnattendedInstallConfig")
+_KUBELET = _image_pattern("kubelet", "KubeletConfig")
+_KUBERNETES = {
+    "kube-apiserver": _image_pattern("apiServer", "KubeAPIServerConfig"),
+    "kube-controller-manager": _image_pattern("controllerManager", "KubeControllerManagerConfig"),
+    "kube-scheduler": _image_pattern("scheduler", "KubeSchedulerConfig"),
+    "kube-proxy": _image_pattern("proxy", "KubeProxyConfig"),
+    "kubelet": _KUBELET,
+}
+
+
+@dataclass(frozen=True)
+class ConfigImages:
+    """The installer and kubelet images of a machine config. An image that is not set is an empty string."""
+
+    installer: str
+    kubelet: str
+
+    @classmethod
+    def of(cls, config: str) -> "ConfigImages":
+        """Read the images from a config that the Talos provider has formatted."""
+        return cls(_search(_INSTALLER, config), _search(_KUBELET, config))
+
+
+def kubernetes_images(config: str) -> dict[str, str]:
+    """Return the image of each Kubernetes component in a config that the Talos provider has formatted."""
+    return {name: image for name, pattern in _KUBERNETES.items() if (image := _search(pattern, config))}
+
+
+def with_kubernetes_images(config: str, images: Mapping[str, str]) -> str:
+    """Return the config with other images for the components that it has."""
+    for name, image in images.items():
+        if image and (match := _KUBERNETES[name].search(config)):
+            start, end = match.span(match.lastindex or 1)
+            config = config[:start] + image + config[end:]
+    return config
+
+
+def differ_by_images_only(old: str, new: str) -> bool:
+    """Return whether two configs differ at most in images that the upgrades of Talos and Kubernetes roll out."""
+    return old == new or _without_images(old) == _without_images(new)
+
+
+def _without_images(config: str) -> str:
+    for image in (ConfigImages.of(config).installer, *kubernetes_images(config).values()):
+        config = config.replace(image, "")
+    return config
+
+
+def _search(pattern: re.Pattern[str], text: str) -> str:
+    match = pattern.search(text)
+    return match[match.lastindex or 1].strip("'\"") if match else ""
