@@ -12,6 +12,7 @@ import pulumi
 import pulumiverse_talos as talos
 
 from talos_stacks.deprecated.signatures import legacy_signature
+from talos_stacks.internal_variables import CHECK_DELETION, ONLY_STATE
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
@@ -21,7 +22,7 @@ from talos_stacks.pulumi_state import Resource, StateIndex, StateResource, token
 from talos_stacks.pulumi_state.inputs import reboot_causes
 from talos_stacks.topology import KubeadmNode, Node, Topology
 from talos_stacks.topology.platform_trust import check_platform_trust
-from talos_stacks.topology.state_check import CHECK_DELETION, DELETION_PREFIX, ONLY_STATE, RESULT_PREFIX
+from talos_stacks.topology.state_check import DELETION_PREFIX, RESULT_PREFIX
 
 from .bring_up import AdminConfigs, BringUpArgs, BringUpParent, register_bring_up
 from .changes.change import StackChange

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pulumi
 
-from talos_stacks.topology.state_check import ONLY_STATE
+from talos_stacks.internal_variables import ONLY_STATE
 
 from .cluster import Cluster, state_check_result
 from .cluster_args import ClusterArgs

@@ -3,11 +3,12 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import ApplyMode, Credentials, TalosError
 from talos_stacks.clients.talos.errors import NO_RESPONSE
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.health.try_mode import settled_configs
 from talos_stacks.machinery import Configuration, parse_configuration
 
@@ -36,7 +37,7 @@ class Amendment:
                         return configs
                     steps = self._plan((await client.version()).tag, configs)
                 if steps:
-                    wait_options.report(f"{label(machine)}: applying {self.description}")
+                    wait_options.report(progress.activity(machine, f"applying {self.description}"))
                 for mode, text in steps.items():
                     await client.apply(text, mode=mode)
             except TalosError as error:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 import pulumi
 
-from talos_stacks.findings import WARNING_PREFIX
+from talos_stacks import progress
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
@@ -17,10 +17,7 @@ from .registry import NodeRegistry
 
 def log_progress(line: str) -> None:
     """Send an operation's progress line to Pulumi, as a warning if it has that prefix."""
-    if line.startswith(WARNING_PREFIX):
-        pulumi.log.warn(line.removeprefix(WARNING_PREFIX))
-    else:
-        pulumi.log.info(line)
+    progress.route(line, info=pulumi.log.info, warn=pulumi.log.warn)
 
 
 @dataclass(frozen=True, repr=False)

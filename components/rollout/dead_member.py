@@ -6,10 +6,11 @@ DaemonSet's rolling update for its Node.
 
 import pulumi
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS
-from talos_stacks.health.polling import WaitOptions, label, not_ready
+from talos_stacks.health.polling import WaitOptions, not_ready
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.topology import Node, Topology
@@ -30,7 +31,9 @@ async def remove_dead_member(topology: Topology, node: Node, credentials: Creden
     async with wait_options.client_pool(credentials) as client_pool:
         member = EtcdMembership(task, client_pool, wait_options)
         if node.is_controlplane and await member.is_member():
-            pulumi.log.info(f"{label(node)}: is retiring and does not respond, so its etcd member is removed first")
+            pulumi.log.info(
+                progress.activity(node, "is retiring and does not respond, so its etcd member is removed first")
+            )
             try:
                 await member.force_remove()
             except (NotReady, TalosError) as error:
@@ -49,7 +52,9 @@ async def _delete_node(task: Task, client_pool: ClientPool, wait_options: WaitOp
         if node and (node.is_reporting or node.is_foreign):
             return False
         if node:
-            pulumi.log.info(f"{label(task.machine)}: is retiring and does not respond, so its Node is deleted first")
+            pulumi.log.info(
+                progress.activity(task.machine, "is retiring and does not respond, so its Node is deleted first")
+            )
             await machine_node.delete()
     except (NotReady, KubernetesError) as error:
         pulumi.log.warn(f"{error}; the Node of {task.machine.name} is deleted at the end of the update instead")

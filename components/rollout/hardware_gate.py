@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pulumi
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import API_RESPONDS, Unmet, in_maintenance
@@ -54,7 +55,9 @@ class HardwareGate(RolloutPart):
 
     def _reject(self, node: Node, errors: str) -> None:
         if errors in self._reported:
-            raise pulumi.RunError(f"{node.name} was not changed because the hardware check failed")
+            raise pulumi.RunError(
+                progress.consequence(f"{node.name} was not changed because the hardware check failed")
+            )
         if errors:
             self._reported.add(errors)
             raise pulumi.RunError(

@@ -16,8 +16,9 @@ from typing import TYPE_CHECKING
 
 import pulumi
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.health.polling import WaitOptions, label, report_heartbeats
+from talos_stacks.health.polling import WaitOptions, report_heartbeats
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
@@ -93,7 +94,6 @@ class Rollout:
             self._credentials,
             wait_options,
             without_etcd=self._blank_machines if is_half_created else (),
-            warn=pulumi.log.warn,
         )
         # In a kubeadm migration, a node that has yet to join is not unhealthy: it cannot start any earlier.
         present = (node for node in topology.nodes if not topology.migration or node.name in self._state.joined)
@@ -462,8 +462,7 @@ class Rollout:
         """Log periodically while the provider changes the node, because the provider logs nothing."""
 
         async def log_until_canceled() -> None:
-            message = f"{label(node)}: still waiting for the provider"
-            async with report_heartbeats(pulumi.log.info, lambda waited: f"{message} after {waited:.0f} s"):
+            async with report_heartbeats(pulumi.log.info, partial(progress.still_waiting, node, "the provider")):
                 await asyncio.Event().wait()
 
         self._heartbeats[node.name] = asyncio.create_task(log_until_canceled())

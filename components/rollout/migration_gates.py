@@ -2,6 +2,7 @@
 
 import asyncio
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import https
 from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.health import etcd
@@ -50,6 +51,7 @@ class MigrationGates(RolloutPart):
     async def wait_for_vip_release(self, node: Node) -> None:
         """Wait until keepalived has released the VIP, because two owners are worse than none. Raises NotReady."""
         vip, addresses = str(self._topology.network.vip), self._kubeadm_addresses
+        reported: set[str] = set()
 
         async def find_holder() -> Unmet | None:
             requests = (https.certificate(address, KUBERNETES_API_PORT) for address in (vip, *addresses))
@@ -57,6 +59,9 @@ class MigrationGates(RolloutPart):
             if vip_certificate is None or vip_certificate not in certificates:
                 return None
             holder = addresses[certificates.index(vip_certificate)]
+            if holder not in reported:
+                reported.add(holder)
+                self._wait_options.report(progress.notice(node, f"{holder} holds {vip}; {_KEEPALIVED_HINT}"))
             return Unmet(f"{holder} holds {vip}", _KEEPALIVED_HINT, f"keepalived to release {vip}")
 
         await poll_until(node, find_holder, self._wait_options)

@@ -2,7 +2,9 @@
 
 import asyncio
 from collections.abc import Mapping
+from functools import partial
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.errors import NO_RESPONSE
 from talos_stacks.health.conditions import in_maintenance
@@ -41,9 +43,8 @@ async def pull_installers(
             return f"{label(node)}: cannot pull {image}: {error.message}"
         if is_up_to_date[node.name]:
             return ""
-        progress = f"{label(node)}: still pulling {image}"
         try:
-            async with report_heartbeats(wait_options.report, lambda waited: f"{progress} after {waited:.0f} s"):
+            async with report_heartbeats(wait_options.report, partial(progress.heartbeat, node, f"pulling {image}")):
                 await client.pull(image, timeout=wait_options.timeout)
         except TalosError as error:
             failure = await explain_failed_pull(client_pool, node, image, error)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import pulumi
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.polling import label
 from talos_stacks.lifecycle.errors import OperationError
@@ -57,7 +58,7 @@ class ServerGate(RolloutPart):
         for node in self._announced:
             pulumi.log.warn(f"{label(node)}: {describe_boot(node)}")
         for node in self._retired():
-            pulumi.log.info(f"{label(node)}: its server is powered off if it is in maintenance mode")
+            pulumi.log.info(progress.activity(node, "its server is powered off if it is in maintenance mode"))
         if not self._nodes:
             return pulumi.ResourceHookBinding()
         return pulumi.ResourceHookBinding(before_create=[pulumi.ResourceHook("boot servers", self._before_create)])
@@ -85,7 +86,9 @@ class ServerGate(RolloutPart):
     async def _before_create(self, args: pulumi.ResourceHookArgs) -> None:
         errors = await self._boot_together() or (await self._boots[args.name]() if args.name in self._boots else "")
         if errors in self._reported:
-            raise pulumi.RunError(f"{args.name} was not changed because a server could not be booted")
+            raise pulumi.RunError(
+                progress.consequence(f"{args.name} was not changed because a server could not be booted")
+            )
         if errors:
             self._reported.add(errors)
             raise pulumi.RunError(errors)

@@ -8,9 +8,9 @@ import pulumi
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes import with_server
 from talos_stacks.findings import Finding
+from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS, ONLY_STATE
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Topology, port_forwards
-from talos_stacks.topology.state_check import ONLY_STATE
 
 
 def _contacts_nodes() -> bool:
@@ -22,7 +22,7 @@ def check_port_forwards(topology: Topology) -> list[str]:
     """Return an error if the gateway ports must be opened for this update, but it was started with plain Pulumi."""
     if (
         topology.platform.port_forward_mode != "during-up"
-        or os.environ.get(port_forwards.MANAGED_VARIABLE)
+        or os.environ.get(MANAGED_PORT_FORWARDS)
         or not _contacts_nodes()
     ):
         return []

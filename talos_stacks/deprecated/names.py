@@ -132,6 +132,9 @@ COMMANDS = {
 """The commands that replace ``python -m MODULE``."""
 
 NAMES = {
+    "talos_stacks.topology.port_forwards.MANAGED_VARIABLE": "talos_stacks.internal_variables.MANAGED_PORT_FORWARDS",
+    "talos_stacks.topology.state_check.CHECK_DELETION": "talos_stacks.internal_variables.CHECK_DELETION",
+    "talos_stacks.topology.state_check.ONLY_STATE": "talos_stacks.internal_variables.ONLY_STATE",
     "adoption.Adopted": "talos_stacks.migration.talos.ImportedCluster",
     "adoption.Said": "talos_stacks.migration.talos.NodeSpec",
     "adoption.Virtual": "talos_stacks.migration.talos.VirtualMachine",

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
+from talos_stacks import progress
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import NO_RESPONSE, Code, NotReady, TalosError, ignore_lost_connection
@@ -191,7 +192,7 @@ async def retry_failed_joins(
             client = await client_pool.client(node)
             service = (await client.services()).get("etcd")
             if service and failed_before_start(service) and _JOIN_FAILURE in service.message:
-                wait_options.report(f"{label(node)}: it has stopped trying to join etcd; rebooting it")
+                wait_options.report(progress.activity(node, "it has stopped trying to join etcd; rebooting it"))
                 with ignore_lost_connection():
                     await client.reboot()
                 return False

@@ -6,10 +6,10 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequen
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
+from talos_stacks import progress
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, Ports
-from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.health.conditions import (
     API_RESPONDS,
     IN_MAINTENANCE,
@@ -21,6 +21,7 @@ from talos_stacks.health.conditions import (
 
 T = TypeVar("T")
 Report = Callable[[str], None]
+"""Receives progress events as lines, which the functions of ``talos_stacks.progress`` format."""
 Checks = Iterable[tuple[Addressable, Sequence[Condition]]]
 """Pairs of a node and the conditions to wait for on it."""
 
@@ -146,7 +147,7 @@ async def poll_until(machine: Addressable, probe: Callable[[], Awaitable[T | Unm
     unmet, since = _NO_RESULT, start
 
     def line(waited: float) -> str:
-        return f"{label(machine)}: still waiting for {unmet.waiting_for} after {waited:.0f} s; last seen: {unmet.seen}"
+        return progress.still_waiting(machine, unmet.waiting_for, waited, unmet.seen)
 
     async with report_heartbeats(wait_options.report, line):
         while True:
@@ -158,7 +159,7 @@ async def poll_until(machine: Addressable, probe: Callable[[], Awaitable[T | Unm
                     unmet, since = result, since if result.final_after == unmet.final_after else clock()
             if unmet.waiting_for != reported:
                 reported = unmet.waiting_for
-                wait_options.report(f"{label(machine)}: waiting for {reported}")
+                wait_options.report(progress.wait(machine, reported))
             waited = clock() - start
             if unmet.final or clock() - since >= unmet.final_after or waited + delay > wait_options.timeout:
                 raise NotReady(label(machine), unmet.waiting_for, unmet.seen, unmet.hint, waited=waited)
@@ -185,7 +186,7 @@ async def report_heartbeats(report: Report, line: Callable[[float], str]) -> Asy
 
 def warn(report: Report, message: str) -> None:
     """Report a warning, such as a skipped precaution with its reason. Unlike progress, it stays on the screen."""
-    report(f"{WARNING_PREFIX}{message}")
+    report(progress.warning("", message))
 
 
 def label(machine: Addressable) -> str:

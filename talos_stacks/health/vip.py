@@ -8,11 +8,12 @@ import contextlib
 from collections.abc import Sequence
 from dataclasses import replace
 
+from talos_stacks import progress
 from talos_stacks.clients.talos.errors import NotReady, TalosError
 from talos_stacks.clients.talos.kubernetes_images import KUBELET
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health.conditions import Condition, Unmet
-from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.polling import WaitOptions, poll_until
 
 _TIMEOUT = 30.0  # seconds
 
@@ -31,11 +32,11 @@ async def hand_off(
             await (await client_pool.client(machine)).restart_service(KUBELET.name)
             short = replace(wait_options, timeout=min(wait_options.timeout, _TIMEOUT))
             await poll_until(machine, lambda: _moved(peers).unmet(client_pool, machine), short)
-            wait_options.report(f"{label(machine)}: moved the VIP to another control plane")
+            wait_options.report(progress.activity(machine, "moved the VIP to another control plane"))
     except (NotReady, TalosError):
         if holds:
             wait_options.report(
-                f"{label(machine)}: could not move the VIP, which is down while this API server restarts"
+                progress.warning(machine, "could not move the VIP, which is down while this API server restarts")
             )
 
 

@@ -2,13 +2,12 @@
 
 import os
 
+from talos_stacks.internal_variables import REVERT_EDITS
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.immutable_fields import parse_pair
 from talos_stacks.machineconfig.paths import Documents, format_config_path
 from talos_stacks.machineconfig.redaction import without_indexes
 
-REVERT_EDITS = "TALOS_STACKS_REVERT_EDITS"
-"""The environment variable in which `up --refresh` names the nodes that get even an unchanged config."""
 _PATH_DEPTH = 3
 _INSTALL = ("machine", "install")
 

@@ -7,10 +7,11 @@ Pulumi rejects a migration that changes the state in any run with --save-plan, -
 import os
 import re
 
+from talos_stacks.internal_variables import ONLY_STATE
 from talos_stacks.pulumi_cli.lock_holders import require_unlocked
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack, combined_output
-from talos_stacks.topology.state_check import ONLY_STATE, RESULT_PREFIX
+from talos_stacks.topology.state_check import RESULT_PREFIX
 
 _RESULT = re.compile(f"{re.escape(RESULT_PREFIX)}(.+)")
 

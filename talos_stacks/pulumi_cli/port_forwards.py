@@ -17,12 +17,13 @@ from pathlib import Path
 
 from talos_stacks.clients.scaleway import Client, ScalewayError
 from talos_stacks.clients.scaleway.gateway import Gateway, PortForward
+from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.processes import forward_signals_to
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import ScalewaySettings, Topology, TopologyError, load
-from talos_stacks.topology.port_forwards import MANAGED_VARIABLE, gateway_ports
+from talos_stacks.topology.port_forwards import gateway_ports
 
 _CLUSTER_CONFIG = f"{PROJECT}:cluster"
 _SECRET_KEY_NAME = "scalewaySecretKey"  # noqa: S105 - the name of a config key
@@ -54,7 +55,7 @@ class PortForwards:
         except BaseException:
             await self.close()
             raise
-        process = subprocess.Popen(command, cwd=folder, env={**os.environ, **variables, MANAGED_VARIABLE: "yes"})
+        process = subprocess.Popen(command, cwd=folder, env={**os.environ, **variables, MANAGED_PORT_FORWARDS: "yes"})
         with forward_signals_to(process):
             keep_open = asyncio.create_task(self._keep_open(last_message))
             code = await asyncio.to_thread(process.wait)

@@ -12,6 +12,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from talos_stacks.internal_variables import LAB_COPIES_VARIABLE, REHEARSAL_FOLDER
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.simulator import control
 from talos_stacks.simulator.settings import HOME, home
@@ -169,8 +170,8 @@ class Run:
             "TALOSCONFIG": str(self.folder / "talosconfig"),
             # Keeps access granted in the lab out of the user's own audit log.
             "XDG_STATE_HOME": str(self.folder / "user-state"),
-            "TALOS_STACKS_COPIES": str(self.project.resolve()),
-            "TALOS_STACKS_SNAPSHOTS": str(self.folder.resolve() / "snapshots"),
+            LAB_COPIES_VARIABLE: str(self.project.resolve()),
+            REHEARSAL_FOLDER: str(self.folder.resolve() / "snapshots"),
             "LAB_STACK": self.stack,
             HOME: str(self.home),
             control.SOCKET_VARIABLE: str(self.socket),

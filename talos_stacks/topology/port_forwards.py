@@ -8,8 +8,6 @@ from talos_stacks.findings import Finding, Path
 from talos_stacks.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.topology.topology import Topology
 
-MANAGED_VARIABLE = "TALOS_STACKS_DOOR"
-"""The environment variable that tells the program that the CLI opens the port forwards and closes them afterward."""
 _TALOS_BASE, _KUBERNETES_BASE = 50000, 40000
 """The gateway port for the network's first address, for the Talos API and the Kubernetes API."""
 _SPAN = 10_000

@@ -1,10 +1,9 @@
-"""The protocol by which a command makes the program run its state migrations or a check, and then stop."""
+"""The protocol by which a command makes the program run its state migrations or a check, and then stop.
 
-ONLY_STATE = "TALOS_STACKS_ONLY_STATE"
-"""The environment variable that requests it. The program stops with an error, so that Pulumi deletes nothing."""
+The program stops with an error, so that Pulumi deletes nothing.
+"""
+
 RESULT_PREFIX = "stopped after the state check; the next update "
-"""The start of that error, if anything is due. The rest of the line describes it."""
-CHECK_DELETION = "TALOS_STACKS_CHECK_DELETION"
-"""The environment variable that makes the program ask the platform whether it would delete every machine, and stop."""
+"""The start of the error for ``ONLY_STATE``, if anything is due. The rest of the line describes it."""
 DELETION_PREFIX = "stopped after the deletion check: "
-"""The start of that error. The rest of the line is a JSON list of the obstacles."""
+"""The start of the error for ``CHECK_DELETION``. The rest of the line is a JSON list of the obstacles."""

@@ -137,7 +137,7 @@ def test_lock_that_only_pulumi_can_read_is_removed_only_if_its_holder_is_dead(
 
 def test_failure_names_the_progress_the_cause_and_the_next_command(run: Run, updates: Updates) -> None:
     rows = Row("w1", ["made", "set up"]), Row("w2", ["made", "set up"]), Row("w3", unfinished="configuring")
-    updates.results.append(UpdateResult(255, 'after hook "health gate after join" failed: w3: is down', rows=rows))
+    updates.results.append(UpdateResult(255, "w3: is down", rows=rows))
     code, out, _ = run("up", "--yes", "--refresh")
     finished, unfinished, _, cause, resume = out.splitlines()[-5:]
     assert (code, finished, unfinished) == (

@@ -33,7 +33,7 @@ from talos_stacks import (
 )
 from talos_stacks.clients.talos import CredentialsError
 from talos_stacks.components import health, plan
-from talos_stacks.topology.state_check import ONLY_STATE
+from talos_stacks.internal_variables import ONLY_STATE
 from tests.checkout import ROOT
 from tests.components.mocked import KUBECONFIG, plain, requests, run_program
 from tests.components.scaleway import SECRETS as SCALEWAY_SECRETS

@@ -4,10 +4,11 @@ import json
 
 import pytest
 
+from talos_stacks.internal_variables import ONLY_STATE
 from talos_stacks.pulumi_cli.migrations import migrate
 from talos_stacks.pulumi_cli.plans import pulumi_arguments
 from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
-from talos_stacks.topology.state_check import ONLY_STATE, RESULT_PREFIX
+from talos_stacks.topology.state_check import RESULT_PREFIX
 
 PLAN, APPLY = ([command, "--stack", "prod", "plan.json"] for command in ("plan", "apply"))
 COMMON = ["--stack", "prod", "--non-interactive"]

@@ -1,22 +1,27 @@
-"""Errors, warnings and requests are found in Pulumi's output."""
+"""Errors, warnings and notices are found in Pulumi's events and on its standard error."""
 
-from talos_stacks.cli.output.progress.engine_output import EngineOutput
-from tests.simulator.recorded import engine_lines, parse
+import pytest
 
-ROW = " ~  talos-lifecycle:index:Release w1 updating (11s) [diff: ~version]; "
+from talos_stacks import progress
+from talos_stacks.cli.output.progress.engine_output import EngineOutput, Event
+from tests.simulator.recorded import engine_events, parse
 
 
-def notices(lines: list[str]) -> list[str]:
-    return [notice.text for notice in map(EngineOutput().feed, lines) if notice]
+def diagnostic(message: str, severity: str = "error") -> Event:
+    return {"diagnosticEvent": {"message": f"{message}\n", "severity": severity}}
+
+
+def notices(events: list[Event]) -> list[str]:
+    return [notice.text for notice in map(EngineOutput().observe, events) if notice]
 
 
 def test_only_the_first_cause_of_a_failure_remains() -> None:
-    (error,) = parse(engine_lines("failure")).errors
+    (error,) = parse(engine_events("failure")).errors
     assert error.startswith("lab-controlplane-02 (192.168.1.122): the installer failed with exit code 7")
 
 
 def test_error_keeps_its_further_lines() -> None:
-    (error,) = parse(engine_lines("refused")).errors
+    (error,) = parse(engine_events("refused")).errors
     assert [line.partition(":")[0] for line in error.splitlines()] == [
         "2 errors; nothing was changed",
         "  network.podSubnets",
@@ -24,32 +29,41 @@ def test_error_keeps_its_further_lines() -> None:
     ]
 
 
-def test_errors_with_the_same_first_line_stay_apart() -> None:
-    sections = [["  a:b:Vm (w1):", "    error: 1 error occurred:", f"      * {cause}"] for cause in ("a", "b", "a")]
-    errors = parse(["Diagnostics:", *(line for section in sections for line in section)]).errors
-    assert errors == ("1 error occurred:\n  * a", "1 error occurred:\n  * b")
+@pytest.mark.parametrize("prefix", ["", 'before hook "gate" failed: '])
+def test_consequence_is_hidden_whatever_its_wording(prefix: str) -> None:
+    messages = progress.consequence("w2 was left alone"), "w1: is down", "w1: is down"
+    assert parse([diagnostic(prefix + message) for message in messages]).errors == ("w1: is down",)
+
+
+def test_crash_without_an_error_of_its_own_shows_what_the_program_printed() -> None:
+    events = [diagnostic("MemoryError", "info#err"), diagnostic("update failed")]
+    assert parse(events).errors == ("update failed", "MemoryError")
+
+
+def test_mandatory_policy_is_a_cause() -> None:
+    violation = {"policyEvent": {"policyName": "tags", "enforcementLevel": "mandatory", "message": "no owner\n"}}
+    assert parse([violation, diagnostic("update failed")]).errors == ("policy tags: no owner",)
 
 
 def test_warning_is_shown_once_and_nothing_else() -> None:
-    (warning,) = parse(engine_lines("failure")).warnings
+    (warning,) = parse(engine_events("failure") * 2).warnings
     assert warning.startswith("no etcd snapshot is taken")
-    assert notices(engine_lines("failure")) == [f"warning: {warning}"]
+    assert notices(engine_events("failure") * 2) == [f"warning: {warning}"]
 
 
-def test_warning_does_not_absorb_a_following_message() -> None:
-    section = ["Diagnostics:", "  a:b:C (w1):", "    warning: one", "      two", "    w1: waiting for a reboot"]
-    lines = [f"{ROW}warning: one", f"{ROW}w1: waiting for a reboot", *section]
-    assert parse(lines).warnings == ("one\n  two",)
-    assert notices(lines) == ["warning: one", "  two"]
+def test_kind_decides_which_progress_stays_on_the_screen() -> None:
+    lines = [line("w1", "keepalived") for line in (progress.notice, progress.warning, progress.wait, progress.activity)]
+    assert notices([diagnostic(line, "info") for line in lines]) == ["note: w1: keepalived", "warning: w1: keepalived"]
 
 
-def test_request_to_the_user_is_shown_at_once() -> None:
-    request = "old-1 (10.5.0.11): ready for shutdown: power it off"
-    assert notices([f" -  talos-lifecycle:index:Departure old-1 deleting (3s) {request}"]) == [request]
+def test_private_key_in_an_event_is_redacted() -> None:
+    (error,) = parse([diagnostic(f"bad key:\n-----BEGIN EC PRIVATE KEY-----\n{'A' * 64}")]).errors
+    assert error == "bad key:\n[redacted]\n[redacted]"
 
 
-def test_lines_around_the_update_are_kept() -> None:
-    assert notices(["@ updating....^C received; cancelling."]) == ["^C received; cancelling."]
-    assert parse(["cannot open the gateway's ports"]).errors == ("cannot open the gateway's ports",)
-    locked = ["error: the stack is currently locked by 1 lock(s).", "  file://lock: created by me"]
-    assert parse(locked).errors == ("the stack is currently locked by 1 lock(s).\n  file://lock: created by me",)
+@pytest.mark.parametrize("stderr", ["cannot open the gateway's ports", "error: the stack is locked\n  created by me"])
+def test_failure_outside_the_engine_is_kept(stderr: str) -> None:
+    output = EngineOutput()
+    for line in stderr.splitlines():
+        output.feed(line)
+    assert output.errors == (stderr.removeprefix("error: "),)

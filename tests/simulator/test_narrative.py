@@ -8,7 +8,7 @@ import pytest
 from talos_stacks.simulator.rehearsal.narrative import figures, headline
 from talos_stacks.simulator.rehearsal.outcome import Failure, Kind, Outcome, Stage
 from talos_stacks.simulator.rehearsal.replay import History
-from tests.simulator.recorded import FAILURE, JOURNAL, KUBERNETES, TALOS, change, continued, engine_lines, parse
+from tests.simulator.recorded import FAILURE, JOURNAL, KUBERNETES, TALOS, change, continued, engine_events, parse
 
 KEPT = "etcd kept its quorum, and the Kubernetes API stayed available."
 
@@ -127,7 +127,7 @@ def test_lost_quorum_is_an_open_api_gap() -> None:
     ("cause", "reason"),
     [
         (
-            parse(engine_lines("refused")).errors[0],
+            parse(engine_events("refused")).errors[0],
             "network.podSubnets: 10.250.0.0/16 is not what this cluster was created with;"
             " existing pods and Services keep their addresses, splitting the cluster's network",
         ),

@@ -14,12 +14,12 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.lifecycle.node_removal.run import DESTROY
+from talos_stacks.internal_variables import CHECK_DELETION, DESTROY
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack, combined_output
 from talos_stacks.pulumi_state import StateIndex
 from talos_stacks.topology import Topology
-from talos_stacks.topology.state_check import CHECK_DELETION, DELETION_PREFIX
+from talos_stacks.topology.state_check import DELETION_PREFIX
 
 _ABOUT = """Destroy a cluster. This resets every reachable node, without draining it or checking etcd quorum. It
 then deletes the platform's resources, such as VMs, and removes the secrets from the state. Bare-metal

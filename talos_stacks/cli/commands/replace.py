@@ -14,6 +14,7 @@ from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_sta
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.internal_variables import WITHOUT_ETCD
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex
 
 _ABOUT = """Replace a node's machine in one update. Like `up`, this shows the plan, which includes all other
@@ -80,6 +81,5 @@ def _before_bootstrap(stack: StackFile, deployed: DeployedCluster) -> dict[str, 
     """Return the environment that keeps the removal from waiting for the etcd of a VM that never booted."""
     from talos_stacks.cli.deployed.cluster_context import load_topology  # these are slow to import, and rarely needed
     from talos_stacks.lifecycle.node.blank_machines import blank_machines
-    from talos_stacks.lifecycle.node_removal.run import WITHOUT_ETCD
 
     return {WITHOUT_ETCD: " ".join(blank_machines(load_topology(stack), deployed.applied_nodes))}

@@ -4,7 +4,8 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+import threading
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -52,19 +53,19 @@ def run_update(
     log.touch(mode=0o600)
     interrupts: list[int] = []
     with (
-        log.open("a", encoding="utf-8", buffering=1) as log_file,
+        log.open("ab", buffering=0) as log_file,
         _event_file(log.with_suffix(f".{os.getpid()}.events")) as events,
         progress.follow(events, title, verbose=verbose, brief=brief) as view,
     ):
         view.known_warnings = known_warnings
-        log_file.write(f"{title}\n")
+        log_file.write(f"{title}\n".encode())
         flags = ["--yes", "--skip-preview", "--non-interactive", "--color", "never", "--event-log", events.name]
         process = subprocess.Popen(
             [*pulumi, "up", *options, *flags],
             cwd=folder,
             env={**environment, "PULUMI_DEBUG_COMMANDS": "true"},  # enables --event-log
             stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
+            stderr=subprocess.PIPE,
         )
 
         def on_interrupt(number: int, _: object) -> None:
@@ -73,17 +74,23 @@ def run_update(
                 process.terminate()
             view.announce_stop(_ABANDONING if interrupts[1:] else _STOPPING)
 
-        with process, forward_signals_to(process):
-            signal.signal(signal.SIGINT, on_interrupt)
-            signal.signal(signal.SIGTERM, on_interrupt)
-            for output in process.stdout or ():
+        def copy(stream: IO[bytes] | None, show: Callable[[str], None]) -> None:
+            for output in stream or ():
                 if events.tell():  # Pulumi has opened the file, so a kill need not leave it behind
                     Path(events.name).unlink(missing_ok=True)
                 line = output.decode(errors="replace").rstrip("\r\n")
                 with suppress(OSError):  # a full disk or a closed pipe must not kill Pulumi in the middle of a step
-                    log_file.write(f"{redact_keys(line)}\n")
+                    log_file.write(f"{redact_keys(line)}\n".encode())
                 with suppress(OSError):
-                    view.engine_line(line)
+                    show(line)
+
+        with process, forward_signals_to(process):
+            signal.signal(signal.SIGINT, on_interrupt)
+            signal.signal(signal.SIGTERM, on_interrupt)
+            stderr_reader = threading.Thread(target=copy, args=(process.stderr, view.engine_line), daemon=True)
+            stderr_reader.start()
+            copy(process.stdout, view.display_line)
+            stderr_reader.join()
     if interrupts:
         return UpdateResult(INTERRUPTED, "interrupted", view.warnings, view.rows)
     if (code := process.returncode) < 0:

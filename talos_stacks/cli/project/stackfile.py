@@ -13,14 +13,12 @@ from talos_stacks import findings
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.findings import Finding, secret_placeholder
+from talos_stacks.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.project import PROJECT
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.stackfile import KEYS, PARTS
 from talos_stacks.topology.stackfile.origins import ValueOrigins
 from talos_stacks.topology.stackfile.values import is_encrypted
-
-LAB_COPIES_VARIABLE = "TALOS_STACKS_COPIES"
-"""The environment variable with the folder of the stack file copies that Pulumi reads in a rehearsal."""
 
 
 @dataclass(frozen=True)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any
 
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
 from talos_stacks.clients.kubernetes.nodes import nodes
 from talos_stacks.findings import join_names, plural
@@ -16,6 +17,7 @@ _CORDON_TAINT = "node.kubernetes.io/unschedulable"
 _FINISHED_PHASES = frozenset({"Succeeded", "Failed"})
 _REPEAT_INTERVAL = 30.0
 """Seconds after which an unchanged progress line is repeated."""
+_TERMINATING = "terminating"
 _POLL_INTERVAL = 1.0  # seconds
 _HINT = "free up capacity on other nodes, or relax the PodDisruptionBudget (`kubectl get pdb -A`)"
 _ONLY_NODE_HINT = "no other Node can take these pods; in a cluster of one node, set `rollout.drain.timeout: 0`"
@@ -118,9 +120,11 @@ async def drain(
         if not remaining:
             return
         names = join_names(sorted(remaining), limit=3)
-        line = f"{node}: waiting for {plural(len(remaining), 'pod')} to be evicted: {names}"
+        condition = f"{plural(len(remaining), 'pod')} to be evicted: {names}"
+        obstacle = min(set(remaining.values()) - {_TERMINATING}, default="")
+        line = progress.wait(node, condition, obstacle)
         if line != last_line or clock() - reported >= _REPEAT_INTERVAL:
-            report(line if line != last_line else f"{line}, after {clock() - start:.0f} s")
+            report(line if line != last_line else progress.still_waiting(node, condition, clock() - start, obstacle))
             last_line, reported = line, clock()
         if clock() - start + pause > timeout:
             waited, hints = clock() - start, targets.hints(remaining)
@@ -196,4 +200,4 @@ async def _evict(client: Client, pod: Pod) -> str:
         await client.post(f"/api/v1/namespaces/{pod.namespace}/pods/{pod.name}/eviction", eviction)
     except KubernetesError as error:
         return "" if error.status in {HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT} else error.message
-    return "terminating"
+    return _TERMINATING

@@ -2,9 +2,10 @@
 
 import asyncio
 
+from talos_stacks import progress
 from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.kubeadm_removal.openstack_server import Server, UnknownServerError
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
@@ -78,8 +79,10 @@ class Power:
 
     async def power_off(self) -> None:
         """Stop the server, or ask the operator to power it off, and wait. Raises NotReady and OperationError."""
-        action = "stopping its server" if self._server else f"ready for shutdown: {self._hint}"
-        self._wait_options.report(f"{label(self._machine)}: {action}")
+        if self._server:
+            self._wait_options.report(progress.activity(self._machine, "stopping its server"))
+        else:
+            self._wait_options.report(progress.notice(self._machine, f"ready for shutdown: {self._hint}"))
 
         async def probe() -> Unmet | None:
             if self._server:

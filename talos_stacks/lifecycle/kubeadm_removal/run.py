@@ -4,12 +4,13 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from functools import partial
 
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.openstack import Cloud, Session
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool, has_talos
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import Report, WaitOptions, label, poll_until
+from talos_stacks.health.polling import Report, WaitOptions, poll_until
 from talos_stacks.lifecycle.kubeadm_removal.openstack_ports import ServerNetwork
 from talos_stacks.lifecycle.kubeadm_removal.power import Power
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
@@ -78,7 +79,7 @@ class _Removal:
             if step is KubeadmRemovalStep.NOTHING:
                 await self._release_network()
                 return
-            self._wait_options.report(f"{label(self._machine)}: next: {step.value}")
+            self._wait_options.report(progress.step(self._machine, step.value))
             await self._steps[step]()
 
     async def _is_replaced(self) -> bool:

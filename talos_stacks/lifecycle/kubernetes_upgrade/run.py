@@ -1,11 +1,12 @@
 """Upgrade Kubernetes, one component at a time: on one control plane after another, and the kubelets in batches."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.kubernetes_images import (
@@ -193,7 +194,7 @@ class _Upgrade:
         image = member.images[component.name]
         try:
             async with report_heartbeats(
-                self._wait_options.report, _with_elapsed(f"{label(member.machine)}: still pulling {image}")
+                self._wait_options.report, partial(progress.heartbeat, member.machine, f"pulling {image}")
             ):
                 client = await self._client_pool.client(member.machine)
                 await client.pull_component(component, image, timeout=self._wait_options.timeout)
@@ -215,7 +216,7 @@ class _Upgrade:
                 if images(text).get(component.name) != image:
                     await gates.wait_for_other_api_servers(member)
                     await gates.hand_off_vip(member, component)
-                    self._wait_options.report(f"{label(member.machine)}: next: {component.name} {tag(image)}")
+                    self._wait_options.report(progress.step(member.machine, f"{component.name} {tag(image)}"))
                     await client.apply(_patched(member, text, component, image), mode=ApplyMode.NO_REBOOT)
                 return await gates.unmet(member, component, image)
             except TalosError as error:
@@ -226,10 +227,6 @@ class _Upgrade:
                 return Unmet(str(error), f"see `talosctl -n {member.machine.address} containers -k`", waiting_for)
 
         await poll_until(member.machine, probe, self._wait_options)
-
-
-def _with_elapsed(line: str) -> Callable[[float], str]:
-    return lambda waited: f"{line} after {waited:.0f} s"
 
 
 def _patched(member: NodeImages, text: str, component: Component, image: str) -> str:

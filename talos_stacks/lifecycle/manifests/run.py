@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError, inventory, rollouts
 from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from talos_stacks.clients.talos import Credentials
@@ -124,8 +125,11 @@ class _Sync:
             groups[self._listing.display_name(self._desired[reference].manifest), by].append(str(reference))
         for (manifest, by), objects in groups.items():
             self._wait_options.report(
-                f"{', '.join(objects)} of {manifest}: skipped, because {by} took over the fields that would change;"
-                f" remove it from the patch to hand it over permanently, or take it back ({MANUAL})"
+                progress.notice(
+                    "",
+                    f"{', '.join(objects)} of {manifest}: skipped, because {by} took over the fields that would change;"
+                    f" remove it from the patch to hand it over permanently, or take it back ({MANUAL})",
+                )
             )
 
     def _name(self, reference: Reference) -> str:

@@ -6,6 +6,7 @@ manifest. It stops at an object that is annotated with another inventory (go-kub
 
 from collections.abc import Mapping
 
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, inventory, managers
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
 from talos_stacks.clients.talos import Credentials
@@ -43,11 +44,15 @@ class _Writer:
             control_planes, self._client_pool, self._wait_options, "the Secrets to be written", self._write
         )
         for reference, by in self._outcome.taken_over.items():
-            report(f"{reference}: skipped, because {by} took it over; remove it or take it back ({MANUAL})")
+            report(
+                progress.notice(
+                    "", f"{reference}: skipped, because {by} took it over; remove it or take it back ({MANUAL})"
+                )
+            )
         if self._outcome.rejected:
             raise OperationError(f"{format_reasons(self._outcome.rejected)}; {REJECTED_HINT}")
         for reference in self._postponed:
-            report(f"{reference} {_NO_NAMESPACE}; run `up` again once it does")
+            report(progress.notice("", f"{reference} {_NO_NAMESPACE}; run `up` again once it does"))
         return dict.fromkeys(map(str, self._postponed), _NO_NAMESPACE)
 
     async def _write(self, api: Client) -> str:

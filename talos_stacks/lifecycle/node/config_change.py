@@ -3,10 +3,11 @@
 Left to the apply, Talos would reboot at once with all pods on the node, or from 1.14 on not reboot at all.
 """
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import NO_RESPONSE
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.lifecycle.node.reboot import GOING_DOWN
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
@@ -42,7 +43,7 @@ class ConfigChange:
             return False
         if reasons:
             report = self._wait_options.report
-            report(f"{label(self._task.machine)}: its configuration needs a reboot: {', '.join(reasons)}")
+            report(progress.activity(self._task.machine, f"its configuration needs a reboot: {', '.join(reasons)}"))
             self.prior = await stage_and_reboot(self._task, self._config, self._credentials, report)
         # Without a reboot, do not wait for the Kubernetes API: this config may be what repairs it.
         await self.uncordon(wait=bool(reasons))

@@ -7,11 +7,12 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED, NEEDS_REBOOT
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import WaitOptions, label, poll_until
+from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.health.try_mode import GRACE, mark_as_tried
 
 Gate = Callable[[float], Awaitable[None]]
@@ -61,13 +62,14 @@ class ConfigTrial:
             ) from None
         if failure:
             raise TrialError(failure)
-        self._wait_options.report(f"{label(self._machine)}: the network change works, and is kept")
+        self._wait_options.report(progress.activity(self._machine, "the network change works, and is kept"))
 
     async def _start(self) -> bool:
         """Return whether the trial has started. A request is repeated only if it is known not to have arrived."""
         self._wait_options.report(
-            f"{label(self._machine)}: trying its network change; Talos reverts it after {self._seconds} s"
-            " unless it works"
+            progress.activity(
+                self._machine, f"trying its network change; Talos reverts it after {self._seconds} s unless it works"
+            )
         )
         attempts = self._wait_options.attempts
         while True:

@@ -4,6 +4,7 @@ import contextlib
 from collections.abc import AsyncIterator, Collection, Sequence
 from enum import Enum, auto
 
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.health.conditions import BOOTED
@@ -61,7 +62,7 @@ async def _clean_up(
         if occasion is not Occasion.BEFORE_UPDATE:
             warn(report, f"{node.name}: stays cordoned, because it is not ready; run `talos-stacks up` once it is")
     elif await lift_own_cordon(api, node):
-        report(f"{node.name}: removed the cordon that an earlier run left")
+        report(progress.notice(node.name, "removed the cordon that an earlier run left"))
 
 
 async def _is_running(machine: NodeRef, credentials: Credentials) -> bool:

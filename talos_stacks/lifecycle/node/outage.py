@@ -15,6 +15,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import replace
 from enum import Enum, auto
 
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError, Node
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.models import Stage
@@ -111,7 +112,9 @@ class NodeOutage:
         marker = command_marker_in(node.annotations) if node else None
         if marker and marker.command == command and marker.boot != boot:
             self.prior = PriorState(marker.was_ready, marker.was_serving)
-            self._wait_options.report(f"{label(self._machine)}: an interrupted `{command}` has already rebooted it")
+            self._wait_options.report(
+                progress.activity(self._machine, f"an interrupted `{command}` has already rebooted it")
+            )
             return
 
         async def mark_and_act() -> None:

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 
+from talos_stacks import progress
 from talos_stacks.lifecycle.errors import OperationError
 
 ARRIVAL_SECONDS = 2.0
@@ -35,7 +36,7 @@ class RetirementQueue:
                         await self._changed.wait_for(lambda: self._arrived.issuperset(order))
                 await self._changed.wait_for(lambda: not self._is_busy and rank == min(self._ranks.values()))
                 if self._failed:
-                    raise OperationError(f"{name} was not removed because {self._failed} failed")
+                    raise OperationError(progress.consequence(f"{name} was not removed because {self._failed} failed"))
                 self._is_busy = True
             yield
             self._is_busy = False

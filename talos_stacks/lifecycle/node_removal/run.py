@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError, Node
 from talos_stacks.clients.talos import Client, Credentials, NotReady, RebootMode, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
@@ -16,6 +17,7 @@ from talos_stacks.health import etcd
 from talos_stacks.health.conditions import Unmet, in_maintenance
 from talos_stacks.health.polling import Report, WaitOptions, label, poll_until
 from talos_stacks.health.probes import NODE_PROBE
+from talos_stacks.internal_variables import DESTROY, WITHOUT_ETCD
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.etcd_member import EtcdMembership
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
@@ -24,10 +26,6 @@ from talos_stacks.lifecycle.node.spec import KubeadmMachine
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.node_removal.steps import RemovalObservation, RemovalState, RemovalStep, next_step
 
-DESTROY = "TALOS_STACKS_DESTROY"
-"""The environment variable that is set when the whole cluster is destroyed, which skips drains and quorum checks."""
-WITHOUT_ETCD = "TALOS_STACKS_WITHOUT_ETCD"
-"""The environment variable that names, separated by spaces, the blank machines of a cluster without a bootstrap."""
 _DEAD_AFTER = 30.0
 """Seconds without a response after which a machine counts as dead, if its Node is not ready either."""
 _ATTEMPTS = 5
@@ -66,7 +64,7 @@ async def is_up(membership: Membership, credentials: Credentials) -> bool:
 
 async def remove_old_name(membership: Membership, credentials: Credentials, report: Report) -> None:
     """Delete the stale Node of a machine that keeps running under a new name. Raises OperationError."""
-    report(f"{label(membership.machine)}: the machine keeps running under a new name; deleting its old Node")
+    report(progress.activity(membership.machine, "the machine keeps running under a new name; deleting its old Node"))
     async with operation_context(membership.timeout, credentials, report) as (client_pool, wait_options):
         await MachineNode(membership, client_pool, wait_options).delete_old_name()
 
@@ -122,7 +120,7 @@ class _Removal:
                 step = next_step(observed)
                 if step is RemovalStep.NOTHING:
                     break
-                self._wait_options.report(f"{label(self._machine)}: {observed.state.value}; next: {step.value}")
+                self._wait_options.report(progress.step(self._machine, step.value, observed.state.value))
                 await self._steps[step]()
             except (KubernetesError, TalosError) as error:
                 attempts -= 1
@@ -150,7 +148,9 @@ class _Removal:
                 return state
             member, node = await self._cluster_entries()
             if state is RemovalState.UNREACHABLE and node and node.is_foreign:
-                self._wait_options.report(f"{label(self._machine)}: skipped, because it runs {node.system}, not Talos")
+                self._wait_options.report(
+                    progress.activity(self._machine, f"skipped, because it runs {node.system}, not Talos")
+                )
                 return RemovalObservation(state, member=False, node=False)
             if member is None:
                 hint = "restore quorum first; run `talosctl etcd members` against each control plane"
@@ -198,7 +198,7 @@ class _Removal:
             what, outcome = "the reset to power the machine off", "treating the machine as powered off"
         if silent < longest:
             return Unmet("no response", "check the node's console", what)
-        self._wait_options.report(f"{label(self._machine)}: no response for {silent:.0f} s; {outcome}")
+        self._wait_options.report(progress.activity(self._machine, f"no response for {silent:.0f} s; {outcome}"))
         return None
 
     async def _leave(self) -> None:
@@ -273,7 +273,9 @@ class _Removal:
 
     async def _drop_config(self, client: Client) -> None:
         """Talos cannot reset a machine without STATE, but that machine loses its config when it goes down."""
-        self._wait_options.report(f"{label(self._machine)}: Talos is not installed, so there is nothing to wipe")
+        self._wait_options.report(
+            progress.activity(self._machine, "Talos is not installed, so there is nothing to wipe")
+        )
         await (client.reboot(RebootMode.POWERCYCLE) if self._membership.reboot else client.shutdown(force=True))
 
     async def _wait(self) -> None:

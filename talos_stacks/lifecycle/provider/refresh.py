@@ -4,13 +4,14 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError, inventory
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.kubernetes_images import images
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import in_maintenance
-from talos_stacks.health.polling import Report, WaitOptions, label
+from talos_stacks.health.polling import Report, WaitOptions
 from talos_stacks.health.probes import QUICK_PROBE
 from talos_stacks.health.reconfigure import UNVERIFIED, is_confirmed, reconfigure_hint
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
@@ -55,7 +56,9 @@ async def membership(
                 if is_confirmed(spec.machine.name) or await _was_removed(spec, client_pool, wait_options):
                     return {"stage": MAINTENANCE}
                 report(
-                    f"{label(spec.machine)}: {UNVERIFIED}, so it is left alone; {reconfigure_hint(spec.machine.name)}"
+                    progress.notice(
+                        spec.machine, f"{UNVERIFIED}, so it is left alone; {reconfigure_hint(spec.machine.name)}"
+                    )
                 )
                 return None
             return (

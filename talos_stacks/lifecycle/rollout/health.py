@@ -6,6 +6,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health import etcd
@@ -49,10 +50,11 @@ class HealthProbe:
     ) -> None:
         """``leaving`` are control planes that are still etcd members, but are removed in this update.
 
-        ``without_etcd`` names nodes that count as having no etcd if they do not respond. Without ``warn``, warnings are
-        reported like progress.
+        ``without_etcd`` names nodes that count as having no etcd if they do not respond. ``warn`` receives the
+        warnings that ``wait_options.report`` would get.
         """
-        self._warn = warn or wait_options.report
+        if warn:
+            wait_options = replace(wait_options, report=partial(progress.route, info=wait_options.report, warn=warn))
         self._without_etcd = without_etcd
         self._topology = topology
         self._leaving = leaving
@@ -130,7 +132,8 @@ class HealthProbe:
     async def wait_until_safe_to_reboot(self, node: Node) -> None:
         """Wait for the quorum check if the node is a control plane, and warn if other control planes do not vote."""
         if node.is_controlplane and (decision := await self.wait_for_quorum(node)).non_voters:
-            self._warn(f"{node.name} goes down with reduced etcd fault tolerance: {decision.message}")
+            risk = f"goes down with reduced etcd fault tolerance: {decision.message}"
+            self._wait_options.report(progress.warning(node, risk))
 
     async def wait_for_control_planes(self, node: Node) -> None:
         """Wait until all control planes other than ``node`` are healthy."""

@@ -4,8 +4,9 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.health.polling import Report, WaitOptions, label
+from talos_stacks.health.polling import Report, WaitOptions
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.kubernetes_node import marker_and_cordon, operation_context
 from talos_stacks.lifecycle.node.leftover_cordons import forgetting_command
@@ -86,7 +87,7 @@ class RollingReboot:
         await self._scheduler.acquire(node, reboot, interrupted=interrupted, change=NodeChange("reboot"))
         await self._scheduler.release_when_healthy(node, after=finish)
         self.rebooted.append(node.name)
-        self._wait_options.report(f"{label(node)}: is back")
+        self._wait_options.report(progress.activity(node, "is back"))
 
     async def _get_credentials(self) -> Credentials:
         return self._credentials
@@ -98,7 +99,7 @@ async def reboot_node(task: Outage, credentials: Credentials, report: Report) ->
         outage = NodeOutage(task, client_pool, wait_options)
         node_reboot = NodeReboot(task, outage.node, client_pool, wait_options)
         boot = await node_reboot.current_boot()
-        report(f"{label(task.machine)}: next: drain and reboot")
+        report(progress.step(task.machine, "drain and reboot"))
         reboot, wait = partial(node_reboot.reboot, boot), partial(node_reboot.wait_for_reboot, boot)
         await outage.take_down_once(_COMMAND, boot, Disruption.REBOOT, reboot, wait)
     return outage.prior

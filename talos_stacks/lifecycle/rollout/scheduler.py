@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.health.propagation import SETTLE
 from talos_stacks.lifecycle.rollout.health import HealthProbe
@@ -252,7 +253,9 @@ class RolloutScheduler:
             self._soaking[node.name] = kind
         if self._failed_node:
             self.release(node)
-            raise RolloutStopped(f"{node.name} was not changed because {self._failed_node} failed")
+            raise RolloutStopped(
+                progress.consequence(f"{node.name} was not changed because {self._failed_node} failed")
+            )
 
     async def _take_slot_to_join(self, take_slot: Callable[[], Awaitable[None]]) -> None:
         """Preempt a holder that is waiting for cluster health, because it may need this node."""

@@ -7,7 +7,9 @@ is interrupted or fails, so only the annotation tells the next rollout to repeat
 import asyncio
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from functools import partial
 
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
@@ -67,7 +69,7 @@ class Soak:
     async def begin(self, machine: Addressable) -> None:
         """Record that a node needs a soak. Call this before its change, which may be what repairs Kubernetes."""
         if problem := await self._annotate(machine, "true"):
-            self._report(f"{label(machine)}: an interrupted soak will not be repeated, because {problem}")
+            self._report(progress.warning(machine, f"an interrupted soak will not be repeated, because {problem}"))
         self._checks_passed[machine.name] = False
         async with ONE_SLOW_TRY.client_pool(await self._credentials()) as client_pool:
             await self._check_workload(client_pool, machine)
@@ -80,15 +82,15 @@ class Soak:
             NotReady: The health checks did not recover from the change of an earlier rollout.
         """
         clock, name = asyncio.get_running_loop().time, label(machine)
-        waiting = f"waiting for the soak of {self._seconds} s"
+        soak = f"the soak of {self._seconds} s"
         async with ONE_SLOW_TRY.client_pool(await self._credentials()) as client_pool:
             if machine.name not in self._checks_passed:
                 await self._resume(client_pool, machine)
             health = control_plane() if NodeRef.of(machine) in self._control_planes else WORKER
             conditions = (_same_boot(), *health, _stays_ready(), Condition("the health checks", self._check_workload))
             start, problem = clock(), await self._find_problem(client_pool, machine, conditions)
-            self._report(f"{name}: {waiting}")
-            async with report_heartbeats(self._report, lambda waited: f"{name}: still {waiting} after {waited:.0f} s"):
+            self._report(progress.wait(machine, soak))
+            async with report_heartbeats(self._report, partial(progress.still_waiting, machine, soak)):
                 while not problem and (left := start + self._seconds - clock()) > 0:
                     await asyncio.sleep(min(POLL_SECONDS, left))
                     problem = await self._find_problem(client_pool, machine, conditions)
@@ -98,9 +100,9 @@ class Soak:
                 f" {problem.hint}. The rollout stops here; fix the cause or revert the change, and the next rollout"
                 " repeats the soak"
             )
-        self._report(f"{name}: passed its soak")
+        self._report(progress.activity(machine, "passed its soak"))
         if reason := await self._annotate(machine, None):
-            self._report(f"{name}: the next rollout may repeat the soak, because {reason}")
+            self._report(progress.notice(machine, f"the next rollout may repeat the soak, because {reason}"))
 
     async def _resume(self, client_pool: ClientPool, machine: Addressable) -> None:
         """Take the steps that precede a soak, because the earlier rollout may not have reached them."""

@@ -7,6 +7,7 @@ from datetime import timedelta
 from functools import cached_property
 from typing import TypeAlias
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.pool import ClientPool
@@ -96,7 +97,7 @@ class ConfigUpdater:
 
         await poll_until(machine, probe, self._wait_options)
         if has_changed:
-            self._wait_options.report(f"{label(machine)}: {message}")
+            self._wait_options.report(progress.activity(machine, message))
         return has_changed
 
     async def _apply(self, machine: NodeRef, change: Change) -> bool | Unmet:
@@ -119,7 +120,7 @@ class ConfigUpdater:
         if machine.name not in self._leaving or error.code not in INTERRUPTED or silent < longest:
             return False
         self._wait_options.report(
-            f"{label(machine)}: skipped, because it is being removed and has not responded for {silent:.0f} s"
+            progress.activity(machine, f"skipped, because it is being removed and has not responded for {silent:.0f} s")
         )
         return True
 

@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import ParamSpec, TypeVar
 
+from talos_stacks import progress
 from talos_stacks.clients.image_factory import FactoryError, ImageFactory
 from talos_stacks.clients.redfish import Redfish, RedfishError, Server
 from talos_stacks.clients.talos import Client, Credentials, NotReady, TalosError
@@ -264,7 +265,7 @@ class ServerControl:
         )
 
     def _report(self, message: str) -> None:
-        self._wait_options.report(f"{label(self._node)}: {message}")
+        self._wait_options.report(progress.activity(self._node, message))
 
     @contextlib.asynccontextmanager
     async def _errors(self) -> AsyncIterator[None]:

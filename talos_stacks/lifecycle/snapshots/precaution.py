@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Sequence
 from pathlib import Path
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.health.polling import WaitOptions, warn
@@ -56,7 +57,7 @@ async def snapshot_before(
                 hint = "fix that, or remove `backup` from the stack file to continue without one"
                 raise SnapshotError(f"{error}\nthe {step} needs an etcd snapshot first; {hint}") from None
             else:
-                wait_options.report(str(snapshot))
+                wait_options.report(progress.notice("", str(snapshot)))
                 return True
     if not can_repair:
         raise SnapshotError(f"{problem}\nthe {step} needs an etcd snapshot first; repair etcd, and run `up` again")

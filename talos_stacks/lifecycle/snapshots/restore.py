@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator, Callable, Collection, Iterable, Seque
 
 import yaml
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection, redact
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
@@ -88,10 +89,12 @@ async def wipe_etcd(
     async with wait_options.client_pool(credentials) as client_pool:
         for node in observations:
             if node.state is EtcdDataState.HAS_DATA:
-                wait_options.report(f"{label(node.machine)}: wiping the EPHEMERAL partition (/var) and rebooting")
+                wait_options.report(
+                    progress.activity(node.machine, "wiping the EPHEMERAL partition (/var) and rebooting")
+                )
                 await _wipe(await client_pool.client(node.machine))
             elif node.state is EtcdDataState.FAILED:  # a failed service does not join by itself
-                wait_options.report(f"{label(node.machine)}: rebooting to restart its failed etcd service")
+                wait_options.report(progress.activity(node.machine, "rebooting to restart its failed etcd service"))
                 with ignore_lost_connection():
                     await (await client_pool.client(node.machine)).reboot()
     joining = [node.machine for node in observations if node.state is EtcdDataState.EMPTY]

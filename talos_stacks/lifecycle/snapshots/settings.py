@@ -5,16 +5,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from talos_stacks.findings import Finding
+from talos_stacks.internal_variables import REHEARSAL_FOLDER
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology.settings import Backup
 
 IDENTITY = "snapshotIdentity"
 """The secret stack configuration key that holds the age identity for snapshots."""
-
-
-REHEARSAL_FOLDER = "TALOS_STACKS_SNAPSHOTS"
-"""The environment variable with a rehearsal's snapshot folder, which keeps them apart from the real snapshots."""
 
 
 def storage_for(backup: Backup, base: Path) -> SnapshotStorage:

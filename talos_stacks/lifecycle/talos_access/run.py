@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from http import HTTPStatus
 from typing import TypeVar
 
+from talos_stacks import progress
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.client import unless_not_found
 from talos_stacks.clients.kubernetes.content import find_contained_object
@@ -36,7 +37,9 @@ async def grant(access: TalosAccess, credentials: Credentials, report: Report) -
 
     pending = await _run(access, credentials, report, attempt, access.timeout)
     if pending:
-        report(f"{_describe(pending)}; run `up` again once all control planes run their new config")
+        report(
+            progress.notice("", f"{_describe(pending)}; run `up` again once all control planes run their new config")
+        )
     return pending
 
 

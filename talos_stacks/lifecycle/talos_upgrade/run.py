@@ -2,7 +2,9 @@
 
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
+from functools import partial
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import Client, Code, Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED, redact
 from talos_stacks.clients.talos.models import InstallResult
@@ -69,7 +71,7 @@ class _Upgrade:
             step = next_step(self._release, observed)
             if step is UpgradeStep.NOTHING:
                 return {}
-            self._report(f"{label(self._machine)}: running {observed.version}; next: {step.value}")
+            self._report(progress.step(self._machine, step.value, f"running {observed.version}"))
             await self._steps[step](observed)
         return await self._installed_on_disk()
 
@@ -85,7 +87,7 @@ class _Upgrade:
         if self._release.is_met_by(**installed):
             return {}
         message = f"joins with {installed['version']}, which is already on its disk; the next `up` upgrades it"
-        self._report(f"{label(self._machine)}: {message}")
+        self._report(progress.notice(self._machine, message))
         return installed
 
     async def _wait(self, observed: UpgradeObservation) -> None:
@@ -96,8 +98,11 @@ class _Upgrade:
         self._check_path(observed)
         if self._release.staged:
             self._report(
-                f"{label(self._machine)}: rollout.staged does not apply, because Talos skips a staged upgrade on a node"
-                " with an UnattendedInstallConfig; installing before the reboot"
+                progress.notice(
+                    self._machine,
+                    "rollout.staged does not apply, because Talos skips a staged upgrade on a node"
+                    " with an UnattendedInstallConfig; installing before the reboot",
+                )
             )
         client = await self._client()
         await self._pull(client)
@@ -244,8 +249,7 @@ class _Upgrade:
             raise
 
     def _heartbeat(self, what: str) -> AbstractAsyncContextManager[None]:
-        line = f"{label(self._machine)}: still {what}"
-        return report_heartbeats(self._report, lambda waited: f"{line} after {waited:.0f} s")
+        return report_heartbeats(self._report, partial(progress.heartbeat, self._machine, what))
 
     async def _client(self) -> Client:
         return await self._client_pool.client(self._machine)

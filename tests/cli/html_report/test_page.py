@@ -24,7 +24,7 @@ from tests.simulator.recorded import (
     TALOS,
     change,
     continued,
-    engine_lines,
+    engine_events,
     parse,
     report_page,
 )
@@ -64,12 +64,12 @@ def upgrade_page(folder: Path) -> str:
     image = "factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
     versions = {"old": f"{image}:v1.13.9", "new": f"{image}:v1.13.10"}
     changes = [{"path": "machine.install.image", "kind": "changed", "secret": False, "cause": None, **versions}]
-    outcome = change(TALOS, warnings=parse(engine_lines("failure")).warnings)
+    outcome = change(TALOS, warnings=parse(engine_events("failure")).warnings)
     return report_page(folder, JOURNAL[:KUBERNETES], outcome, changes)
 
 
 def pages(folder: Path) -> dict[str, str]:
-    failure, refused = (parse(engine_lines(name)).errors[0] for name in ("failure", "refused"))
+    failure, refused = (parse(engine_events(name)).errors[0] for name in ("failure", "refused"))
     many, start = with_ten_workers()
     long_names = renamed(JOURNAL[:KUBERNETES], "lab-", "productioneuropewestfrankfurtdatacenter2rack0017")
     return {

@@ -1,10 +1,11 @@
 """The progress view, in a pipe and on terminals of several sizes.
 
 ``interrupted.jsonl`` has, without unchanged resources and unused fields, Pulumi's events for a Talos upgrade that was
-stopped with Ctrl-C at its second node.
+stopped with Ctrl-C at its second node. Its messages were converted to today's progress format.
 """
 
 import io
+import json
 import os
 import re
 from pathlib import Path
@@ -14,10 +15,12 @@ import pytest
 from talos_stacks.cli.output.progress import View, follow
 from talos_stacks.cli.output.progress.plain import PlainDisplay
 from talos_stacks.cli.output.progress.rows import Progress
-from talos_stacks.lifecycle.snapshots.create import StoredSnapshot
+from talos_stacks.cli.output.wrapping import wrap
+from talos_stacks.progress import still_waiting
 from talos_stacks.pulumi_state import tokens
 
 EVENTS = Path(__file__).with_name("interrupted.jsonl").read_bytes()
+STEPS = b"".join(line for line in EVENTS.splitlines(keepends=True) if not re.search(b'"(error|warning)"', line))
 URN = f"urn:pulumi:t::talos-stacks::{tokens.RELEASE}::w1"
 STEP = {"metadata": {"op": "update", "urn": URN, "new": {"inputs": {"version": "v1.13.10"}}}}
 
@@ -33,6 +36,10 @@ class Terminal(io.TextIOBase):
         monkeypatch.setenv("TERM", "xterm")
         monkeypatch.setenv("NO_COLOR", "1")
         monkeypatch.setattr(os, "get_terminal_size", lambda _: os.terminal_size((columns, lines)))
+
+    @property
+    def text(self) -> str:
+        return " ".join(" ".join(self.rows).split())
 
     def isatty(self) -> bool:
         return True
@@ -87,8 +94,9 @@ def test_pipe_gets_one_line_for_each_wait_and_finished_step(capsys: pytest.Captu
 def test_options_select_how_much_is_printed(
     options: dict[str, bool], expected: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with follow(io.BytesIO(EVENTS if options else b""), "==> title", **options) as view:
-        for line in ("Updating (t):", "warning: odd", "error: no"):
+    with follow(io.BytesIO(STEPS if options else b""), "==> title", **options) as view:
+        view.display_line("Updating (t):")
+        for line in ("warning: odd", "error: no"):
             view.engine_line(line)
     assert printed(capsys) == ["==> title", *expected]
     assert (view.errors, view.warnings) == (("no",), ("odd",))
@@ -98,7 +106,7 @@ def test_cancelled_calls_and_confirmed_warnings_are_hidden(capsys: pytest.Captur
     with follow(io.BytesIO(), "==> title") as view:
         view.known_warnings = ("w1: odd",)
         view.announce_stop("Stopping")
-        for line in ("warning: odd", "^C received; cancelling.", "warning: rpc error: code = Canceled"):
+        for line in ("warning: odd", "warning: rpc error: code = Canceled"):
             view.engine_line(line)
     assert printed(capsys) == ["==> title", "Stopping"]
 
@@ -128,18 +136,29 @@ def test_live_table_fits_and_leaves_only_the_result(
     with (tmp_path / "events").open("wb", buffering=0) as writer, (tmp_path / "events").open("rb") as reader:
         view = View(reader, terminal, verbose=False, brief=False)
         view.engine_line("warning: caf\u00e9 \x1b[31m")
-        for start in range(0, len(EVENTS), 100):  # most reads end in the middle of an event
-            writer.write(EVENTS[start : start + 100])
+        for start in range(0, len(STEPS), 100):  # most reads end in the middle of an event
+            writer.write(STEPS[start : start + 100])
             view.refresh()
             assert max(map(len, terminal.rows[1:])) < columns
-            shown.update(terminal.rows)
+            shown.add(terminal.text)
         view.refresh(is_last=True)
-    assert any(re.search(r"controlplane-01 +\d:\d\d  upgrad", row) for row in shown) is (lines > 2)
-    assert terminal.rows == ["warning: caf? ?[31m", "    t-controlplane-01  runs Talos v1.13.10, reconfigured"]
+    assert any(re.search(r"controlplane-01 +\d:\d\d upgrad", row) for row in shown) is (lines > 2)
+    assert terminal.text == "warning: caf? ?[31m t-controlplane-01 runs Talos v1.13.10, reconfigured"
 
 
-def test_location_of_a_snapshot_stays_on_the_screen(capsys: pytest.CaptureFixture[str]) -> None:
-    line = str(StoredSnapshot("backups/lab.db.age", "cp1", 4096, "0" * 64))
-    with follow(io.BytesIO(), "==> title") as view:
-        view.engine_line(f"    pulumi:pulumi:Stack talos-stacks-lab running {line}")
-    assert printed(capsys) == ["==> title", line]
+@pytest.mark.parametrize("columns", [80, 50])
+def test_wait_keeps_its_whole_reason_among_many_nodes(columns: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    condition = "CephCluster rook-ceph/rook-ceph to be healthy (status.ceph.health is HEALTH_WARN (PG_DEGRADED))"
+    queued = [{"resourcePreEvent": {"metadata": STEP["metadata"] | {"urn": f"{URN}{n}"}}} for n in range(50)]
+    events = [*queued, message(still_waiting("w149", condition, 30, "2 OSDs\nare down"))]
+    terminal = Terminal(monkeypatch, columns, 24)
+    log = io.BytesIO("".join(f"{json.dumps(event)}\n" for event in events).encode())
+    View(log, terminal, verbose=False, brief=False).refresh()
+    assert f"waiting for {condition}; last seen: 2 OSDs are down" in terminal.text
+    assert max(map(len, terminal.rows)) < columns and len(terminal.rows) < 23
+
+
+def test_only_a_terminal_gets_wrapped_lines_and_commands_stay_whole(monkeypatch: pytest.MonkeyPatch) -> None:
+    text = " \x1b[31merror:\x1b[0m needs a reboot; run `up --stack a`."
+    wrapped = " \x1b[31merror:\x1b[0m needs a\n   reboot; run\n   `up --stack a`."
+    assert (wrap(text, Terminal(monkeypatch, 20, 24)), wrap(text, io.StringIO())) == (wrapped, text)

@@ -34,7 +34,10 @@ async def test_drain_waits_for_disruption_budget() -> None:
     async with api.client() as client:
         await drain(client, "a", timeout=5, report=report, pause=0)
     assert sorted(api.evicted) == ["one", "two"]
-    assert lines[0] == "a: waiting for 2 pods to be evicted: default/one and default/two"
+    assert lines[0] == (
+        "a: waiting for 2 pods to be evicted: default/one and default/two;"
+        " last seen: Cannot evict pod as it would violate the pod's disruption budget."
+    )
 
 
 async def test_timeout_names_blocked_pods_and_the_reason() -> None:

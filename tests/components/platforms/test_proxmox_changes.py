@@ -10,8 +10,9 @@ import pulumi
 import pytest
 import yaml
 
+from talos_stacks.internal_variables import CHECK_DELETION
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
-from talos_stacks.topology.state_check import CHECK_DELETION, DELETION_PREFIX
+from talos_stacks.topology.state_check import DELETION_PREFIX
 from tests.components.mocked import requests
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step

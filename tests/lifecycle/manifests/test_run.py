@@ -210,7 +210,7 @@ async def test_taken_over_object_is_reported_once_and_is_not_drift(cluster: Clus
     cluster.store.kept[f"{MAPS}/own"] = {".data.a": "flux"}
     await cluster.sync()
     (line,) = (line for line in cluster.messages if "took over" in line)
-    assert line.startswith("ConfigMap default/own of manifest own: skipped, because flux took over the fields")
+    assert line.startswith("note: ConfigMap default/own of manifest own: skipped, because flux took over the fields")
     assert "remove it from the patch to hand it over permanently, or take it back (docs/" in line
     assert await refresh.manifests(cluster.manifests, NO_CREDENTIALS) == {"drift": None}
 

@@ -7,9 +7,10 @@ import pytest
 import pytest_asyncio
 
 from talos_stacks.health.polling import WaitOptions
+from talos_stacks.internal_variables import DESTROY
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.node_removal.run import DESTROY, remove_node
+from talos_stacks.lifecycle.node_removal.run import remove_node
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.machinery import GenerateArgs, generate_configuration
 from tests.simulator.machine.devices import document

@@ -93,4 +93,4 @@ async def test_nodes_retire_in_order_after_those_that_are_down(
 
 async def test_failed_retirement_stops_the_others(monkeypatch: pytest.MonkeyPatch) -> None:
     removed, results = await retire(monkeypatch, failing="b2")
-    assert removed == ["b1", "b2"] and str(results[0]) == "a1 was not removed because b2 failed"
+    assert removed == ["b1", "b2"] and str(results[0]) == "stopped: a1 was not removed because b2 failed"

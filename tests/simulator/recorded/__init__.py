@@ -1,8 +1,8 @@
 """Recordings of a five-node lab, and the reports that follow from them.
 
 ``journal.jsonl`` has, without API calls and unused fields, four updates: the creation, a Talos upgrade, a Kubernetes
-upgrade, and a Talos upgrade whose installer fails. The text files are Pulumi's output for the last of these, and for an
-update that the program rejected.
+upgrade, and a Talos upgrade whose installer fails. The other files have Pulumi's diagnostics for the last of these, and
+for an update that the program rejected, converted from its display to events with today's progress format.
 """
 
 import json
@@ -10,7 +10,7 @@ from concurrent.futures import Future
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.output.progress.engine_output import EngineOutput
+from talos_stacks.cli.output.progress.engine_output import EngineOutput, Event
 from talos_stacks.simulator import journal
 from talos_stacks.simulator.journal import Entry
 from talos_stacks.simulator.rehearsal import html_summary
@@ -27,14 +27,14 @@ BASE = "main (1a2b3c4)"
 NEXT_STEP = "To retry: talos-stacks rehearse --stack lab"
 
 
-def engine_lines(name: str) -> list[str]:
-    return (FOLDER / f"{name}.txt").read_text().splitlines()
+def engine_events(name: str) -> list[Event]:
+    return [json.loads(line) for line in (FOLDER / f"{name}.jsonl").read_text().splitlines()]
 
 
-def parse(lines: list[str]) -> EngineOutput:
+def parse(events: list[Event]) -> EngineOutput:
     output = EngineOutput()
-    for line in lines:
-        output.feed(line)
+    for event in events:
+        output.observe(event)
     return output
 
 

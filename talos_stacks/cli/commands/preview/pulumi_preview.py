@@ -9,6 +9,7 @@ from typing import Any
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.progress import EventKind
 from talos_stacks.pulumi_cli.shims import with_language_host
 from talos_stacks.pulumi_cli.stack import PulumiStack, parse_json
 from talos_stacks.pulumi_state import tokens, urn_name, urn_type
@@ -94,6 +95,7 @@ def _messages(diagnostics: Iterable[Mapping[str, str]], *severities: str) -> tup
 def _message(diagnostic: Mapping[str, str]) -> str:
     """Return a message without Pulumi's severity prefix, after the resource that Pulumi lists it under."""
     message = _COLOR_CODE.sub("", diagnostic["message"]).strip().removeprefix(f"{diagnostic['severity']}: ")
+    message = message.removeprefix(EventKind.NOTICE.value)
     urn = diagnostic.get("urn")
     if not message or not urn or urn_type(urn) == _STACK_TYPE or urn_name(urn) in message:
         return message

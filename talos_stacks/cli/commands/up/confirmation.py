@@ -7,13 +7,14 @@ from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.pulumi_state import StateIndex
 
 
 def show_plan(plan: PlannedUpdate) -> None:
     """Print the changes and the losses."""
     for line in plan.lines:
-        print_result(line)
+        print_result(wrap(line))
 
 
 def confirm_plan(plan: PlannedUpdate) -> None:

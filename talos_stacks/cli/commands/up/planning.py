@@ -12,7 +12,7 @@ from talos_stacks.cli.commands.up.preparation import open_stack
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.machineconfig.manual_edits import REVERT_EDITS
+from talos_stacks.internal_variables import REVERT_EDITS
 from talos_stacks.pulumi_state import StateIndex
 
 _NOT_IN_PREVIEW = {"--continue-on-error", "--strict"}

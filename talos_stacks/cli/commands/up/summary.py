@@ -1,16 +1,16 @@
 """Describe how an update ended: what it finished, what it did not, and what to do next."""
 
-import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.html_report import format_seconds
-from talos_stacks.cli.output.terminal import colorize
+from talos_stacks.cli.output.terminal import colorize, printable
+from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import join_names
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 
-_HOOK = re.compile(r'^(?:before|after) hook "[^"]*" failed: ', re.M)
+_TITLE_WIDTH = 14
 
 
 def lines(stack: str, result: UpdateResult, seconds: float, log: Path, command: str) -> Iterator[str]:
@@ -21,12 +21,20 @@ def lines(stack: str, result: UpdateResult, seconds: float, log: Path, command: 
     yield from _grouped("finished", ((step, row.name) for row in result.rows for step in row.done))
     if result.code:
         yield from _grouped("not finished", ((row.unfinished or row.current, row.name) for row in result.rows))
-    yield f"  {'log':14}{log}"
+        waiting = [row for row in result.rows if not row.unfinished and not row.current]
+        yield from _grouped("queued", ((step, row.name) for row in waiting for step in row.queued))
+    yield f"  {'log':{_TITLE_WIDTH}}{log}"
     if result.code == INTERRUPTED:
-        yield f"To resume, run: {command}"
+        yield _with_command("To resume, run:", command)
     elif result.code:
-        yield f"{colorize('error:', 'red')} {_HOOK.sub('', result.cause)}"
-        yield f"Remove the cause, then resume with: {command}"
+        yield wrap(f"{colorize('error:', 'red')} {printable(result.cause)}")
+        yield _with_command("Remove the cause, then resume with:", command)
+
+
+def _with_command(text: str, command: str) -> str:
+    """Give the command its own line if the terminal is too narrow for both. A wrapped one could not be pasted."""
+    line = f"{text} {command}"
+    return line if wrap(line) == line else f"{text}\n  {command}"
 
 
 def _grouped(title: str, steps: Iterable[tuple[str, str]]) -> Iterator[str]:
@@ -35,8 +43,10 @@ def _grouped(title: str, steps: Iterable[tuple[str, str]]) -> Iterator[str]:
     for step, name in steps:
         if step:
             names.setdefault(step, []).append(name)
-    shared: dict[frozenset[str], list[str]] = {}
+    shared: dict[tuple[str, ...], list[str]] = {}
     for step, nodes in names.items():
-        shared.setdefault(frozenset(nodes), []).append(step)
+        shared.setdefault(tuple(nodes), []).append(step)
     for index, (group, texts) in enumerate(shared.items()):
-        yield f"  {'' if index else title:14}{join_names(sorted(group), limit=6, conjunction='')}: {', '.join(texts)}"
+        listed = join_names(group, limit=6, conjunction="")
+        line = f"  {'' if index else title:{_TITLE_WIDTH}}{listed}: {', '.join(texts)}"
+        yield wrap(printable(line), hanging=2 if index else _TITLE_WIDTH + 2)

@@ -1,129 +1,109 @@
-"""Extract the messages from the output of ``pulumi up``.
+"""Collect the errors, warnings and notices of an update from Pulumi's event log and its standard error.
 
-Off a terminal, Pulumi prints a row for each change of a resource, with the first line of its latest message. The
-section "Diagnostics" then has every message in full, in no particular order. Source: Pulumi v3.274.1,
-pkg/backend/display, ``getInfoColumn`` in rows.go and ``printDiagnostics`` in progress.go.
+Standard error has what happens outside the engine, such as a locked stack or a gateway's ports. Pulumi's display, on
+standard output, is never parsed. Source: Pulumi v3.274.1, sdk/go/common/apitype/events.go.
 """
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import Any, TypeAlias
 
-_SPINNER = re.compile(r"^@ [a-z ]+\.*")
-_ROW = re.compile(
-    r" [ +~<>=-]{2} \S+:\S+ \S+ "
-    r"(?:\*\*[^*]+\*\*|[a-z]*(?: (?:for )?replacement| original)?)(?: \([\d.]+s\))? ?"
-    r"(?:\[diff: [^\]]*\](?:; )?)?(?P<message>.*)"
+from talos_stacks.findings import WARNING_PREFIX
+from talos_stacks.private_keys import redact_keys
+from talos_stacks.progress import EventKind, ProgressEvent
+
+Event: TypeAlias = Mapping[str, Any]
+_ERROR_PREFIX = "error: "
+_HOOK = re.compile(r'(?:before|after) hook "[^"]*" failed: ')
+"""What Pulumi puts before the error of a hook (pkg/resource/deploy/deployment.go)."""
+_PULUMI_CONSEQUENCES = (
+    "update failed",
+    "Resource monitor has terminated",
+    "an unhandled error occurred: program exited",
 )
-_COUNTS = re.compile(r"(?:\d+ (?:error|warning|message|debug)s?(?:; |$))+")
-_FRAME = re.compile(r"(?:Updating|Previewing update) \(.*\):|Duration: \S+")
-_SECTIONS = ("Diagnostics:", "Outputs:", "Resources:")
-_ERROR, _WARNING = "error: ", "warning: "
-_CONSEQUENCES = re.compile(
-    r"update failed|Resource monitor has terminated|an unhandled error occurred: program exited"
-    r"|.* was not changed because \S+ failed$"
-)
-"""Errors that only follow from another one."""
-_NEEDS_ATTENTION = re.compile(r"ready for shutdown|keepalived|removed the cordon|^etcd snapshot from")
-"""Progress messages that ask the user to act, or that report a change that no step shows."""
+"""The starts of the errors that Pulumi adds to any other. Its events do not mark them."""
 
 
 @dataclass(frozen=True)
 class Notice:
-    """A line to show at once. A warning includes its prefix."""
+    """A message to show at once. A warning includes its prefix."""
 
     text: str
     is_warning: bool = False
 
 
+def message_of(diagnostic: Event) -> str:
+    """Return the text of a diagnostic, without private keys."""
+    return "\n".join(map(redact_keys, diagnostic["message"].rstrip().splitlines()))
+
+
 class EngineOutput:
-    """Parses the output line by line. ``activity`` is the latest progress message."""
+    """The messages of one update. ``activity`` is the latest progress message."""
 
     def __init__(self) -> None:
         self.activity = ""
-        self._messages: dict[str, list[list[str]]] = {}  # by first line, the further lines of each occurrence
-        self._other_lines: list[str] = []
-        self._section = ""
-        self._current = ""  # the first line of the message that the next line may continue
+        self._notices: list[Notice] = []
+        self._errors: list[str] = []
+        self._stderr_errors: list[str] = []
+        self._other_lines: list[str] = []  # from the standard error of any process
 
     @property
     def warnings(self) -> tuple[str, ...]:
         """The distinct warnings, without their prefix."""
-        return self._with_prefix(_WARNING)
+        return tuple(notice.text.removeprefix(WARNING_PREFIX) for notice in self._notices if notice.is_warning)
 
     @property
     def errors(self) -> tuple[str, ...]:
-        """The errors that explain a failure, without their prefix, or else the lines that are not from Pulumi."""
-        errors = self._with_prefix(_ERROR)
-        causes = tuple(error for error in errors if not _CONSEQUENCES.match(error))
-        return causes or errors or tuple(self._other_lines)
+        """The errors that have caused a failure. If there are none, everything else that may explain it."""
+        errors = dict.fromkeys([*self._errors, *self._stderr_errors])
+        causes = tuple(error for error in errors if not _is_consequence(error))
+        return causes or (*errors, *self._other_lines)
 
-    def feed(self, line: str) -> Notice | None:
-        """Parse a line, and return it if it is new and the user should see it now. Errors wait for the summary."""
-        line = _SPINNER.sub("", line).rstrip()
-        if not line or _FRAME.fullmatch(line):
-            return None
-        if line in _SECTIONS:
-            self._section, self._current = line, ""
-        elif not line.startswith(" "):
-            self._section = ""
-            return self._feed_other(line)
-        elif self._section == _SECTIONS[0]:
-            return self._feed_diagnostic(line)
-        elif not self._section:
-            row = _ROW.fullmatch(f"{line} ")
-            return self._feed_row(row["message"].strip()) if row else self._feed_other(line)
+    def observe(self, event: Event) -> Notice | None:
+        """Take an event, and return its message if the user should see it now. Errors wait for the summary."""
+        if diagnostic := event.get("diagnosticEvent"):
+            return self._add(diagnostic["severity"], message_of(diagnostic))
+        if policy := event.get("policyEvent"):
+            severity = "error" if policy["enforcementLevel"] == "mandatory" else "warning"
+            return self._add(severity, f"policy {policy['policyName']}: {message_of(policy)}")
         return None
 
-    def _feed_row(self, message: str) -> Notice | None:
-        self._current = ""
-        return self._add(message) if message and not _COUNTS.fullmatch(message) else None
-
-    def _feed_diagnostic(self, line: str) -> Notice | None:
-        if not line.startswith("    "):  # the name of a resource
-            self._current = ""
+    def feed(self, line: str) -> Notice | None:
+        """Take a line of standard error, and return it if the user should see it now."""
+        if not line.strip():
             return None
-        line = line[4:]
-        if line in self._messages or line.startswith((_ERROR, _WARNING)) or not self._current:
-            return self._begin(line)
-        return self._continue(line)
+        if line.startswith(WARNING_PREFIX):
+            return self._if_new(Notice(line, is_warning=True))
+        if line.startswith(_ERROR_PREFIX):
+            self._stderr_errors.append(line.removeprefix(_ERROR_PREFIX))
+        elif self._stderr_errors:
+            self._stderr_errors[-1] += f"\n{line}"
+        else:
+            self._other_lines.append(line)
+            return Notice(line)
+        return None
 
-    def _feed_other(self, line: str) -> Notice | None:
-        """Handle a line outside Pulumi's display, from Pulumi itself or from the command that runs it."""
-        if line.startswith((_ERROR, _WARNING)):
-            return self._begin(line)
-        if self._current.startswith(_ERROR):
-            return self._continue(line)
-        self._other_lines.append(line)
-        return Notice(line)
+    def _add(self, severity: str, message: str) -> Notice | None:
+        if severity == "error":
+            self._errors.append(_HOOK.sub("", message, count=1))
+        elif severity == "warning":
+            return self._if_new(Notice(f"{WARNING_PREFIX}{message}", is_warning=True))
+        elif severity == "info#err":
+            self._other_lines.append(message)
+        elif severity == "info":
+            kind = ProgressEvent.parse(message).kind
+            if kind in (EventKind.NOTICE, EventKind.WARNING):
+                return self._if_new(Notice(message, is_warning=kind is EventKind.WARNING))
+            self.activity = message.partition("\n")[0]
+        return None
 
-    def _begin(self, line: str) -> Notice | None:
-        """Begin a message that may have further lines."""
-        self._current, notice = line, self._add(line)
-        self._messages[line].append([])
+    def _if_new(self, notice: Notice) -> Notice | None:
+        if notice in self._notices:
+            return None
+        self._notices.append(notice)
         return notice
 
-    def _add(self, line: str) -> Notice | None:
-        if line in self._messages:
-            return None
-        self._messages[line] = []
-        if line.startswith(_WARNING):
-            return Notice(line, is_warning=True)
-        if line.startswith(_ERROR):
-            return None
-        self.activity = line
-        return Notice(line) if _NEEDS_ATTENTION.search(line) and "still waiting" not in line else None
 
-    def _continue(self, line: str) -> Notice | None:
-        *earlier, current = self._messages[self._current]
-        current.append(line)
-        is_new_warning = self._current.startswith(_WARNING) and not any(line in lines for lines in earlier)
-        return Notice(line, is_warning=True) if is_new_warning else None
-
-    def _with_prefix(self, prefix: str) -> tuple[str, ...]:
-        messages = (
-            "\n".join([first.removeprefix(prefix), *rest])
-            for first, occurrences in self._messages.items()
-            if first.startswith(prefix)
-            for rest in occurrences or [[]]
-        )
-        return tuple(dict.fromkeys(messages))
+def _is_consequence(error: str) -> bool:
+    return ProgressEvent.parse(error).kind is EventKind.CONSEQUENCE or error.startswith(_PULUMI_CONSEQUENCES)

@@ -3,14 +3,14 @@
 The events are those of ``pulumi up --event-log``. Source: Pulumi v3.274.1, sdk/go/common/apitype/events.go.
 """
 
-import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, TypeAlias
+from typing import NamedTuple
 
+from talos_stacks.cli.output.progress.engine_output import Event, message_of
+from talos_stacks.progress import EventKind, ProgressEvent
 from talos_stacks.pulumi_state import tokens, urn_name, urn_type
 
-Event: TypeAlias = Mapping[str, Any]
 CLUSTER = "cluster"
 """The row for steps that belong to no single node."""
 
@@ -47,8 +47,7 @@ _VERBS = {
     "delete": ("deleting", "deleted"),
     "import": ("importing", "imported"),
 }
-_ABOUT_NODE = re.compile(r"(?P<name>[^\s:]+)(?P<address> \([0-9a-f.:]+\))?: (?:.*?next: )?(?P<text>.+)")
-_HEARTBEAT = re.compile(r"still (?P<text>.+?) after \d+ s(?:; (?P<detail>.+))?")
+_ROW_EVENTS = (EventKind.ACTIVITY, EventKind.STEP, EventKind.WAIT, EventKind.HEARTBEAT)
 
 
 @dataclass
@@ -78,6 +77,11 @@ class Row:
         return self.activity or next((step.running for step in self.running.values() if not step.is_gated), "")
 
     @property
+    def queued(self) -> list[str]:
+        """The steps that have not ended."""
+        return [step.running for step in self.running.values()]
+
+    @property
     def wait(self) -> str:
         """What is going on, and what that wait has last observed."""
         return f"{self.current}; {self.detail}" if self.activity and self.detail else self.current
@@ -101,8 +105,9 @@ class Progress:
             urn = diagnostic.get("urn", "")
             if diagnostic["severity"] == "error":
                 self._errors.add(urn)  # if the gate after a change fails, Pulumi still reports the step as done
-            elif diagnostic["severity"] == "info" and (about := _ABOUT_NODE.match(diagnostic["message"])):
-                yield from self._report(about, urn, now)
+            elif diagnostic["severity"] == "info":
+                line = " ".join(message_of(diagnostic).split())
+                yield from self._report(ProgressEvent.parse(line), urn, now)
 
     def _row(self, name: str) -> Row:
         return self.rows.setdefault(name, Row(name))
@@ -133,17 +138,18 @@ class Progress:
             if row is owner or row.reporter == urn or (owner and not row.reporter and not row.running):
                 row.activity = ""
 
-    def _report(self, about: re.Match[str], urn: str, now: float) -> Iterator[tuple[Row, str, None]]:
-        if not about["address"] and about["name"] not in self.rows:
+    def _report(self, event: ProgressEvent, urn: str, now: float) -> Iterator[tuple[Row, str, None]]:
+        is_about_node = bool(event.address) or event.node in self.rows
+        if event.kind not in _ROW_EVENTS or not is_about_node:
             return
-        row, heartbeat = self._row(about["name"]), _HEARTBEAT.fullmatch(about["text"])
+        row, text = self._row(event.node), event.description
         for other in self.rows.values():
             if urn and other.reporter == urn and other is not row:  # one resource works through the nodes
                 other.activity = ""
         if not row.current:
             row.started = now
-        text, row.detail = (heartbeat["text"], heartbeat["detail"] or "") if heartbeat else (about["text"], "")
+        row.detail = f"last seen: {event.seen}" if event.seen and event.kind is not EventKind.STEP else ""
         row.reporter = urn
         if text != row.activity:
             row.activity, row.since = text, now
-            yield row, text, None
+            yield row, row.wait, None

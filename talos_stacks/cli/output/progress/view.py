@@ -10,11 +10,13 @@ from collections.abc import Iterator
 from typing import IO
 
 from talos_stacks.cli.output.html_report import format_seconds
-from talos_stacks.cli.output.progress.engine_output import EngineOutput
+from talos_stacks.cli.output.progress.engine_output import EngineOutput, Notice
 from talos_stacks.cli.output.progress.live import LiveDisplay
 from talos_stacks.cli.output.progress.plain import PlainDisplay
 from talos_stacks.cli.output.progress.rows import Progress, Row
 from talos_stacks.cli.output.terminal import colorize, printable
+from talos_stacks.cli.output.wrapping import wrap
+from talos_stacks.findings import WARNING_PREFIX
 from talos_stacks.private_keys import redact_keys
 
 _REFRESH_SECONDS = 0.2
@@ -51,18 +53,19 @@ class View:
     @property
     def rows(self) -> tuple[Row, ...]:
         """The progress of each node."""
-        return tuple(self._progress.rows.values())
+        return tuple(sorted(self._progress.rows.values(), key=lambda row: row.name))
+
+    def display_line(self, line: str) -> None:
+        """Handle a line of Pulumi's standard output, which only repeats the events."""
+        if self._verbose:
+            with self._lock:
+                self._display.print(printable(redact_keys(line), self._stream))
 
     def engine_line(self, line: str) -> None:
-        """Handle a line of Pulumi's output."""
-        line = redact_keys(line)
+        """Handle a line of Pulumi's standard error."""
         with self._lock:
-            notice = self._output.feed(line)
-            if self._verbose:
-                self._display.print(printable(line, self._stream))
-            elif notice and not self._is_hidden(notice.text, is_warning=notice.is_warning):
-                before, prefix, text = printable(notice.text, self._stream).partition("warning:")
-                self._display.print(f"{before}{colorize(prefix, 'yellow', self._stream)}{text}")
+            self._show(self._output.feed(redact_keys(line)))
+        self.display_line(line)
 
     def announce_stop(self, line: str) -> None:
         """Queue a line, and from now on hide Pulumi's remarks about cancelled calls. Safe in a signal handler."""
@@ -73,11 +76,12 @@ class View:
         """Show the new events."""
         with self._lock:
             while self._announcements:
-                self._display.print(self._announcements.pop(0))
+                self._display.print(wrap(self._announcements.pop(0), self._stream))
             elapsed = time.monotonic() - self._started
             *lines, self._partial_event = (self._partial_event + self._events.read()).split(b"\n")
-            for line in lines:
-                for row, text, seconds in self._progress.observe(json.loads(line), elapsed):
+            for event in map(json.loads, lines):
+                self._show(self._output.observe(event))
+                for row, text, seconds in self._progress.observe(event, elapsed):
                     if not self._verbose:
                         duration = "" if seconds is None else f" ({format_seconds(seconds)})"
                         width = min(max(map(len, self._progress.rows)), _NAME_WIDTH)
@@ -87,11 +91,16 @@ class View:
             elif not self._verbose:
                 self._display.refresh(self.rows, self._output.activity, elapsed)
 
-    def _is_hidden(self, text: str, *, is_warning: bool) -> bool:
-        if self._is_quiet and (text.startswith("^C") or "rpc error" in text or "Note that terminating" in text):
+    def _show(self, notice: Notice | None) -> None:
+        if notice and not self._verbose and not self._is_hidden(notice):
+            before, prefix, text = printable(notice.text, self._stream).partition("warning:")
+            self._display.print(wrap(f"{before}{colorize(prefix, 'yellow', self._stream)}{text}", self._stream))
+
+    def _is_hidden(self, notice: Notice) -> bool:
+        if self._is_quiet and "rpc error" in notice.text:
             return True
-        warning = text.removeprefix("warning: ").strip()
-        return is_warning and (self._brief or any(warning in known for known in self.known_warnings))
+        warning = notice.text.removeprefix(WARNING_PREFIX).strip()
+        return notice.is_warning and (self._brief or any(warning in known for known in self.known_warnings))
 
 
 @contextlib.contextmanager
