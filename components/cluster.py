@@ -404,7 +404,7 @@ def bring_up(parent: BringUpParent, change: CheckedChange, shared: SharedResourc
         leaving=change.leaving,
         order=machines.order,
         rollout=machines.rollout,
-        causes=SourceLookup(plan, pulumi.get_stack()),
+        causes=SourceLookup(plan, pulumi.get_stack(), current_program().origins),
         recovery=change.recovery,
         provider=shared.talos_provider,
         lifecycle_provider=shared.lifecycle_provider,
@@ -437,7 +437,7 @@ def _create_rollout(change: CheckedChange, shared: SharedResources) -> Rollout:
         shared.obstacles.is_running,
         shared.obstacles.check_update,
     )
-    topology, causes = change.plan.topology, SourceLookup(change.plan, pulumi.get_stack())
+    topology, causes = change.plan.topology, SourceLookup(change.plan, pulumi.get_stack(), current_program().origins)
     return Rollout(topology, change.schematic_ids, credentials, change.leaving, deployed, power=power, causes=causes)
 
 

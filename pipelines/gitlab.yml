@@ -66,7 +66,7 @@ preview:
     - if: >-
         $CI_PIPELINE_SOURCE == "merge_request_event" && $CI_MERGE_REQUEST_SOURCE_PROJECT_ID == $CI_PROJECT_ID &&
         $CI_MERGE_REQUEST_TARGET_BRANCH_NAME == $CI_DEFAULT_BRANCH
-      changes: ["Pulumi.*.yaml", "patches/**/*"]
+      changes: ["**/*.yaml", "**/*.yml", "patches/**/*"]
   environment: &reads
     name: preview/$STACK
     action: access # provides the environment's variables without creating a deployment
@@ -84,7 +84,7 @@ plan:
   stage: plan
   rules:
     - if: $CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
-      changes: ["Pulumi.*.yaml", "patches/**/*", "talos-stacks.json"]
+      changes: ["**/*.yaml", "**/*.yml", "patches/**/*", "talos-stacks.json"]
   resource_group: $STACK
   environment: *reads
   script:
@@ -98,7 +98,7 @@ apply:
   stage: apply
   rules:
     - if: $CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
-      changes: ["Pulumi.*.yaml", "patches/**/*", "talos-stacks.json"]
+      changes: ["**/*.yaml", "**/*.yml", "patches/**/*", "talos-stacks.json"]
       when: manual
   dependencies: [plan]
   resource_group: $STACK # one at a time, across pipelines

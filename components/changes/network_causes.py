@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from talos_stacks.findings import join_names
+from talos_stacks.findings import join_names, parse_path
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.checks.expected_settings import UNAPPLIED_CHECKS, Setting
 from talos_stacks.machineconfig.diff import Change
@@ -24,7 +24,8 @@ def describe_causes(
         keys = dict.fromkeys(
             "platform.link" if setting.key == "link" and not has_own_link else setting.key for setting in found
         )
-        return f"{join_names(keys)} in {lookup.stack_file}" if keys else ""
+        files = dict.fromkeys(lookup.file_of(parse_path(key)) for key in keys)
+        return f"{join_names(keys)} in {join_names(files)}" if keys else ""
 
     def describe_patch(origin: Origin) -> str:
         keys = name_keys(setting for setting in settings if setting.patch == origin.file and not setting.is_in(running))

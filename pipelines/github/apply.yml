@@ -3,7 +3,7 @@ name: apply
 on:
   push:
     branches: [main]
-    paths: ["Pulumi.*.yaml", "patches/**", "talos-stacks.json"]
+    paths: ["**.yaml", "**.yml", "patches/**", "talos-stacks.json"]
 permissions:
   contents: read
 concurrency:

@@ -4,7 +4,7 @@ name: preview
 on:
   pull_request_target: # zizmor: ignore[dangerous-triggers] no code from the pull request runs
     branches: [main] # anyone could change the code on another branch
-    paths: ["Pulumi.*.yaml", "patches/**"]
+    paths: ["**.yaml", "**.yml", "patches/**"]
 permissions: {}
 concurrency:
   group: preview-${{ github.event.pull_request.number }}

@@ -77,8 +77,17 @@ def _project_folder(folder: Path | None) -> Path:
 def _top_level_value(file: Path, key: str) -> str:
     """Return a value without spaces from a YAML file, or "" if the file or the key is missing."""
     text = file.read_text("utf-8-sig", "replace") if file.is_file() else ""
-    value = re.search(rf"^{key}:(?:\s* )?[\"']?([^\s\"'#]+)", text, re.MULTILINE)
-    return value[1] if value else ""
+    if value := re.search(rf"^{key}:(?:\s* )?[\"']?(\w[^\s\"'#,]*)[\"']?(?!\S)", text, re.MULTILINE):
+        return value[1]
+    if key not in text:
+        return ""
+    from talos_stacks.machinery.errors import ConfigError  # slow to import, and needed only for forms such as JSON
+    from talos_stacks.machinery.yaml.entries import parse_entries
+
+    try:
+        return next((entry.text for root in parse_entries(text) if (entry := root.get(key))), "")
+    except ConfigError:  # Pulumi reports it
+        return ""
 
 
 @dataclass(frozen=True)

@@ -14,8 +14,10 @@ from typing import Any
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 
 from talos_stacks.topology.introspection import topology_model
+from talos_stacks.topology.key_tree import EXTENDS
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.node_ranges import MAX_COUNT, RANGE_KEYS
+from talos_stacks.topology.partial_schema import EXTENDS_SCHEMA, PARTIAL_CLUSTER, partial_definitions
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 from talos_stacks.topology.role import ROLES
@@ -65,7 +67,7 @@ def _docstrings(model: type[Model]) -> dict[str, str]:
 
 
 def stack_schema() -> dict[str, Any]:
-    """Return the schema of ``Pulumi.<stack>.yaml``. Only the cluster and foundation keys are constrained."""
+    """Return the schema of stack files and shared files. Only the cluster and foundation keys are constrained."""
     definitions: dict[str, Any] = {}
     models: dict[str, type[Model]] = {kind: topology_model(kind) for kind in PLATFORMS}
     models["foundation"] = Foundation
@@ -81,18 +83,26 @@ def stack_schema() -> dict[str, Any]:
     del definitions["Secrets"]["properties"]["generate"]["default"]  # it depends on the rest of the section
     definitions["cluster"] = _cluster()
     keys = {
-        CLUSTER_KEY: {"$ref": "#/$defs/cluster", "description": "The Talos cluster that this stack manages."},
+        CLUSTER_KEY: {
+            "if": {"required": [EXTENDS]},
+            "then": PARTIAL_CLUSTER,
+            "else": {"$ref": "#/$defs/cluster"},
+            "properties": {EXTENDS: EXTENDS_SCHEMA},
+            "description": "The Talos cluster that this stack manages.",
+        },
         FOUNDATION_KEY: {"$ref": "#/$defs/foundation", "description": "Shared Scaleway infrastructure for clusters."},
     }
     return {
         "$schema": _DRAFT,
         "title": "talos-stacks stack file",
         "type": "object",
-        "required": ["config"],
+        "if": {"required": ["config"]},
+        "else": PARTIAL_CLUSTER,
         "properties": {
             "config": {"type": "object", "anyOf": [{"required": [key]} for key in keys], "properties": keys},
         },
         "$defs": dict(sorted(definitions.items())),
+        "definitions": partial_definitions(definitions),
     }
 
 

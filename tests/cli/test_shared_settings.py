@@ -4,6 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.project.stackfile import read
 from talos_stacks.pulumi_cli.plans import digest_files
 from talos_stacks.simulator.lab.inputs import digest_inputs
 from tests.cli.support import Run
@@ -37,6 +39,23 @@ def test_diff_reads_the_shared_file_of_the_revision(run: Run, checkout: Path, sh
     edit(shared, "v1.36.2", "v1.36.3")
     _, out, _ = run("diff", "--from-rev", "HEAD")
     assert "kubelet:v1.36.2" in out and "kubelet:v1.36.3" in out
+
+
+def test_raise_changes_only_its_own_stack(run: Run, checkout: Path, shared: Path) -> None:
+    edit(shared, "contract: v1.13", "contract: v1.12")
+    before = shared.read_bytes()
+    code, out, err = run("raise-contract", "--yes")
+    assert code == 0, out + err
+    stack = read("lab", checkout)
+    assert stack.cluster["versions"]["contract"] == "v1.13" and shared.read_bytes() == before
+    assert ("versions", "talos") in stack.inherited
+
+
+def test_rotation_keeps_the_other_inherited_recipients(checkout: Path, shared: Path) -> None:
+    shared.write_text("backup: { recipients: [old, other], to: backups }")
+    backend.set_value(read("lab", checkout), "backup.recipients[0]", "new")
+    assert read("lab", checkout).cluster["backup"] == {"recipients": ["new", "other"], "to": "backups"}
+    assert "old" in shared.read_text()
 
 
 def test_saved_plan_and_rehearsal_notice_a_shared_change(checkout: Path, shared: Path) -> None:

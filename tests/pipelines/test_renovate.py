@@ -76,6 +76,12 @@ def test_renovate_announces_a_release_without_changing_requirements(
     assert "pip_requirements" not in CONFIG["enabledManagers"]
 
 
+def test_renovate_reads_shared_files_like_stack_files() -> None:
+    for manager in CONFIG["customManagers"]:
+        pattern = manager["managerFilePatterns"][0].strip("/")
+        assert bool(re.search(pattern, "Pulumi.prod.yaml")) == bool(re.search(pattern, "shared/eu/base.yml"))
+
+
 def test_renovate_updates_talos_first_and_by_minor_version() -> None:
     assert CONFIG["separateMultipleMinor"] is True
     (first,) = (rule for rule in CONFIG["packageRules"] if rule.get("prPriority", 0) > 0)

@@ -122,6 +122,50 @@ def test_workflow_that_passes_an_archive_is_guarded(project: Path, tmp_path: Pat
     assert changed(project) == ([] if code else [f" M {FILE}"])
 
 
+BASE = b"versions: { talos: v1.13.8 }\nplatform: { kind: proxmox, endpoint: https://pve.example.net }\n"
+
+
+def extending(names: str = "base.yaml", own: str = "") -> bytes:
+    return f"config:\n  talos-stacks:cluster:\n    extends: [{names}]\n    {own}\n".encode()
+
+
+def test_moving_settings_to_a_shared_file_needs_no_review(project: Path) -> None:
+    propose(project, {FILE: extending("shared/a.yaml"), "shared/a.yaml": BASE, "shared/unused.yaml": BASE})
+    assert take(project) == 0 and changed(project) == [f" M {FILE}", "?? shared/a.yaml"]
+
+
+@pytest.mark.parametrize(
+    ("files", "code", "message"),
+    [
+        ({"base.yaml": BASE.replace(b"13.8", b"13.9")}, 0, ""),
+        ({"base.yaml": BASE.replace(b"pve.", b"other.")}, 2, "base.yaml:2: platform.endpoint: the change"),
+        ({"base.yaml": BASE + b"extends: b.yml", "b.yml": b"backup: { to: a }"}, 2, "b.yml:1: backup"),
+        ({FILE: extending(own="platform: { endpoint: null }")}, 2, f"{FILE}:4: platform.endpoint: the removal"),
+        ({FILE: extending("")}, 2, "the removal"),
+        ({FILE: extending("base.yaml, pipelines/gitlab.yml"), "pipelines/gitlab.yml": b""}, 2, "no stack extends"),
+        ({FILE: extending("base.yaml, .a.yaml"), ".a.yaml": b""}, 2, "hidden"),
+        ({FILE: extending("base.yaml, b.yaml", "runtime: null"), "b.yaml": b"runtime: a"}, 2, "other keys"),
+        ({FILE: extending("../base.yaml")}, 1, "outside the project"),
+        ({FILE: extending("missing.yaml")}, 1, "does not exist"),
+        ({"base.yaml": BASE + b"data: { a: { secure: b } }"}, 1, "is a secret"),
+    ],
+)
+def test_merged_settings_are_judged(project: Path, files: dict, code: int, message: str, capsys) -> None:
+    commit(write_files(project, {FILE: extending(), "base.yaml": BASE}))
+    propose(project, files)
+    assert take(project) == code and changed(project) == ([] if code else [" M base.yaml"])
+    assert message in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(("names", "code"), [("base.yaml", 2), ("base.yaml, missing.yaml", 1)])
+def test_shared_change_is_judged_for_a_linked_or_invalid_stack(project: Path, names: str, code: int) -> None:
+    overriding = extending(own="platform: { endpoint: https://own.example.net }")
+    (project / "Pulumi.b.yaml").symlink_to("stacks/b")
+    commit(write_files(project, {FILE: overriding, "stacks/b": extending(names), "base.yaml": BASE}))
+    propose(project, {"base.yaml": BASE.replace(b"pve.", b"other.")})
+    assert take(project) == code and changed(project) == []
+
+
 def test_rejection_is_posted_instead_of_a_preview(project: Path) -> None:
     propose(project, {FILE: REDIRECTED})
     with serving() as api:

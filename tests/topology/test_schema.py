@@ -44,6 +44,23 @@ def test_schema_rejects_keys_of_other_platforms(validator: Draft7Validator) -> N
         assert not validator.is_valid({"config": {CLUSTER_KEY: raw}})
 
 
+@pytest.mark.parametrize(
+    ("settings", "is_valid"),
+    [
+        *((valid(kind), True) for kind in ("bare-metal", "proxmox")),
+        ({"versions": {"talos": "v1.13.9"}, "platform": {"host": "pve"}, "nodes": [{"name": "a", "role": "db"}]}, True),
+        ({"rollout": None, "images": {"gpu": None}, "network": {"cni": None}}, True),
+        ({"versions": {"tallos": "v1.13.9"}}, False),
+        ({"platform": {"kind": "bare-metal", "host": "pve"}}, False),
+        ({"nodes": [{"role": "worker"}]}, False),
+        ({"extends": 1}, False),
+    ],
+)
+def test_shared_settings_may_be_incomplete(validator: Draft7Validator, settings: dict, is_valid: bool) -> None:
+    assert validator.is_valid(settings) is is_valid
+    assert validator.is_valid({"config": {CLUSTER_KEY: {"extends": "a.yaml", **settings}}}) is is_valid
+
+
 def test_every_key_has_its_own_description() -> None:
     definitions = stack_schema()["$defs"]
     for name, model in definitions.items():

@@ -5,6 +5,8 @@ from collections.abc import Iterator, Mapping
 from functools import cache
 from typing import Any
 
+from talos_stacks.topology.key_tree import EXTENDS
+from talos_stacks.topology.partial_schema import EXTENDS_SCHEMA
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.schema import stack_schema
 from tools.docs.formatting import link_to, prose, table
@@ -21,6 +23,7 @@ _INTRODUCTION = """# Stack file
 
 In a heading, `[]` stands for a list entry and `NAME` for a name of your choice. A required key must be set only if its
 section is. A node can also get required keys [from its role or zone](../how-to/nodes.md#add-many-similar-nodes).
+Any key of a cluster can come from a [shared file](extends.md).
 [Checks](checks.md#stack-file) lists the rules between keys.
 
 For completion and validation in an editor, keep `# yaml-language-server: $schema=docs/stack.schema.json` as the first
@@ -50,6 +53,7 @@ def _pages() -> dict[str, list[str]]:
     definitions["Platform"] = {**platform, "description": "Each kind has more keys, which its own page lists."}
     definitions["Node"] = {**nodes[first], "properties": shared, "description": "The node keys of all platforms."}
     keys = cluster["properties"]
+    keys[EXTENDS] = EXTENDS_SCHEMA
     keys["platform"] = {**keys["platform"], "$ref": "Platform"}
     keys["nodes"] = {**keys["nodes"], "items": {"$ref": "Node"}}
 

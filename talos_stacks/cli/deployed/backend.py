@@ -14,6 +14,7 @@ from talos_stacks.cli.deployed import labs
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_progress
 from talos_stacks.cli.project.stack import StackRef
+from talos_stacks.findings import parse_path
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli import stack_errors
 from talos_stacks.pulumi_cli.stack import PulumiStack, Result, parse_json, run_pulumi
@@ -70,6 +71,14 @@ def set_secret(stack: StackRef, key: str, value: str) -> None:
 
 def set_value(stack: StackRef, path: str, value: int | str) -> None:
     """Set a value in a stack's topology. ``path`` is relative to the ``cluster`` key."""
+    from talos_stacks.cli.project.editing import save_value  # these are slow to import, and rarely needed
+    from talos_stacks.cli.project.stackfile import LAB_COPIES_VARIABLE, read
+    from talos_stacks.topology.stackfile import settings_files
+
+    # Pulumi does not know the inherited values, except in the lab's copy of the file.
+    if len(settings_files(stack.name, stack.folder)) > 1 and not os.environ.get(LAB_COPIES_VARIABLE):
+        save_value(read(stack.name, stack.folder), parse_path(path), value)
+        return
     _run(pulumi_executable(), stack, "config", "set", "--path", f"{PROJECT}:cluster.{path}", str(value))
 
 

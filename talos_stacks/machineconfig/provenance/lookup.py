@@ -1,6 +1,6 @@
 """Look up the file and line that set a config field of a node in a plan."""
 
-from talos_stacks.findings import format_path
+from talos_stacks.findings import Path, format_path
 from talos_stacks.machineconfig.diff import Change
 from talos_stacks.machineconfig.generation import argument_sources, generate_args
 from talos_stacks.machineconfig.paths import MAIN, find_path
@@ -9,14 +9,20 @@ from talos_stacks.machineconfig.plan import Plan
 from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
 from talos_stacks.machineconfig.provenance.trace import Origin
 from talos_stacks.machinery import ConfigError
+from talos_stacks.topology.stackfile.origins import ValueOrigins
 
 
 class SourceLookup:
     """Finds the source of config fields. A node's origins are computed on its first lookup."""
 
-    def __init__(self, plan: Plan, stack: str) -> None:
+    def __init__(self, plan: Plan, stack: str, settings: ValueOrigins | None = None) -> None:
         self._plan, self.stack_file = plan, f"Pulumi.{stack}.yaml"
         self._origins: dict[str, Origins | None] = {}
+        self._settings = settings or ValueOrigins(self.stack_file)
+
+    def file_of(self, key: Path) -> str:
+        """Return the stack file or the shared file that has a key of the cluster."""
+        return self._settings.location_of(key).file or self.stack_file
 
     def source_of(self, name: str, display_path: str) -> str:
         """Return the file and line that last set or deleted a node's field, or a note that no file does."""
@@ -43,7 +49,7 @@ class SourceLookup:
     def _compute(self, name: str) -> Origins | None:
         plan, node = self._plan, self._plan.topology.node(name)
         files = {
-            path: Origin("", title=f"{self.stack_file}, {format_path(keys[0])}")
+            path: Origin("", title=f"{self.file_of(keys[0])}, {format_path(keys[0])}")
             for path, keys in argument_sources(plan.topology, node).items()
         }
         try:

@@ -11,7 +11,16 @@ from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.emit import format_scalar
 from talos_stacks.machinery.yaml.spans import Comments, Span, line_end, line_start, owned_comments, read_spans
 
-__all__ = ["Comments", "Excerpt", "comments_of", "dump_commented", "excerpt_of", "remove_value", "set_value"]
+__all__ = [
+    "Comments",
+    "Excerpt",
+    "comments_of",
+    "dump_commented",
+    "excerpt_of",
+    "expand_aliases",
+    "remove_value",
+    "set_value",
+]
 
 _FLOW_WIDTH = 80
 _FLOW_UNSAFE = re.compile(r"[,\[\]{}\n]|^[?:]|:$")
@@ -75,6 +84,27 @@ def remove_value(text: str, path: Path, *, document: int = 0) -> str:
     owned = owned_comments(text, roots, document)
     starts = [match.start() for owner, match in owned if owner.path[: len(span.path)] == span.path]
     return text[: line_start(text, min([span.head, *starts]))] + text[end:]
+
+
+def expand_aliases(text: str, values: Any) -> str:
+    """Write out the aliases and merge keys of a text with one document, whose resolved values are ``values``."""
+    for start, end, new in reversed(list(_expansions(text, read_spans(text)[0], values))):
+        text = text[:start] + new + text[end:]
+    return text
+
+
+def _expansions(text: str, span: Span, value: Any) -> Iterator[tuple[int, int, str]]:
+    """Yield the start, the end and the replacement of each alias and merge key, in text order."""
+    if span.is_alias:
+        yield span.start, span.end, _flow(value)
+    written = {child.path[-1] for child in span.children}
+    for child in span.children:
+        if span.is_list or child.path[-1] in value:
+            yield from _expansions(text, child, value[child.path[-1]])
+            continue
+        pairs = (f"{_flow(key)}: {_flow(item)}" for key, item in value.items() if key not in written)
+        separator = ", " if span.is_flow else _lines(text, [""]) + _indent(text, child.head)
+        yield child.head, child.end, separator.join(pairs)
 
 
 def comments_of(text: str, *, document: int = 0) -> dict[Path, Comments]:

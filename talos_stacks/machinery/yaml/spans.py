@@ -42,6 +42,11 @@ class Span:
         return self.is_collection and bool(self.event.flow_style)
 
     @property
+    def is_alias(self) -> bool:
+        """Whether the value refers to an anchor."""
+        return isinstance(self.event, yaml.AliasEvent)
+
+    @property
     def has_anchor(self) -> bool:
         """Whether the value is an alias, or has an anchor."""
         return bool(self.event.anchor)

@@ -36,6 +36,7 @@ from talos_stacks.simulator.stackfile import StackError, StackFile, read, string
 from talos_stacks.simulator.tools.kubernetes import find_programs, version_in
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.stackfile.document import StackDocument
 from talos_stacks.topology.stackfile.merging import has_extends
 from talos_stacks.topology.stackfile.values import is_encrypted, short_key
 from talos_stacks.trees import map_strings
@@ -119,10 +120,13 @@ def _digest(value: object) -> str:
 
 
 def _inline_shared_settings(config: dict[str, Any], stack: StackFile) -> None:
-    """Merge the shared files into the copy, so that the lab also replaces the real hosts and imports in them."""
-    for key in [key for key in config if short_key(key) == "cluster" and has_extends(config[key])]:
+    """Put the merged cluster under its usual key, where the lab replaces the real hosts and imports."""
+    for key in [key for key in config if short_key(key) == "cluster"]:
+        if key == stackfile.CLUSTER and not has_extends(config[key]):
+            continue
+        del config[key]
         cluster = stackfile.read(stack.name, stack.path.parent).config["cluster"]
-        config[key] = map_strings(DoubleQuotedScalarString, cluster, keys=True)
+        config[stackfile.CLUSTER] = _quoted(cluster)
 
 
 def replace_secrets_import(config: dict[str, Any]) -> None:
@@ -259,9 +263,16 @@ def _yaml() -> YAML:
 def _load(path: Path) -> dict[str, Any]:
     try:
         document = _yaml().load(path.read_text())
-    except YAMLError as error:
-        raise StackError(f"{path} is not YAML: {error}") from error
+    except YAMLError:  # Pulumi accepts more than this parser, such as tabs in JSON
+        try:
+            document = _quoted(StackDocument.parse(str(path), path.read_bytes()).values)
+        except stackfile.StackFileError as error:
+            raise StackError(str(error)) from error
     return document if isinstance(document, dict) else {}
+
+
+def _quoted(value: Any) -> Any:
+    return map_strings(DoubleQuotedScalarString, value, keys=True)
 
 
 def _dump(value: Any, path: Path) -> None:

@@ -16,6 +16,7 @@ from talos_stacks.project.lock import read_lock
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab.inputs import digest_inputs
 from talos_stacks.simulator.stackfile import StackFile
+from talos_stacks.topology.stackfile import settings_files
 
 NO_TARGET = "none"
 """The target that selects no base, so that the working tree creates the cluster."""
@@ -89,7 +90,7 @@ def _find(stack: StackFile, target: str, folder: Path) -> Base | NoBase:
         keep_out_of_git(folder)  # it gets copies of the files that Git ignores
         copy = revisions.check_out(project, commit, folder)
         _redirect_external_links(project, copy, folder)
-        _add_ignored_files(project, copy, folder)
+        _add_ignored_files(project, copy, folder, settings_files(stack.name, project))
     except CliError as error:
         raise LabError(f"{error}. To create a new cluster from the working tree, use --from-rev {NO_TARGET}") from None
     if _is_checkout(project):
@@ -106,15 +107,15 @@ def _redirect_external_links(project: Path, copy: Path, folder: Path) -> None:
             path.symlink_to(target)
 
 
-def _add_ignored_files(project: Path, copy: Path, folder: Path) -> None:
+def _add_ignored_files(project: Path, copy: Path, folder: Path, settings: tuple[Path, ...]) -> None:
     """Add the files that Git ignores. They are in no revision, so they count as unchanged."""
     for name in (*revisions.ignored_paths(project), ".venv"):
         source, target = project / name, copy / name
         if source.name == "__pycache__" or not source.exists() or not _is_free(target, folder):
             continue
-        if Path(name).parts[0] != "patches":
+        if Path(name).parts[0] != "patches" and not any(file.is_relative_to(source) for file in settings):
             target.symlink_to(source)
-        elif source.is_dir():  # templates cannot include a file through a link that leaves patches/
+        elif source.is_dir():  # neither a template nor `extends` can follow such a link
             shutil.copytree(source, target)
         else:
             shutil.copy(source, target)

@@ -3,12 +3,15 @@
 import json
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Self
 
-from talos_stacks.findings import Finding, Path
+from talos_stacks.findings import Finding, Location, Path
+from talos_stacks.topology.node_ranges import mapping
+from talos_stacks.topology.stackfile.layers import FileReader, Layer
+from talos_stacks.topology.stackfile.merging import has_extends, merge_cluster
 from talos_stacks.topology.stackfile.syntax import parse_root, yaml_errors
-from talos_stacks.topology.stackfile.values import Reader, short_key
+from talos_stacks.topology.stackfile.values import Reader, is_cluster_key, short_key
 
 _NOT_ASCII = re.compile(r"[^ -~]")
 
@@ -21,6 +24,8 @@ class StackDocument:
     values: Mapping[str, Any] = field(repr=False)
     lines: Mapping[Path, int] = field(repr=False)
     misread: tuple[Finding, ...]
+    inherited: Mapping[Path, str] = field(default_factory=dict, repr=False)
+    """The shared file of each value that ``merged`` has added."""
 
     @classmethod
     def parse(cls, file: str, content: bytes) -> Self:
@@ -34,6 +39,27 @@ class StackDocument:
     def cluster_path(self) -> tuple[str, str]:
         """The path of the cluster as the file spells it. The file must have one."""
         return "config", next(key for key in self.values["config"] if short_key(key) == "cluster")
+
+    def merged(self, read: FileReader) -> Self:
+        """Return the document with its shared files merged in. Raises StackFileError."""
+        document = self
+        for key, value in mapping(self.values.get("config")).items():
+            if is_cluster_key(key) and has_extends(value):
+                document = document._merge(key, read)
+        return document
+
+    def _merge(self, key: str, read: FileReader) -> Self:
+        config, top = self.values["config"], ("config", key)
+        own_lines = {path[2:]: line for path, line in self.lines.items() if path[:2] == top}
+        cluster = merge_cluster(Layer(self.file, config[key], own_lines), read)
+        misread = (replace(item, location=Location(path=top + item.location.path)) for item in cluster.misread)
+        return replace(
+            self,
+            values={**self.values, "config": {**config, key: cluster.values}},
+            lines={**self.lines, **{top + path: line for path, line in cluster.origins.lines.items()}},
+            misread=(*self.misread, *misread),
+            inherited={**self.inherited, **{top + path: file for path, file in cluster.origins.inherited.items()}},
+        )
 
     def canonical(self) -> bytes:
         """Return the values as ASCII flow YAML with every string quoted. Values keep their lines, for messages."""

@@ -81,7 +81,7 @@ class _Search:
         self._limit(len(self.names), MAX_FILES, "shared files for a stack", "combine some of them")
         content = self.read(name)
         self._limit(len(content), MAX_BYTES, "bytes for a shared file", "move large content to patches/")
-        layer = _parse(name, content)
+        layer = parse_layer(name, content)
         self.value_count += len(layer.lines)
         self._limit(self.value_count, MAX_NODES, "shared values for a stack", "move large content to patches/")
         self.errors += _content_errors(layer)
@@ -102,7 +102,8 @@ def _references(layer: Layer) -> Iterator[tuple[Path, object]]:
         yield (EXTENDS,), value
 
 
-def _parse(name: str, content: bytes) -> Layer:
+def parse_layer(name: str, content: bytes) -> Layer:
+    """Parse a shared file. Raises StackFileError."""
     reader = Reader()
     with yaml_errors(name):
         documents = parse_entries(decode_text(name, content))

@@ -28,7 +28,7 @@ from talos_stacks.topology.stackfile.syntax import (
     parse_root,
     yaml_errors,
 )
-from talos_stacks.topology.stackfile.values import PARTS, Reader, keys_of, short_key
+from talos_stacks.topology.stackfile.values import PARTS, Reader, is_cluster_key, keys_of, short_key
 
 CLUSTER = f"{PROJECT}:cluster"
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}")
@@ -105,7 +105,7 @@ def merge_in_folder(own: Layer, folder: Path) -> MergedCluster:
 def read_clusters(name: str, folder: Path) -> Iterator[MergedCluster]:
     """Yield a stack's clusters in any config namespace, as a user's program may have. Raises StackFileError."""
     for key, value in read(name, folder, merge=False).config.items():
-        if key.rpartition(":")[2] == "cluster":
+        if is_cluster_key(key):
             yield merge_in_folder(Layer(path_of(name, folder).name, value), folder)
 
 

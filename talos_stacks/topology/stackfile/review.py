@@ -37,7 +37,7 @@ def changes_needing_review(target: StackDocument, request: StackDocument, projec
 
     def locate(path: Path) -> Location:
         short = (*PARTS[parts[str(path[1])]], *path[2:]) if is_in_part(path) else path
-        return Location(request.file, request.lines.get(path), short)
+        return Location(request.inherited.get(path, request.file), request.lines.get(path), short)
 
     reusable = {(value.path[-1], value.text) for value, permission in old.items() if permission is Permission.REUSE}
     for value, permission in new.items():

@@ -3,6 +3,8 @@
 A key needs review if it selects a host, an account, another stack, a file, a program or an existing platform resource
 that a preview uses. Hosts that only the nodes contact are allowed. So are the addresses of nodes, because a preview
 sends no secret to a node that it has not verified. A key that is not listed needs review.
+
+The policy applies to a cluster after its shared files are merged, so ``extends`` itself has no entry.
 """
 
 from collections.abc import Mapping

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.yaml.composer import compose_shared
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
 
@@ -46,11 +47,15 @@ def decode_text(file: str, content: bytes) -> str:
 
 def parse_root(file: str, content: bytes) -> tuple[Entry, MappingNode]:
     """Return the top-level map of a stack file. Raises StackFileError, or ConfigError for invalid YAML."""
-    documents = parse_entries(decode_text(file, content))
+    text = decode_text(file, content)
+    documents = parse_entries(text)
     root = documents[0] if documents else None
     if root is None or not isinstance(root.node, MappingNode):
         raise StackFileError(file, None, "has no configuration: it must be a map with the key config")
     if len(documents) > 1:
         line = documents[1].line
         raise StackFileError(file, line, "starts a second YAML document, which Pulumi ignores", "remove it")
+    if compose_shared(text)[0] is not root.node:  # `pulumi config set` would delete all settings
+        message = "follows an empty YAML document, and Pulumi reads only that one"
+        raise StackFileError(file, root.line, message, "remove the --- lines above it")
     return root, root.node

@@ -122,6 +122,11 @@ def is_encrypted(value: object) -> bool:
     return isinstance(value, dict) and set(value) == {"secure"} and isinstance(value["secure"], str)
 
 
+def is_cluster_key(key: str) -> bool:
+    """Return whether a config key names a cluster, in this project's namespace or in that of a user's program."""
+    return key.rpartition(":")[2] == "cluster"
+
+
 def short_key(key: object) -> str:
     """Return a key of ``config`` without the project's namespace, which Pulumi accepts in three spellings."""
     return str(key).replace(":config:", ":").removeprefix(f"{PROJECT}:")

@@ -219,13 +219,14 @@ def test_stack_without_nodes_gets_its_control_planes(run, booted, tmp_path, node
     assert (len(topology.controlplanes), topology.architecture) == (3, "arm64")
 
 
-def test_change_that_an_anchor_would_spread_is_not_written(run, booted, tmp_path):
+def test_change_does_not_spread_through_an_anchor(run, booted, tmp_path):
     first = STACK.replace("- { name: cp", "- &first { name: cp")
     path = write_project(tmp_path, first + "      - { <<: *first, name: w, role: worker, address: NET.21 }\n")
-    before = path.read_text()
+    before = cluster_in(path)["nodes"]
     booted += [machine(10, disk("sda", serial="CP"))]
-    code, _, err = run(*WRITE)
-    assert (code, path.read_text()) == (1, before) and "nodes[0].interface" in err
+    run(*WRITE)
+    after = cluster_in(path)["nodes"]
+    assert after[0]["interface"] == "eno2" and after[1] == before[1]
 
 
 @pytest.mark.parametrize(

@@ -77,6 +77,15 @@ def test_copy_follows_shared_files_and_drops_their_imports(run: Run, checkout: P
     assert b"lab.project trial" in subprocess.check_output([run.bin / "pulumi"])
 
 
+@pytest.mark.parametrize(
+    "text", [f"{STACK}---\n", STACK.replace("talos-stacks:cluster", "cluster")], ids=["end", "key"]
+)
+def test_copy_does_not_depend_on_the_form_of_the_file(run: Run, checkout: Path, text: str) -> None:
+    expected = write_copy(run, checkout)
+    (checkout / "Pulumi.trial.yaml").write_text(text)
+    assert write_copy(run, checkout) == expected
+
+
 def test_copy_points_to_the_original_program(run: Run, checkout: Path) -> None:
     write_copy(run, checkout)
     document = YAML(typ="safe").load((run.project / "Pulumi.yaml").read_text())

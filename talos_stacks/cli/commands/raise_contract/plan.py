@@ -16,6 +16,7 @@ from talos_stacks.cli.commands.raise_contract.stack_file import (
 from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed.cluster_context import load_topology
 from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.editing import edited_content
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.findings import Finding, did_you_mean
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
@@ -25,9 +26,11 @@ from talos_stacks.machineconfig.contracts.proof import Difference, find_differen
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.yaml.editing import dump_commented
 from talos_stacks.releases.compatibility import NEWEST_TALOS
 from talos_stacks.releases.versions import Contract, read_contract
 from talos_stacks.topology.contract_raise import declinable_defaults
+from talos_stacks.topology.stackfile import CLUSTER
 
 
 @dataclass(frozen=True)
@@ -102,7 +105,7 @@ def plan_raise(stack: StackFile, contract: Contract, accepted: Sequence[str]) ->
         if not plan.is_proven:  # a field that only is deprecated can stay, if a template depends on its form
             plan = min(plan, planner.prove(keeps_deprecated=True), key=lambda candidate: candidate.obstacles)
     except ConfigError as error:
-        raise CliError(f"{stack.path.name}: {error}; write it without an alias, and run the command again") from None
+        raise CliError(f"{stack.path.name}: {error}") from None
     if plan.is_proven and plan.is_raise:
         _reject_unused(plan)
     return plan
@@ -128,7 +131,7 @@ class _Planner:
         """Apply the raise to a copy of the project, and compare the result with the original."""
         stack, start, old = self.stack, self.start, self.start.old.topology
         content = stack.path.read_bytes()
-        text = content.decode()
+        text = dump_commented({"config": {CLUSTER: stack.cluster}}, {})  # without shared files and aliases
         if start.is_raise:
             kept = [name for name in old.versions.without_defaults if name in declinable_defaults(start.contract)]
             text = with_contract(text, stack.cluster, old, start.contract)
@@ -142,8 +145,9 @@ class _Planner:
                 return replace(start, tasks=patches.tasks)
             write(self._scratch, patches.edits)
             plan, text = self._settle(patches, text)
+            raised = edited_content(stack, self._read(text).cluster)
         file = File(_written_name(stack), content)
-        edits = [Edit(file, file, File(file.name, text.encode()))] * start.is_raise
+        edits = [Edit(file, file, File(file.name, raised))] * start.is_raise
         return replace(plan, edits=[*edits, *patches.edits])
 
     def _settle(self, patches: PatchChanges, text: str) -> tuple[RaisePlan, str]:

@@ -34,11 +34,9 @@ def with_contract(text: str, raw_cluster: Any, topology: Topology, contract: Con
 
 
 def _replace_selector(text: str, path: Path, selector: dict[str, str]) -> str:
-    changed = text
     for key in selector:
-        changed = remove_value(changed, (*path, key))
-    is_alias = changed == text  # the node with the anchor has the selector
-    return text if is_alias else set_value(changed, (*path, "match"), install_expression(selector))
+        text = remove_value(text, (*path, key))
+    return set_value(text, (*path, "match"), install_expression(selector))
 
 
 def with_declined_defaults(text: str, names: Sequence[str]) -> str:

@@ -10,7 +10,7 @@ from talos_stacks.cli.commands.preview import markdown
 from talos_stacks.cli.commands.preview.changes import Preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview
 from talos_stacks.cli.commands.take.guard import accepted_changes
-from talos_stacks.cli.commands.take.inputs import request_inputs, tree_inputs
+from talos_stacks.cli.commands.take.inputs import is_always_taken, request_inputs, tree_inputs
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import Parsers, add_command, resolve_project
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
@@ -20,6 +20,7 @@ from talos_stacks.topology.stackfile import StackFileError
 
 _ABOUT = """Overwrite the stack files and patches with the result of merging a pull request into HEAD. A CI job
 runs this in a fresh checkout of the target branch, before a preview with credentials. It needs Git 2.38.
+The files that a stack extends are taken too, and each stack is judged by its merged settings.
 
 Nothing is written if the request changes something that needs review first, such as a secret or the
 platform's URL. A changed stack file is rewritten without comments and aliases, so that Pulumi reads
@@ -55,7 +56,7 @@ def run(options: argparse.Namespace) -> int:
         for line in markdown.lines(Preview.of(stack, PulumiPreview((), (), errors))) if stack else errors:
             print_result(line)
         return 1 if isinstance(error, CliError | StackFileError) else 2
-    _write(project, target.keys() - request.keys(), changes)
+    _write(project, filter(is_always_taken, set(target) - set(request)), changes)
     return 0
 
 

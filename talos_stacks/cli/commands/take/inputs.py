@@ -1,14 +1,16 @@
-"""Read the stack files and patches of a Git tree or an archive into memory."""
+"""Read the stack files, shared files and patches of a Git tree or an archive."""
 
 import os
 import re
 import tarfile
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from functools import cache, partial
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project import revisions
+from talos_stacks.project.shared_files import SUFFIXES
 
 _INPUT = re.compile(r"patches(/.*)?|Pulumi\.[^/]+\.yaml", re.DOTALL)
 
@@ -21,7 +23,34 @@ class Link:
 
 
 Inputs = Mapping[str, bytes | Link]
-"""The stack files and patches, by their path in the project."""
+"""The stack files, the patches and the other YAML files, which a stack may extend, by their path in the project."""
+
+
+def is_always_taken(name: str) -> bool:
+    """Return whether a path is a stack file or a patch. Another file is taken only if a stack extends it."""
+    return _INPUT.fullmatch(name) is not None
+
+
+def _is_input(name: str) -> bool:
+    return is_always_taken(name) or name.endswith(SUFFIXES)
+
+
+class _TreeInputs(Mapping[str, bytes | Link]):
+    """Reads each file on demand, because a repository may have thousands of unrelated YAML files."""
+
+    def __init__(self, project: Path, tree: str) -> None:
+        entries = revisions.tree_entries(project, tree)
+        self._entries = {name: (mode, object_id) for name, mode, object_id in entries if _is_input(name)}
+        self._read = cache(partial(_content, project))
+
+    def __getitem__(self, name: str) -> bytes | Link:
+        return self._read(*self._entries[name])
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._entries)
+
+    def __len__(self) -> int:
+        return len(self._entries)
 
 
 def request_inputs(project: Path, request: str) -> Inputs:
@@ -33,11 +62,7 @@ def request_inputs(project: Path, request: str) -> Inputs:
 
 def tree_inputs(project: Path, tree: str) -> Inputs:
     """Return the inputs as Git stores them, so that attributes such as ``export-ignore`` cannot hide any."""
-    return {
-        name: _content(project, mode, object_id)
-        for name, mode, object_id in revisions.tree_entries(project, tree)
-        if _INPUT.fullmatch(name)
-    }
+    return _TreeInputs(project, tree)
 
 
 def _content(project: Path, mode: str, object_id: str) -> bytes | Link:
@@ -54,7 +79,7 @@ def _archive_inputs(file: str) -> Inputs:
         with tarfile.open(file) as archive:
             for member in archive:
                 name = member.name.partition("/")[2]
-                if _INPUT.fullmatch(name) and not member.isdir():
+                if _is_input(name) and not member.isdir():
                     content = archive.extractfile(member) if member.isfile() else None
                     inputs[name] = content.read() if content else Link(member.linkname)
     except (tarfile.TarError, EOFError):

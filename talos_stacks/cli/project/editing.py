@@ -1,0 +1,39 @@
+"""Write a changed cluster into its stack file."""
+
+import copy
+import shutil
+from collections.abc import Mapping
+from functools import partial
+from typing import Any
+
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.findings import Path
+from talos_stacks.project.shared_files import read_shared_file
+from talos_stacks.topology.stackfile.editing import edit_cluster
+
+
+def edited_content(stack: StackFile, cluster: Mapping[str, Any]) -> bytes:
+    """Return the stack file with the values in which ``cluster`` differs. Raises CliError or StackFileError."""
+    if read(stack.name, stack.folder).cluster != stack.cluster:
+        raise CliError(f"nothing was written: {stack.path.name} has changed in the meantime; repeat the command")
+    return edit_cluster(stack.path.name, stack.path.read_bytes(), cluster, partial(read_shared_file, stack.folder))
+
+
+def save_cluster(stack: StackFile, cluster: Mapping[str, Any]) -> None:
+    """Replace the stack file atomically with its ``edited_content``."""
+    path = stack.path.resolve()
+    temporary = path.with_name(f".{path.name}.new")
+    temporary.write_bytes(edited_content(stack, cluster))
+    shutil.copymode(path, temporary)
+    temporary.replace(path)
+
+
+def save_value(stack: StackFile, path: Path, value: object) -> None:
+    """Set one value of the cluster, and add the mappings that lead to it."""
+    cluster = parent = copy.deepcopy(stack.cluster)
+    for key in path[:-1]:
+        parent[key] = parent.get(key) or {}
+        parent = parent[key]
+    parent[path[-1]] = value
+    save_cluster(stack, cluster)
