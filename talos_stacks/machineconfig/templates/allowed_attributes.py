@@ -13,7 +13,7 @@ METHODS = frozenset(("disk_expression", "disk_selector"))
 """The methods of ``NodeFacts`` that templates may call."""
 _EXPOSED_MODULES = tuple(
     f"talos_stacks.{module}"
-    for module in ("topology", "versions", "machineconfig.templates.context", "machineconfig.ingress")
+    for module in ("topology", "releases.versions", "machineconfig.templates.context", "machineconfig.ingress")
 )
 """The modules whose classes expose their stack file keys, ``METHODS`` and ``_VARIABLES``."""
 _VARIABLES = """address address_with_prefix addressed_link addresses addressing api_server_arguments
