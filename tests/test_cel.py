@@ -6,6 +6,7 @@ import sys
 import pytest
 
 from talos_stacks.cel import Expression, ExpressionError
+from talos_stacks.topology import Rollout
 
 OBJECT = {
     "kind": "Kafka",
@@ -42,6 +43,45 @@ def test_expression_reads_the_object(text: str, result: bool) -> None:
 def test_invalid_expression_is_rejected_without_an_object(text: str, error: str) -> None:
     with pytest.raises(ExpressionError, match=f"^{error}$"):
         Expression(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ("status.a == 1 || " * 1000 + "true", "longer than 10,000 characters"),
+        ("status.a.all(x, " * 5 + "true)))))", "more than 4 loops"),
+        (f"{list(range(200))}.all(x, " * 4 + "status.ready))))", "more than 200,000 steps"),
+        ("['a']" + ".map(x, x + x)" * 60 + " == status.a", "more than 200,000 steps"),
+        ("[1]" + ".map(x, [x, x])" * 60 + " == status.a", "more than 200,000 steps"),
+        ("kind == '" + "\\" * 200, "no closing quote"),
+        ("status.readyReplicas + 1", "is never true"),
+        ("(size(status.members))", "is never true"),
+        ("status.conditions.filter(c, c.ok)", "is never true"),
+        ("status.ok ? 'yes' : -spec.a", "is never true"),
+    ],
+    ids=lambda text: text[:16],
+)
+def test_stack_file_rejects_an_expression_that_cannot_pass(text: str, error: str) -> None:
+    with pytest.raises(ValueError, match=error):
+        Rollout.model_validate({"healthChecks": [{"expr": text}]})
+
+
+@pytest.mark.parametrize(
+    "text", ["status.ok", "!status['a']", "spec.a ? true : false", "kind != '' // it's", "bool(kind)"]
+)
+def test_expression_that_may_be_a_boolean_is_accepted(text: str) -> None:
+    assert Expression(text).can_be_true
+
+
+def test_loop_over_a_large_list_is_within_the_limit() -> None:
+    members = [{"state": "up"}] * 3000
+    assert Expression("status.members.all(m, m.state == 'up')").evaluate({"status": {"members": members}}) is True
+
+
+@pytest.mark.parametrize("text", ["status.members.all(m, m.up)", " && ".join(["status.up"] * 60)], ids=["loop", "and"])
+def test_many_missing_fields_give_one_short_error(text: str) -> None:
+    with pytest.raises(ExpressionError, match=r"^no such member in mapping: 'up'$"):
+        Expression(text).evaluate({"status": {"members": [{}] * 60}})
 
 
 def test_loop_over_null_is_an_expression_error() -> None:

@@ -253,6 +253,10 @@ NAMES = {
     "talos_stacks.machineconfig.templates.context.HOSTNAME_DOCUMENT_CONTRACT": (
         "talos_stacks.deprecated.retired.HOSTNAME_DOCUMENT"
     ),
+    "talos_stacks.machineconfig.checks.final.check_user_data_size": (
+        "talos_stacks.machineconfig.checks.final.check_message_size"
+    ),
+    "talos_stacks.machinery.cel.evaluate.parse_expression": "talos_stacks.deprecated.retired.parse_expression",
     "talos_stacks.machinery.contract.NEWEST": "talos_stacks.machinery.contract.DEFAULT_RELEASE",
     "talos_stacks.machinery.problems.Problem": "talos_stacks.machinery.problems.ConfigProblem",
     "talos_stacks.machinery.strictness.allows_aliased_text": "talos_stacks.releases.talos_features.allows_aliased_text",

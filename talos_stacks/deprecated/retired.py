@@ -1,5 +1,6 @@
 """Functions and constants of earlier releases that nothing uses. ``names`` forwards to them; nothing imports them."""
 
+import ast
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -16,6 +17,7 @@ from talos_stacks.machineconfig.manifests import build_manifest_patches
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.machinery.cel.lexer import CelError, tokenize
 from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.generate import GenerateArgs, unpatched_documents_shared
 from talos_stacks.migration.talos import Machine, NodeSpec, images_in
@@ -37,6 +39,16 @@ def machines_from_config(
     """Return ``machines_of_hosts`` for a tool's ``config``, whose nodes have ``name_key`` and ``address_key``."""
     hosts = {str(node.get(name_key)): str(node.get(address_key) or "") for node in nodes_in(config)}
     return machines_of_hosts(texts, hosts, tuple(images_in(config)), tuple(declared))
+
+
+def parse_expression(expression: str) -> ast.expr | None:
+    """Parse a CEL expression as Python. Return None if it cannot be parsed."""
+    python = {"&&": "and", "||": "or", "!": "~", "true": "True", "false": "False"}
+    try:
+        words = [python.get(text, text.rstrip("uU") if kind == "uint" else text) for kind, text in tokenize(expression)]
+        return ast.parse(" ".join(words), mode="eval").body
+    except (CelError, SyntaxError, ValueError, RecursionError, MemoryError):
+        return None
 
 
 def is_transient(error: KubernetesError) -> bool:

@@ -20,13 +20,18 @@ def _expression(raw: object, *, is_heartbeat: bool = False) -> str:
 
     try:
         expression = cel.Expression(raw)
+        expression.check_cost()
         constant = expression.evaluate({}) if expression.is_constant else None
+    except cel.LimitError as error:
+        reject(f"exceeds a limit: {error}", "simplify it, or split it into several checks (docs/reference/limits.md)")
     except cel.ExpressionError as error:
         reject(f"is not valid CEL: {error}", f"use standard CEL with the variables {', '.join(cel.VARIABLES)}")
     if expression.is_constant and is_heartbeat:
         reject("never changes", "name a field that the operator updates, such as status.lastProbeTime")
     if expression.is_constant and constant is not True:
         reject("is never true", "compare a field, as in \"status.phase == 'Ready'\"")
+    if not is_heartbeat and not expression.can_be_true:
+        reject("is never true, because its result is not a boolean", "compare it, as in `status.readyReplicas >= 1`")
     return raw
 
 

@@ -1,7 +1,6 @@
 """Each check rejects a valid stack with one mutation, and reports only that problem."""
 
 import shutil
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +12,6 @@ from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.checks.expected_settings import UNAPPLIED_CHECKS
 from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS as SECRETS
-from talos_stacks.topology.platforms import PLATFORMS
 from tests.machineconfig.queries import plan_errors
 from tests.machineconfig.stacks import (
     BARE_METAL,
@@ -126,14 +124,14 @@ def test_example_stacks_pass_all_checks(file: Path) -> None:
     make_plan(config["talos-stacks:cluster"], patches=PATCHES)
 
 
-def test_oversized_user_data_is_rejected_with_largest_keys(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(PLATFORMS, "proxmox", replace(PLATFORMS["proxmox"], user_data=65_535))
+def test_oversized_config_is_rejected_with_largest_keys(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("talos_stacks.machineconfig.checks.final._MAX_MESSAGE_SIZE", 50_000)
     fits = "cluster:\n  inlineManifests:\n    - {name: big, contents: '#" + "x" * 19_999 + "'}\n"
     assert plan_errors(tmp_path, {"controlplane/70-big.yaml": fits}) == ()
     (line,) = plan_errors(tmp_path, {"controlplane/70-big.yaml": fits.replace("x", "x" * 3, 20_000)})
-    assert line.startswith("patches/controlplane/70-big.yaml:3 (cp1): the config is 9")
-    assert "in base64, over the proxmox limit of 65535; largest keys: cluster.inlineManifests (60003 bytes)" in line
-    assert line.endswith("[size]")
+    assert line.startswith("patches/controlplane/70-big.yaml:3 (cp1): the config is ")
+    assert "mode limit of 50000; largest keys: cluster.inlineManifests (60003 bytes)" in line
+    assert line.endswith("[message-size]")
 
 
 CIDR = {"node/w1/70-x.yaml": "machine: {network: {interfaces: [{interface: eth1, cidr: 10.9.0.1/24}]}}\n"}

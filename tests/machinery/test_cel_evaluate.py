@@ -21,6 +21,12 @@ LINK = {"hardware_addr": bytes.fromhex("0200000000aa"), "type": 1, "vlan": {"vid
         ("system_disk", False),
         ("'/dev/disk/by-id/b' in disk.symlinks", False),
         ("true", True),
+        (r"disk.serial.matches(r'^S\[\d') && !disk.serial.matches('^[[:digit:]]')", True),
+        (r"disk.serial == '\X53\1331\u005d' && link.hardware_addr == b'\x02\000\000\000\000\xaa'", True),
+        ("disk.rotational ? link.duplex == 1 : disk.size / GiB % 3u == 1u", True),
+        ("disk.symlinks.all(s, size(s) > 99) || disk.symlinks[0] == ''", False),
+        ("disk.symlinks.filter(s, s != '').exists_one(s, true)", True),
+        ("disk.size > 1u == true", True),
     ],
 )
 def test_selector_is_evaluated(expression, expected):
@@ -30,3 +36,7 @@ def test_selector_is_evaluated(expression, expected):
 @pytest.mark.parametrize("expression", ["link.duplex == 1", "glob('a', link.duplex)", "link.type ==", "link.type"])
 def test_selector_that_cannot_be_evaluated_is_unknown_and_not_a_miss(expression):
     assert evaluate(expression, link=LINK) is None
+
+
+def test_selector_with_too_many_steps_is_unknown():
+    assert evaluate(f"{list(range(200))}.all(x, " * 4 + "true))))") is None

@@ -16,7 +16,7 @@ provisioning:
   minSize: 900TiB
 """
 _NO_DISK = 'disk.serial == "life-cycle"'
-_OPAQUE = "size(disk.serial) > 999"
+_OPAQUE = "size(bytes(disk.serial)) > 999"
 """The hardware check cannot evaluate this selector, so Talos gets the volume and fails it."""
 
 

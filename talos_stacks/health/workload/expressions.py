@@ -1,6 +1,6 @@
 """Judge objects with the CEL expressions of a user's health check."""
 
-from talos_stacks.cel import Expression, ExpressionError
+from talos_stacks.cel import Expression, ExpressionError, LimitError
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.health.workload.selection import CheckError, field_of
 from talos_stacks.health.workload.spec import Check
@@ -15,7 +15,7 @@ class Expressions:
         self._heartbeat = Expression(check.heartbeat) if check.heartbeat else None
 
     def problem(self, obj: Object) -> str:
-        """Return why an object is unhealthy, or an empty string. Raises CheckError if the result is no boolean."""
+        """Return why an object is unhealthy, or an empty string. Raises CheckError if waiting cannot help."""
         generation, observed = field_of(obj, "metadata.generation"), field_of(obj, "status.observedGeneration")
         if isinstance(generation, int) and isinstance(observed, int) and observed < generation:
             return f"status.observedGeneration is {observed}, not {generation}"
@@ -23,6 +23,8 @@ class Expressions:
             result = self._condition.evaluate(obj)
             if self._heartbeat and result is True:
                 self._heartbeat.evaluate(obj)
+        except LimitError as error:
+            raise CheckError(f"`{self._text}` exceeds a limit: {error}") from None
         except ExpressionError as error:  # a field may be missing only until the operator reports it
             return f"{self._condition.describe_inputs(obj)}; the check cannot be evaluated: {error}"
         if not isinstance(result, bool):

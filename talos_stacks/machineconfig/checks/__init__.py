@@ -174,7 +174,6 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("certificate-name", final.check_san_format, warning=True, ignores_placeholders=True),
     Check("kubelet-subnets", final.check_kubelet_subnets),
     Check("etcd-subnets", final.check_etcd_subnets),
-    Check("size", final.check_user_data_size),
     Check("message-size", final.check_message_size),
     Check("tpm-key", encryption.check_tpm_keys),
     Check("kms-only", encryption.check_kms_only, warning=True),
@@ -265,6 +264,7 @@ CHECKS: Mapping[str, str] = {
     **{check.id: check.summary for check in STACK_CHECKS},
     **{check: docstring_summary(settings) for check, settings in UNAPPLIED_CHECKS.items()},
     talosctl.ID: docstring_summary(talosctl.check_with_talosctl),
+    "size": "Reserved: no platform passes the config as user data. `message-size` has the limit that applies.",
     **CHANGE_CHECKS,
     NODE_FAULT: "Reject a config that does not fit the hardware, or that does not take effect on the node.",
 }

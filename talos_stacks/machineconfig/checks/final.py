@@ -1,6 +1,5 @@
 """Check a final config against Talos's validation, and for problems that only clients or platforms would notice."""
 
-import base64
 from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from typing import Any
@@ -11,7 +10,6 @@ from talos_stacks.machineconfig.paths import format_config_path, leaves
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.releases.talos_features import adds_endpoint_san
 from talos_stacks.topology.addresses import is_unassignable
-from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.types import is_domain
 
 _SANS = ("cluster", "apiServer", "certSANs")
@@ -114,16 +112,6 @@ def check_etcd_subnets(final: FinalConfig) -> Iterator[Finding]:
         yield from _subnet_findings(final, _ADVERTISED, "etcd", final.node.address)
         if final.find(*_LISTEN):  # by default, etcd listens on the advertised subnets
             yield from _subnet_findings(final, _LISTEN, "etcd", final.node.address)
-
-
-def check_user_data_size(final: FinalConfig) -> Iterator[Finding]:
-    """Reject a config that exceeds the platform's user data limit."""
-    limit = PLATFORMS[final.topology.platform.kind].user_data
-    if limit is None:
-        return
-    size = len(base64.b64encode(final.text.encode()))
-    if size > limit:
-        yield _too_large(final, f"is {size} bytes in base64, over the {final.topology.platform.kind} limit of {limit}")
 
 
 def check_message_size(final: FinalConfig) -> Iterator[Finding]:

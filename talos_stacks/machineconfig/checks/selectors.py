@@ -1,16 +1,19 @@
 """What a disk selector says about a disk of the stack file, whose attributes are only partly known."""
 
-import ast
+import re
 from collections.abc import Mapping
 from typing import Any
 
-from talos_stacks.machinery.cel.evaluate import evaluate, parse_expression
+from talos_stacks.machinery.cel.evaluate import evaluate
 from talos_stacks.machinery.cel.lexer import CelError, tokenize
+from talos_stacks.machinery.cel.parser import Expr, parse_selector
 
 SYSTEM_DISK = "system_disk"
 IDENTIFYING = ("serial", "wwid", "uuid", "bus_path")
 _NO_DISK = "\0"
 """A serial number that no disk has."""
+_INEXACT = re.compile(r"\b(glob|matches|size)\s*\(")
+"""Tests that any number of disks may pass."""
 Disk = Mapping[str, Any]
 """Disk attributes by name, including ``system_disk``. ``symlinks`` holds the known links, and there may be more."""
 
@@ -31,7 +34,7 @@ def surely_matches(expression: str, disk: Disk) -> bool:
 
 def is_unique_selector(expression: str) -> bool:
     """Return whether the expression requires a specific serial number, ID, bus path or symlink."""
-    exact = expression.replace("glob", "unknown")  # a pattern may match any number of disks
+    exact = _INEXACT.sub("unknown(", expression)
     return evaluate_selector(exact, {**dict.fromkeys(IDENTIFYING, _NO_DISK), "symlinks": ()}) is False
 
 
@@ -46,10 +49,10 @@ def mentions(expression: str, name: str) -> bool:
 def required_attributes(expression: str) -> Disk:
     """Return the attributes that an expression compares with a string, which describe its intended disk."""
     attributes: dict[str, Any] = {}
-    for node in ast.walk(parse_expression(expression) or ast.Constant(None)):
+    for node in parse_selector(expression).walk():
         match node:
-            case ast.Compare(ast.Attribute(ast.Name("disk"), name), [ast.Eq()], [ast.Constant(str(text))]):
+            case Expr("call", "==", (Expr("field", name, (Expr("name", "disk"),)), Expr("literal", value=str(text)))):
                 attributes.setdefault(name, text)
-            case ast.Compare(ast.Constant(str(text)), [ast.In()], [ast.Attribute(ast.Name("disk"), "symlinks")]):
+            case Expr("call", "in", (Expr("literal", value=str(text)), Expr("field", "symlinks"))):
                 attributes.setdefault("symlinks", (text,))
     return attributes

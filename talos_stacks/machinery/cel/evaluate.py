@@ -1,108 +1,84 @@
 """Evaluate a disk or link selector against attributes that may be only partly known: True, False or None for unknown.
 
-Talos's CEL expressions are parsed as Python, which has the same operators apart from a few tokens. Only the constructs
-that distinguish devices are evaluated: comparisons, sizes, lists, string tests, and boolean combinations of them.
-Everything else is unknown.
+cel-python has no unknown values. Maps, conversions and ``has`` are always unknown here.
 """
 
-import ast
 import operator
-from collections.abc import Callable, Mapping
-from functools import lru_cache
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from talos_stacks.machinery.cel.lexer import CelError, tokenize
+from talos_stacks.limits import SELECTOR_STEPS
+from talos_stacks.machinery.cel.lexer import CelError
+from talos_stacks.machinery.cel.parser import Expr, parse_selector
 from talos_stacks.machinery.go_formats import matches_glob
 
-_PYTHON_TOKENS = {"&&": "and", "||": "or", "!": "~", "true": "True", "false": "False"}
-"""The Python equivalents of CEL tokens. ``~`` has the same precedence as ``!``."""
-_OPERATORS: Mapping[type[ast.AST], Callable[[Any, Any], Any]] = {
-    ast.Eq: operator.eq,
-    ast.NotEq: operator.ne,
-    ast.Lt: operator.lt,
-    ast.LtE: operator.le,
-    ast.Gt: operator.gt,
-    ast.GtE: operator.ge,
-    ast.Add: operator.add,
-    ast.Sub: operator.sub,
-    ast.Mult: operator.mul,
-}
-_UNITS = {
+UNITS = {
     **{unit: 1024 ** (power + 1) for power, unit in enumerate(("KiB", "MiB", "GiB", "TiB", "PiB", "EiB"))},
     **{unit: 1000 ** (power + 1) for power, unit in enumerate(("kB", "MB", "GB", "TB", "PB", "EB"))},
-}
-_METHODS: Mapping[str, Callable[[str, str], bool]] = {
-    "startsWith": str.startswith,
-    "endsWith": str.endswith,
-    "contains": str.__contains__,
-    "glob": matches_glob,
 }
 
 
 def evaluate(expression: str, **variables: Any) -> bool | None:
-    """Return whether a selector matches, or None if that is unknown.
+    """Return whether a selector matches, or None if that is unknown or takes too many steps.
 
     A variable is a flag, or a mapping with the fields of a Talos resource. A missing field is unknown. A repeated field
     is a list if it is complete, and a tuple if there may be more items.
     """
-    tree = parse_expression(expression)
     try:
-        value = _evaluate(tree, variables) if tree else None
-    except (TypeError, RecursionError):
+        value = _Evaluation().value_of(parse_selector(expression), variables)
+    except CelError:
         return None
     return value if isinstance(value, bool) else None
 
 
-@lru_cache(maxsize=256)
-def parse_expression(expression: str) -> ast.expr | None:
-    """Parse an expression as Python. Return None if it cannot be parsed."""
-    try:
-        words = [
-            _PYTHON_TOKENS.get(text, text.rstrip("uU") if kind == "uint" else text)
-            for kind, text in tokenize(expression)
-        ]
-        return ast.parse(" ".join(words), mode="eval").body
-    except (CelError, SyntaxError, ValueError, RecursionError, MemoryError):
+class _Evaluation:
+    """One evaluation, with the steps that it has left."""
+
+    def __init__(self) -> None:
+        self._steps = SELECTOR_STEPS
+
+    def value_of(self, node: Expr, variables: Mapping[str, Any]) -> Any:
+        """Return None if the value is unknown."""
+        self._steps -= 1
+        if self._steps < 0:
+            raise CelError("too many steps")
+        if node.kind == "literal":
+            return node.value
+        if node.kind == "name":
+            return variables.get(node.name, UNITS.get(node.name))
+        if node.kind == "macro":
+            return self._loop(node, variables)
+        return _combine(node, [self.value_of(operand, variables) for operand in node.operands])
+
+    def _loop(self, node: Expr, variables: Mapping[str, Any]) -> Any:
+        items = self.value_of(node.operands[0], variables)
+        if not isinstance(items, list) or node.name == "map":
+            return None
+        results = [self.value_of(node.operands[1], {**variables, node.value: item}) for item in items]
+        if node.name in ("all", "exists"):
+            return _short_circuit(node.name == "exists", results)
+        if None in results:
+            return None
+        matches = [item for item, result in zip(items, results, strict=True) if result]
+        return matches if node.name == "filter" else len(matches) == 1
+
+
+def _combine(node: Expr, values: list[Any]) -> Any:
+    if node.kind == "logic":
+        return _short_circuit(node.name == "||", values)
+    if node.name == "?" and values[0] is not None:
+        return values[1] if values[0] else values[2]
+    if None in values:
         return None
-
-
-def _evaluate(node: ast.expr, variables: Mapping[str, Any]) -> Any:
-    """Evaluate a subexpression. Return None if its value is unknown."""
-    match node:
-        case ast.Constant(bool() | int() | float() | str() as value):
-            return value
-        case ast.Name(name):
-            return variables.get(name, _UNITS.get(name))
-        case ast.Attribute(owner, name):
-            fields = _evaluate(owner, variables)
-            return fields.get(name) if isinstance(fields, Mapping) else None
-        case ast.List(items):
-            values = [_evaluate(item, variables) for item in items]
-            return None if None in values else values
-        case ast.UnaryOp(ast.Invert(), operand):
-            value = _evaluate(operand, variables)
-            return None if value is None else not value
-        case ast.BoolOp(op, parts):
-            return _short_circuit(isinstance(op, ast.Or), [_evaluate(part, variables) for part in parts])
-        case ast.Compare(left, [op], [right]) | ast.BinOp(left, op, right):
-            return _apply_operator(op, _evaluate(left, variables), _evaluate(right, variables))
-    return _call(node, variables)
-
-
-def _call(node: ast.expr, variables: Mapping[str, Any]) -> Any:
-    match node:
-        case ast.Call(ast.Name("mac"), [argument]):
-            address = _evaluate(argument, variables)
-            return address.hex(":") if isinstance(address, bytes) else None
-        case ast.Call(ast.Attribute(receiver, "exists"), [ast.Name(name), test]):
-            if isinstance(items := _evaluate(receiver, variables), list):
-                return _short_circuit(True, [_evaluate(test, {**variables, name: item}) for item in items])
-        case ast.Call(ast.Attribute(receiver, name), [argument]) | ast.Call(ast.Name(name), [receiver, argument]) if (
-            name in _METHODS
-        ):
-            text, part = _evaluate(receiver, variables), _evaluate(argument, variables)
-            return _METHODS[name](text, part) if isinstance(text, str) and isinstance(part, str) else None
-    return None
+    if node.kind == "list":
+        return None if any(isinstance(value, list) for value in values) else values  # nested lists can grow quickly
+    if node.kind == "field":
+        return values[0].get(node.name) if isinstance(values[0], Mapping) else None
+    function = _FUNCTIONS.get(node.name.removeprefix("."))
+    try:
+        return function(*values) if function else None
+    except (TypeError, LookupError, ZeroDivisionError):
+        return None
 
 
 def _short_circuit(decisive: bool, values: list[Any]) -> bool | None:
@@ -112,12 +88,58 @@ def _short_circuit(decisive: bool, values: list[Any]) -> bool | None:
     return None if None in values else not decisive
 
 
-def _apply_operator(sign: ast.AST, left: Any, right: Any) -> Any:
-    if left is None or right is None:
+def _is_in(item: object, items: Sequence[object]) -> bool | None:
+    if item in items:
+        return True
+    return None if items and isinstance(items, tuple) else False
+
+
+def _arithmetic(compute: Callable[[int, int], int]) -> Callable[[object, object], int | None]:
+    """Limit an operator to unsigned integers, for which Python and CEL agree."""
+
+    def apply(left: object, right: object) -> int | None:
+        if not (isinstance(left, int) and isinstance(right, int)) or min(left, right) < 0:
+            return None
+        result = compute(left, right)
+        return result if 0 <= result < 1 << 64 else None
+
+    return apply
+
+
+def _matches(text: object, pattern: object) -> bool | None:
+    """Search with RE2, which has Go's syntax and runs in linear time."""
+    import re2  # few selectors need it
+
+    if not (isinstance(text, str) and isinstance(pattern, str)):
         return None
-    if isinstance(sign, ast.operator) and not (isinstance(left, int | float) and isinstance(right, int | float)):
+    options = re2.Options()
+    options.log_errors = False
+    try:
+        return re2.search(pattern, text, options) is not None
+    except re2.error:
         return None
-    if isinstance(sign, ast.In):
-        return True if left in right else None if right and isinstance(right, tuple) else False
-    compute = _OPERATORS.get(type(sign))
-    return compute(left, right) if compute else None
+
+
+_FUNCTIONS: Mapping[str, Callable[..., Any]] = {
+    "==": operator.eq,
+    "!=": operator.ne,
+    "<": operator.lt,
+    "<=": operator.le,
+    ">": operator.gt,
+    ">=": operator.ge,
+    "!": operator.not_,
+    "in": _is_in,
+    "+": _arithmetic(operator.add),
+    "--": _arithmetic(operator.sub),
+    "*": _arithmetic(operator.mul),
+    "/": _arithmetic(operator.floordiv),
+    "%": _arithmetic(operator.mod),
+    "[]": lambda items, index: items[index] if isinstance(items, list) and index >= 0 else None,
+    "size": lambda value: None if isinstance(value, tuple) else len(value),
+    "startsWith": str.startswith,
+    "endsWith": str.endswith,
+    "contains": str.__contains__,
+    "matches": _matches,
+    "glob": matches_glob,
+    "mac": lambda address: bytes.hex(address, ":"),
+}

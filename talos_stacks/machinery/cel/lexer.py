@@ -16,6 +16,7 @@ _TOKEN = re.compile(
 _COMMENT = re.compile(r"\s*(?://[^\n]*\s*)+")
 
 
+_CONTROL_CHARACTERS = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
 _RAW = re.compile(r"[bB]?[rR]")
 _ESCAPE = re.compile(r"""\\(?:[abfnrtv"'`?\\]|[xX][0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|[0-3][0-7]{2})""")
 
@@ -39,6 +40,29 @@ def tokenize(text: str) -> list[tuple[str, str]]:
         result.append((str(match.lastgroup), match[str(match.lastgroup)]))
         position = match.end()
     return [*result, ("end", "")]
+
+
+def unquote(token: str) -> str | bytes:
+    """Return the value of a string or bytes literal. Raises CelError."""
+    quoted = token.lstrip("bBrR")
+    is_bytes = "b" in token.removesuffix(quoted).lower()
+    width = 3 if quoted.startswith(('"""', "'''")) else 1
+    text = quoted[width:-width]
+    try:
+        if is_bytes:
+            text = text.encode().decode("latin-1")  # one character for each byte, as an escape yields
+        if not _RAW.match(token):
+            text = _ESCAPE.sub(_unescape, text)
+        return text.encode("latin-1") if is_bytes else text.encode().decode()  # a surrogate does not encode
+    except (ValueError, OverflowError):
+        raise CelError(f'invalid escape sequence in "{token[:10]}"') from None
+
+
+def _unescape(match: re.Match[str]) -> str:
+    code = match[0][1:]
+    if len(code) == 1:
+        return _CONTROL_CHARACTERS.get(code, code)
+    return chr(int(code, 8) if code.isdigit() else int(code[1:], 16))
 
 
 def _has_valid_escapes(text: str) -> bool:

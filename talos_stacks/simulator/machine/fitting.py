@@ -1,20 +1,23 @@
 """Find a disk or a port that a CEL selector matches, by trying the values that the selector mentions."""
 
-import ast
 import math
 import re
+import string
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import fields, replace
 from itertools import islice, product
 from typing import Any, TypeVar
 
-from talos_stacks.machinery.cel.evaluate import parse_expression
-from talos_stacks.machinery.go_formats import parse_byte_size
+from talos_stacks.machinery.cel.evaluate import UNITS, evaluate
+from talos_stacks.machinery.cel.parser import Expr, parse_selector
 from talos_stacks.simulator.machine.devices import TIB, Disk, Port, free_disk_name
 
 _Device = TypeVar("_Device", Disk, Port)
 _ATTRIBUTES = {"dev_path": "name", "hardware_addr": "mac", "permanent_addr": "mac"}
 _MAX_ATTEMPTS = 2000
+_MAX_TEXT = 256  # characters
+_REGEX_PART = re.compile(r"(\((?:\?\w*:?)?|\[(?:\[:\w+:\]|\\.|[^\]\\])++\]|\\?.)(?:([*+?]|\{(\d{1,3})[\d,]*\})\??)?")
+"""A character, class or parenthesis, then its quantifier, and the lower bound in that."""
 
 
 def fit_disk(selector: str, disk: Disk, *, is_system: bool) -> Disk | None:
@@ -40,40 +43,65 @@ def fit_port(selector: str, port: Port) -> Port | None:
 def _fit(selector: str, device: _Device, matches: Callable[[_Device], bool]) -> _Device | None:
     names = [field.name for field in fields(device) if field.name not in ("readonly", "cdrom")]
     options = {name: [getattr(device, name)] for name in names}
-    for test in _tests(parse_expression(selector)):
-        for node in ast.walk(test):
-            if isinstance(node, ast.Attribute) and (name := _ATTRIBUTES.get(node.attr, node.attr)) in options:
+    for test in _tests(parse_selector(selector)):
+        for node in test.walk():
+            if node.kind == "field" and (name := _ATTRIBUTES.get(node.name, node.name)) in options:
                 options[name] += _values(test, name, options[name][0])
     combinations = islice(product(*options.values()), _MAX_ATTEMPTS)
     variants = (replace(device, **dict(zip(names, values, strict=True))) for values in combinations)
     return next(filter(matches, variants), None)
 
 
-def _tests(node: ast.expr | None) -> Iterator[ast.expr]:
+def _tests(node: Expr) -> Iterator[Expr]:
     """Yield the operands of the boolean operators."""
-    if isinstance(node, ast.BoolOp):
-        for operand in node.values:
+    if node.name in ("&&", "||", "!"):
+        for operand in node.operands:
             yield from _tests(operand)
-    elif isinstance(node, ast.UnaryOp):
-        yield from _tests(node.operand)
-    elif node:
+    else:
         yield node
 
 
-def _values(test: ast.expr, name: str, current: Any) -> list[Any]:
+def _values(test: Expr, name: str, current: Any) -> list[Any]:
     """Return values of an attribute that may pass or fail a test."""
-    constants = [node.value for node in ast.walk(test) if isinstance(node, ast.Constant)]
+    constants = [node.value for node in test.walk() if node.kind == "literal"]
     if isinstance(current, bool):
         return [not current]
     if isinstance(current, int):
-        units = [parse_byte_size(f"1{unit}") for unit in re.findall(r"\b[kKMGTP]i?B\b", ast.unparse(test))]
+        units = [UNITS[node.name] for node in test.walk() if node.name in UNITS]
         bound = math.prod([*units, *(value for value in constants if isinstance(value, int))])
         return [bound * 2, bound, bound - 1, bound + 1]
     patterns = [value for value in constants if isinstance(value, str)]
+    functions = {node.name.removeprefix(".") for node in test.walk() if node.kind == "call"}
+    if "matches" in functions:
+        patterns = [_shortest_match(pattern) for pattern in patterns]
+    if "size" in functions:
+        lengths = [value for value in constants if isinstance(value, int) and value < _MAX_TEXT]
+        patterns += ["0" * (length + more) for length in lengths for more in (0, 1, -1)]
     if name == "mac":
         return [mac for pattern in patterns for mac in _macs(pattern, current)]
     texts = [pattern.replace("*", "0") for pattern in patterns]
     return [*texts, f"{current}x"] if isinstance(current, str) else [(*current, text) for text in texts]
+
+
+def _shortest_match(pattern: str) -> str:
+    """Return a text that a regular expression probably matches, from the last alternative of each group."""
+    groups = [""]
+    for part, quantifier, bound in _REGEX_PART.findall(pattern):
+        if part.startswith("("):
+            groups.append("")
+        elif part == "|":
+            groups[-1] = ""
+        else:
+            text = groups.pop() if part == ")" and len(groups) > 1 else _character_for(part)
+            repeats = 0 if quantifier in ("*", "?") else int(bound or 1)
+            groups[-1] += (text * repeats)[:_MAX_TEXT]
+    return groups[0]
+
+
+def _character_for(part: str) -> str:
+    """Return a character that a part of a regular expression matches, or nothing for an anchor."""
+    candidates = (*string.printable, part[-1])
+    return next((text for text in candidates if evaluate("text.matches(part)", text=text, part=f"^{part}$")), "")
 
 
 def _macs(pattern: str, current: str) -> Iterator[str]:

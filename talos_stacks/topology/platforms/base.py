@@ -47,8 +47,6 @@ class PlatformKind:
     """The stack secrets with which in-cluster add-ons call the platform's API, if the stack has such add-ons."""
     claims: Callable[[Topology], Mapping[str, Sequence[str]]] = lambda _: {}
     """Returns the resources that two stacks cannot share, besides names and addresses, by stack file path."""
-    user_data: int | None = None
-    """The user data limit in base64 bytes, or None if nodes get their config through the Talos API."""
     api: ApiLocation | None = None
     """None if the stack file cannot choose the URL of the platform's API."""
     provider: PulumiProvider | None = None

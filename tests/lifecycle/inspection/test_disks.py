@@ -79,5 +79,5 @@ def test_volumes(volumes, contents, expected):
 
 
 def test_selector_that_cannot_be_evaluated_is_only_a_warning():
-    (fault,) = disk_faults(config(volume("a", "size(disk.serial) == 5"), install=SYSTEM), hardware(), is_new=True)
+    (fault,) = disk_faults(config(volume("a", "int(disk.serial) == 5"), install=SYSTEM), hardware(), is_new=True)
     assert not fault.blocks and "cannot be evaluated" in fault.problem

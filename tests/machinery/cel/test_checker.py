@@ -68,6 +68,19 @@ INVALID = [
     (DISK, "disk.?size.orValue(1u) == 1u", "optional syntax (?) is not supported here"),
     (LINK, "link.vlan.vlan_id == 1u", "vlan has no field vlan_id"),
 ]
+BEYOND_LIMITS = [
+    ("true || " * 2000 + "true", "longer than 10,000 characters"),
+    ("size([" * 99 + "1" + "])" * 99, "the limit is 50 levels"),
+    ("1 + " * 2000 + "1 > 0", "the limit is 50 levels"),
+    ("[1].all(x, " * 5 + "true)))))", "more than 4 loops"),
+    ("[1]" + ".map(x, {x: x})" * 40 + " == []", "nested too deeply"),
+]
+
+
+@pytest.mark.parametrize(("text", "message"), BEYOND_LIMITS, ids=lambda text: text[:12])
+def test_expression_beyond_our_own_limits_gets_a_short_error(text: str, message: str) -> None:
+    problem = expression_problem(text, DISK)
+    assert message in problem and len(problem) < 400
 
 
 @pytest.mark.parametrize(("context", "text"), VALID)

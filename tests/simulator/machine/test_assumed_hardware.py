@@ -57,3 +57,9 @@ async def test_volumes_get_disks_of_any_plausible_size(lab: Lab) -> None:
     await configure(lab, machine, install(diskSelector={"serial": "S", "size": ">= 1TB"}), *patches)
     assert (await volume_status(machine, "u-large")).location == "/dev/sdb1"
     assert "1 have not enough space" in (await volume_status(machine, "u-vast")).error_message
+
+
+@pytest.mark.parametrize("test", [r"model.matches(r'(?i)^(intel|wd[ -])+.*\d{3}[[:upper:]]$')", "serial.size() > 30"])
+def test_lab_invents_a_disk_for_a_pattern(test):
+    disk = new_disk(f"disk.{test}", [])
+    assert evaluate(f"disk.{test}", disk=disk.spec) is True
