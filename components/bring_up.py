@@ -11,7 +11,6 @@ from pulumi.resource import DependencyResource
 from pulumiverse_talos import cluster, machine
 
 from talos_stacks.clients.talos import Credentials, address_map
-from talos_stacks.deprecated import renamed
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
@@ -46,7 +45,6 @@ from .state.previous import StateReader
 _merge_hooks = pulumi.ResourceHookBinding.merge
 
 
-@renamed(takeover="order", own_provider="lifecycle_provider", everything="protected_components")
 @dataclass(frozen=True)
 class BringUpArgs:
     """The arguments of `register_bring_up`. Mappings are keyed by node name."""

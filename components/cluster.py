@@ -11,7 +11,6 @@ from typing import Any, TypedDict
 import pulumi
 import pulumiverse_talos as talos
 
-from talos_stacks.deprecated.signatures import legacy_signature
 from talos_stacks.internal_variables import CHECK_DELETION, ONLY_STATE
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
@@ -94,10 +93,6 @@ class Cluster(pulumi.ComponentResource):
     With ``talosAccess`` and ``apiServer.oidc``, there is also ``oidcKubeconfig``, which has no secret.
     """
 
-    def _init_from_plan(self, plan: Plan, ground: FoundationNetwork | None) -> None:
-        self._register(plan.topology.name, plan, ground, None)
-
-    @legacy_signature(_init_from_plan)
     def __init__(self, name: str, args: ClusterArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         """Validate the cluster, compare it with the Pulumi state and register all its resources.
 
@@ -145,12 +140,6 @@ class Cluster(pulumi.ComponentResource):
         shared = await create_shared(self, change, readers.bring_up, self._network)
         machines = await create_machines(self, change, shared)
         self._set_outputs(shared, bring_up(readers.bring_up, change, shared, machines))
-
-    async def bring_up(self) -> None:
-        """Register the resources after the deprecated ``Cluster(plan, ground)``, whose ``nodes`` is a plain list."""
-        if "outputs" not in vars(self):
-            await self._run_phases()
-            vars(self).update(nodes=_node_table(self._plan), kubeconfig=self.outputs["kubeconfig"])
 
     async def unplannable_changes(self) -> list[str]:
         """Wait for the state migrations, and describe what this update does that an update plan cannot hold."""

@@ -17,9 +17,12 @@ from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.topology import Node, Topology
 
 from .bring_up import BringUpArgs, BringUpParent, register_bring_up
+from .cluster import Cluster, _node_table
 from .images import BootImages, BootImagesArgs
 from .machine_config import MachineConfig, MachineConfigArgs
 from .machine_secrets import MachineSecrets, MachineSecretsArgs
+from .nodes.base import FoundationNetwork
+from .plan import Plan
 from .project_folder import PROJECT
 from .recovery import Recovery
 from .relay.server import Relay
@@ -120,6 +123,18 @@ async def check_configuration(
 
     async with wait_options.client_pool(credentials) as client_pool:
         await poll_until(node, dry_run, wait_options)
+
+
+def init_cluster(self: Cluster, plan: Plan, ground: FoundationNetwork | None) -> None:
+    """Initialize a ``Cluster`` from the arguments that it took before it had a name."""
+    self._register(plan.topology.name, plan, ground, None)
+
+
+async def bring_up_cluster(self: Cluster) -> None:
+    """Register the resources after ``Cluster(plan, ground)``, whose ``nodes`` is a plain list."""
+    if "outputs" not in vars(self):
+        await self._run_phases()
+        vars(self).update(nodes=_node_table(self._plan), kubeconfig=self.outputs["kubeconfig"])
 
 
 def init_boot_images(

@@ -8,7 +8,6 @@ from typing import Self
 import pulumi
 from pulumiverse_talos import imagefactory
 
-from talos_stacks.deprecated.signatures import legacy_signature
 from talos_stacks.machineconfig import Schematic
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import IMAGE_FACTORY
@@ -44,7 +43,6 @@ class BootImages(pulumi.ComponentResource):
     registered: Mapping[str, pulumi.Output[str]]
     """The registered ID of each schematic, keyed by the computed ID. Resources that use an image depend on it."""
 
-    @legacy_signature("init_boot_images")
     def __init__(self, name: str, args: BootImagesArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__(tokens.BOOT_IMAGES, name, None, opts)
         options = pulumi.ResourceOptions(

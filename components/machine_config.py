@@ -6,7 +6,6 @@ from typing import Any, Self
 
 import pulumi
 
-from talos_stacks.deprecated.signatures import legacy_signature
 from talos_stacks.machineconfig.generation import generate_args
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machinery import Bundle, generate_configuration
@@ -46,7 +45,6 @@ class MachineConfig(pulumi.ComponentResource):
     text: pulumi.Output[str]
     """The final machine config, as a secret. It is unknown in a preview until the machine secrets exist."""
 
-    @legacy_signature("init_machine_config")
     def __init__(self, name: str, args: MachineConfigArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__(tokens.MACHINE_CONFIG, name, None, opts)
         # register_outputs is skipped, because each call makes Pulumi write the whole state.

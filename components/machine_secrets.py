@@ -11,7 +11,6 @@ from pulumiverse_talos import machine
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubeadm import KubeadmCredentials
-from talos_stacks.deprecated.signatures import legacy_signature
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import from_properties
 from talos_stacks.migration.secrets_source import SecretsSource
@@ -68,7 +67,6 @@ class MachineSecrets(pulumi.ComponentResource):
     credentials: pulumi.Output[Credentials]
     """The os:admin identity, for the Talos API client."""
 
-    @legacy_signature("init_machine_secrets")
     def __init__(self, name: str, args: MachineSecretsArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__(tokens.MACHINE_SECRETS, name, None, opts)
         import_from = _import_path(args.source) if args.source else None

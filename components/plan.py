@@ -7,7 +7,6 @@ from typing import Any
 
 import pulumi
 
-from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.lifecycle.servers.spec import check_redfish_extra
 from talos_stacks.machineconfig import PlanError, make_plan, plan
@@ -108,7 +107,6 @@ def default_config() -> pulumi.Config:
     return candidates[0]
 
 
-@renamed(beside="other_errors")
 def prepare(
     config: pulumi.Config,
     other_errors: Sequence[str] = (),
@@ -189,7 +187,6 @@ def _platform_requirements(
     return dict.fromkeys(platform_secrets(topology), needed_by), module.environment(topology)
 
 
-@renamed(beside="other_errors")
 def check_changes(edits: StackChange, other_errors: Iterable[Finding]) -> None:
     """Raise one ``pulumi.RunError`` with all changes that the running cluster cannot make, or log warnings and notes.
 

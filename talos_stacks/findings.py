@@ -9,8 +9,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import TypeAlias
 
-from talos_stacks.deprecated import renamed
-
 WARNING_PREFIX = "warning: "
 """Starts a progress line that is a warning."""
 
@@ -107,7 +105,6 @@ def secret_placeholder(key: str) -> str:
     return f"<secret {key}>"
 
 
-@renamed(is_in_a_stack_file="is_in_stack_file")
 @dataclass(frozen=True)
 class Location:
     """The location of a finding. Parts that are unknown stay empty."""
@@ -137,7 +134,6 @@ class Location:
         return f"{file or 'machine configuration'}{nodes}"
 
 
-@renamed(place="location", cure="hint")
 @dataclass(frozen=True)
 class Finding:
     """An error or warning, with its location and a hint on how to fix it.
@@ -157,7 +153,6 @@ class Finding:
     """Other paths that the finding depends on, such as the second of two conflicting values, or a document's title."""
 
     @classmethod
-    @renamed(cure="hint")
     def at(cls, path: Path, value: object, message: str, hint: str, also: tuple[Path, ...] = ()) -> Finding:
         """Create a finding for a value in the stack file's topology. ``message`` is printed after the value."""
         shown = show(value)

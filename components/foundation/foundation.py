@@ -8,7 +8,6 @@ from pulumiverse_scaleway import ipam, registry, secrets
 from pulumiverse_scaleway import network as vpc
 from pulumiverse_scaleway import object as storage
 
-from talos_stacks.deprecated import renamed
 from talos_stacks.lifecycle.foundation_guard.spec import GuardedNetwork
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import TopologyError
@@ -42,7 +41,6 @@ class Guard(pulumi.CustomResource):
         super().__init__(tokens.GUARD, name, inputs.properties(), opts)
 
 
-@renamed(ground="network")
 class Foundation(pulumi.ComponentResource):
     """A private network with its gateway, a database, buckets, a registry namespace and secrets. Each is optional.
 

@@ -7,7 +7,6 @@ from typing import Any, ClassVar
 
 import pulumi
 
-from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, Path, did_you_mean
 from talos_stacks.machineconfig.schematic import DiskImage, disk_image
 from talos_stacks.pulumi_state import Resource, StateResource
@@ -153,7 +152,6 @@ class NodeComponent(pulumi.ComponentResource):
         return pulumi.ResourceOptions.merge(merged, import_options)
 
 
-@renamed(WORDS="messages")
 class PlatformModule(ABC):
     """What a platform does in the Pulumi program. ``PlatformKind`` has the data that the commands need too.
 

@@ -4,6 +4,7 @@ import functools
 import inspect
 import warnings
 from collections.abc import Callable
+from pkgutil import resolve_name
 from typing import Any, TypeVar
 
 T = TypeVar("T", bound=Callable[..., Any])
@@ -32,6 +33,43 @@ def renamed(**successors: str) -> Callable[[T], T]:
         return target
 
     return decorate
+
+
+def retired_method(name: str, function: str) -> Callable[[type], type]:
+    """Give a class a former method, which is the ``module:function`` that is imported on first use."""
+
+    def decorate(target: type) -> type:
+        setattr(target, name, _LazyMethod(function))
+        return target
+
+    return decorate
+
+
+def removed_field(name: str) -> Callable[[type], type]:
+    """Let a class ignore a former optional keyword argument, whose attribute is always None."""
+
+    def decorate(target: Any) -> Any:
+        constructor = target.__init__
+
+        @functools.wraps(constructor)
+        def initialize(*arguments: Any, **keywords: Any) -> None:
+            if keywords.pop(name, None) is not None:
+                warn(f"{target.__name__}({name}=)", "the call without it")
+            constructor(*arguments, **keywords)
+
+        target.__init__ = initialize
+        setattr(target, name, None)
+        return target
+
+    return decorate
+
+
+class _LazyMethod:
+    def __init__(self, function: str) -> None:
+        self._function = function
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        return resolve_name(self._function).__get__(instance, owner)
 
 
 class _Alias:

@@ -12,6 +12,7 @@ from typing import Any
 
 from talos_stacks.deprecated.members import warn
 from talos_stacks.deprecated.names import COMMANDS, MODULES, NAMES
+from talos_stacks.deprecated.shims import SHIMS
 
 _CHANGED = {
     name
@@ -74,7 +75,7 @@ class _ChangedFinder(_AliasFinder):
     """Find the changed modules of this package before Python does, to give them their old names as they load."""
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        if name not in _CHANGED:
+        if name not in _CHANGED and name not in SHIMS:
             return None
         spec = PathFinder.find_spec(name, path)
         if not (spec and spec.loader):  # a moved package can leave a folder behind, with only __pycache__ in it
@@ -83,6 +84,7 @@ class _ChangedFinder(_AliasFinder):
 
         def exec_module(module: ModuleType) -> None:
             execute(module)
+            _apply_shims(module)
             _add_old_names(sys.modules.get(name, module))
 
         vars(spec.loader)["exec_module"] = exec_module
@@ -110,6 +112,17 @@ def run(name: str) -> None:
     command = COMMANDS.get(name, f"python -m {successor}")
     sys.stderr.write(f"warning: python -m {name} is deprecated; use {command}\n")
     runpy.run_module(successor, run_name="__main__", alter_sys=True)
+
+
+def _apply_shims(module: ModuleType) -> None:
+    for path, decorate in SHIMS.get(module.__name__, {}).items():
+        class_name, _, name = path.rpartition(".")
+        owner = getattr(module, class_name) if class_name else module
+        target = vars(owner)[name]
+        if isinstance(target, classmethod):
+            setattr(owner, name, classmethod(decorate(target.__func__)))
+        else:
+            setattr(owner, name, decorate(target))
 
 
 def _add_old_names(module: ModuleType) -> None:

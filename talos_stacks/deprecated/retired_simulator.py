@@ -21,3 +21,8 @@ def may_follow_shutdown(state: Properties, planned: Properties, changed: list[st
     """Return whether an update is a retry, or adds or detaches a disk. Deprecated: read the VM's power state."""
     warn("may_follow_shutdown", "proxmoxve.machines.is_running")
     return not changed or _disks(state).keys() != _disks(planned).keys()
+
+
+async def apply_labels(self: object, before: object) -> None:
+    """Do nothing. Deprecated: a controller keeps the labels current."""
+    warn("Kubelet.apply_labels", "controllers.node_apply")

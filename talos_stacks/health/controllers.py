@@ -12,7 +12,6 @@ from datetime import datetime
 
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.errors import redact
-from talos_stacks.deprecated.signatures import removed_parameter
 from talos_stacks.health.propagation import active_config
 from talos_stacks.health.unmet import Unmet
 
@@ -62,7 +61,6 @@ def current_failure(log: Sequence[LogEntry]) -> LogEntry | None:
     return next((entry for entry in last.values() if entry.is_failure), None)
 
 
-@removed_parameter("source", 2)
 async def failure(client: Client, controller: str, what: str) -> Unmet | None:
     """Return the error of a controller that has failed and not restarted yet. Raises TalosError.
 

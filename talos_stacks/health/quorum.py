@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
 
-from talos_stacks.deprecated import renamed
 from talos_stacks.findings import plural
 from talos_stacks.health.members import EtcdCluster, MemberState, NodeView, Reason, rejoin_command
 
@@ -25,7 +24,6 @@ class MemberOperation(Enum):
     """The node is removed from the member list."""
 
 
-@renamed(yes="allowed", words="message", cure="hint", lacking="non_voters", lasting="is_final")
 @dataclass(frozen=True)
 class Decision:
     """The result of a quorum check.

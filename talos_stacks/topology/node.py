@@ -7,7 +7,6 @@ from typing import ClassVar, Literal, cast
 
 from pydantic import Field, PrivateAttr
 
-from talos_stacks.deprecated import renamed
 from talos_stacks.topology.disk import Disk
 from talos_stacks.topology.disk_encryption import DiskEncryption
 from talos_stacks.topology.extra_links import LinkName, OtherLink
@@ -120,7 +119,6 @@ PortForwardMode = Literal[False, True, "during-up"]
 """When the gateway port forwards are open: never, always, or only during an update."""
 
 
-@renamed(door="port_forward_mode", entrances="gateway_addresses", stands_on="foundation_stack")
 class Platform(Model):
     """The infrastructure that the nodes run on. ``kind`` selects the subclass."""
 

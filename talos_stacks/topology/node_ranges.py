@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Any
 
-from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, Path
 
 _LEAF_KEYS = ("addresses", "routes", "port", "bond", "bridge")
@@ -27,7 +26,6 @@ class Entry:
     places: dict[str, Path]
 
 
-@renamed(written="entry_indexes", faults="errors", in_file="file_path")
 @dataclass(frozen=True)
 class NodeList:
     """A raw cluster with its nodes expanded. Invalid entries are passed through for validation to reject."""

@@ -7,7 +7,6 @@ from typing import Annotated, Any
 
 from pydantic import AfterValidator, Field, PrivateAttr, ValidationInfo, field_validator
 
-from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, Path
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.releases.versions import Version
@@ -66,7 +65,6 @@ IMAGE_FACTORY = "https://factory.talos.dev"
 
 
 # Create a Topology only with ``load``, which also runs the rules. Other code assumes that they hold.
-@renamed(move="migration", home_of="subnet_of", of_those_that_stay="without_inactive_nodes")
 class Topology(Model):
     """A Talos cluster."""
 

@@ -4,6 +4,7 @@ import inspect
 import os
 import subprocess
 import sys
+from dataclasses import replace
 from importlib import import_module
 from importlib.util import find_spec
 from pkgutil import resolve_name
@@ -12,6 +13,8 @@ import pytest
 
 from talos_stacks.deprecated import renamed
 from talos_stacks.deprecated.names import MODULES, NAMES
+from talos_stacks.deprecated.shims import SHIMS
+from talos_stacks.topology.platforms import PLATFORMS
 from tests.compatibility.library_names import documented_names, library_names
 from tests.compatibility.pins import pinned
 
@@ -97,6 +100,16 @@ def test_every_old_name_has_its_successor():
     for old, successor in NAMES.items():
         module, _, name = old.rpartition(".")
         assert getattr(import_module(module), name) == resolve_name(successor), old
+
+
+def test_every_shim_is_listed_under_the_module_that_defines_its_target():
+    for module, shims in SHIMS.items():
+        assert {resolve_name(f"{module}:{path}").__module__ for path in shims} == {module}
+
+
+def test_removed_field_is_ignored_with_a_warning():
+    with pytest.warns(DeprecationWarning, match="user_data"):
+        assert replace(PLATFORMS["proxmox"], user_data=1).user_data is None
 
 
 def test_old_and_new_module_names_share_their_classes():

@@ -11,7 +11,6 @@ from typing import Any
 import httpx
 
 from talos_stacks.clients.json_api import JsonClient
-from talos_stacks.deprecated import renamed
 
 _MAX_MESSAGE = 400  # characters
 _TRANSIENT = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
@@ -27,7 +26,6 @@ class Cause:
     message: str
 
 
-@renamed(said="message")
 class KubernetesError(Exception):
     """A failed Kubernetes API request.
 

@@ -6,13 +6,11 @@ from datetime import datetime
 from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client, unless_not_found
-from talos_stacks.deprecated import renamed
 
 _NODES = "/api/v1/nodes"
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 
 
-@renamed(heard="is_reporting")
 @dataclass(frozen=True)
 class Node:
     """The fields of a Kubernetes Node that this project uses.

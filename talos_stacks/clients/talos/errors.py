@@ -6,8 +6,6 @@ from collections.abc import Iterator
 
 from grpclib.const import Status
 
-from talos_stacks.deprecated import renamed
-
 Code = Status  # gRPC status codes
 
 NO_RESPONSE = frozenset({Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED})
@@ -33,7 +31,6 @@ _DEFAULT_HINTS = {
 }
 
 
-@renamed(cure="hint")
 class TalosError(Exception):
     """A failed Talos API call: the node, the gRPC code, the message and a hint.
 
@@ -71,7 +68,6 @@ class CredentialsError(ValueError):
     """An unusable certificate or key. The message says which one, and never shows its content."""
 
 
-@renamed(cure="hint")
 class NotReady(Exception):  # noqa: N818 - describes the state of a node, not a program error
     """A node that did not meet a condition in time. ``also`` has the other nodes that failed the same wait."""
 

@@ -264,7 +264,7 @@ CHECKS: Mapping[str, str] = {
     **{check.id: check.summary for check in STACK_CHECKS},
     **{check: docstring_summary(settings) for check, settings in UNAPPLIED_CHECKS.items()},
     talosctl.ID: docstring_summary(talosctl.check_with_talosctl),
-    "size": "Reserved: no platform passes the config as user data. `message-size` has the limit that applies.",
+    "size": "Reserved: no platform passes the config as user data, so only `message-size` applies.",
     **CHANGE_CHECKS,
     NODE_FAULT: "Reject a config that does not fit the hardware, or that does not take effect on the node.",
 }

@@ -9,7 +9,6 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from types import MappingProxyType
 from typing import Any
 
-from talos_stacks.deprecated import renamed
 from talos_stacks.simulator.fake_providers.schema import Failure, Property, ResourceSchema
 from talos_stacks.simulator.fake_providers.values import Properties, Value
 
@@ -42,7 +41,6 @@ async def warn(message: str) -> None:
         await sink(message)
 
 
-@renamed(stores_failed_plan="uses_plugin_sdk")
 class Resource:
     """A resource type. Subclasses implement at least ``plan``, ``create`` and ``update``."""
 

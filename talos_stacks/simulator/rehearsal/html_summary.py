@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.output.html_report import Page, grouped, html
-from talos_stacks.deprecated import renamed
 from talos_stacks.findings import join_names
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.journal import JournalEvent
@@ -62,7 +61,6 @@ class RehearsalInputs:
         return cls(revision, drawing, diff)
 
 
-@renamed(seconds="outcome")
 def write(
     run: Run, stack: StackFile, inputs: RehearsalInputs, outcome: Outcome | float, *, failed: bool = False
 ) -> Path | None:

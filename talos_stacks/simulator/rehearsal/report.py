@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.output.terminal import colorize, printable
-from talos_stacks.deprecated import renamed
 from talos_stacks.findings import join_names, plural
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.rehearsal import narrative
@@ -44,7 +43,6 @@ def write_credentials(run: Run) -> list[Path]:
     return written
 
 
-@renamed(seconds="outcome")
 def summary(run: Run, outcome: Outcome | float, page: Path | None = None) -> str:
     """Return the text that is printed after a rehearsal. That of a failure ends with the cause and the next step.
 

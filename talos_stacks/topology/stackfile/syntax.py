@@ -4,7 +4,6 @@ import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
-from talos_stacks.deprecated import renamed
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.composer import compose_shared
@@ -12,7 +11,6 @@ from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
 
 
-@renamed(cure="hint")
 class StackFileError(FindingsError):
     """A file cannot be read as a stack file. ``line`` starts at 1."""
 

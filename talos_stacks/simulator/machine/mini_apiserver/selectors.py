@@ -4,8 +4,6 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from talos_stacks.deprecated import renamed
-
 _LABEL = re.compile(r"([\w./-]+)(?:==?([\w.-]*)| in \(([\w.-]+)\))?")
 
 
@@ -18,7 +16,6 @@ def unsupported_query_error(query: Mapping[str, str]) -> str:
     return f"the label selector {unsupported[0]} is not simulated; use KEY or KEY=VALUE" if unsupported else ""
 
 
-@renamed(node="obj")
 def matches(obj: Mapping[str, Any], selector: str) -> bool:
     """Return whether an object's labels match every term of a supported selector."""
     labels = obj["metadata"].get("labels") or {}

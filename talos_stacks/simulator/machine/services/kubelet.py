@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from talos_stacks.clients.talos.address_map import format_host_port
-from talos_stacks.deprecated.members import warn
 from talos_stacks.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations, releases
@@ -76,10 +75,6 @@ class Kubelet:
             self._cut_off_at = None
         elif self._cut_off_at is None:
             self._cut_off_at = time.monotonic()
-
-    async def apply_labels(self, before: object) -> None:
-        """Do nothing. Deprecated: a controller keeps the labels current."""
-        warn("Kubelet.apply_labels", "controllers.node_apply")
 
     async def _put_node(self) -> tuple[str, Response]:
         """Write the Node until an API server accepts it. Return that server and its answer."""
