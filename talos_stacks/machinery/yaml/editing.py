@@ -3,11 +3,11 @@
 import json
 import re
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.findings import Path, format_path
 from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.yaml.commented import Excerpt, block_lines, dump_commented, entry_lines
 from talos_stacks.machinery.yaml.emit import format_scalar
 from talos_stacks.machinery.yaml.spans import Comments, Span, line_end, line_start, owned_comments, read_spans
 
@@ -26,13 +26,6 @@ _FLOW_WIDTH = 80
 _FLOW_UNSAFE = re.compile(r"[,\[\]{}\n]|^[?:]|:$")
 
 
-@dataclass(frozen=True)
-class Excerpt:
-    """The text after a key's colon, as it was written. Further lines are indented relative to the key."""
-
-    text: str
-
-
 def set_value(text: str, path: Path, value: Any, *, document: int = 0) -> str:
     """Replace the value at a path, or add it with its missing parents. The index after a list's end appends."""
     *parents, span = read_spans(text)[document].trail(path)
@@ -49,7 +42,7 @@ def set_value(text: str, path: Path, value: Any, *, document: int = 0) -> str:
     if span.is_flow:
         return f"{text[: last.end]}, {_flow(value)[1:-1].strip()}{text[last.end :]}"
     end = line_end(text, last.end)
-    lines = _lines(text, _block(value, _indent(text, last.head), (), {}))
+    lines = _lines(text, block_lines(value, _indent(text, last.head)))
     return text[:end] + ("" if text[:end].endswith("\n") else _lines(text, [""])) + lines + text[end:]
 
 
@@ -60,7 +53,7 @@ def _replace(text: str, span: Span, value: Any, *, is_in_flow: bool) -> str:
         if span.is_collection and not span.is_flow and span.key_end:
             return f"{text[: span.key_end]}: {new}{text[span.end :]}"
         return f"{text[: span.start]}{' ' * (span.start == span.end)}{new}{text[span.end :]}"
-    first, *others = _entry("", value, _indent(text, span.head), (), {})
+    first, *others = entry_lines("", value, _indent(text, span.head))
     end = line_end(text, span.end)
     return text[: span.key_end] + _lines(text, [f":{first}{text[span.end : end].rstrip()}", *others]) + text[end:]
 
@@ -128,37 +121,6 @@ def excerpt_of(text: str, path: Path, *, document: int = 0) -> Excerpt | None:
     if others and parents[-1].is_flow:
         return None
     return Excerpt("\n".join(line.removesuffix("\r") for line in (first, *(o.removeprefix(indent) for o in others))))
-
-
-def dump_commented(values: Mapping[str, Any], comments: Mapping[Path, Comments]) -> str:
-    """Write one document in block style with two-space indents. A key's value can be an ``Excerpt``."""
-    return _lines("", _block(values, "", (), comments))
-
-
-def _block(values: Any, indent: str, path: Path, comments: Mapping[Path, Comments]) -> Iterator[str]:
-    for key, value in values.items() if isinstance(values, Mapping) else enumerate(values):
-        own = comments.get((*path, key), Comments())
-        yield from (indent + comment for comment in own.above)
-        if isinstance(values, Mapping):
-            first, *others = _entry(f"{indent}{format_scalar(key, '')}:", value, indent, (*path, key), comments)
-        elif isinstance(value, Mapping) and value:
-            first, *others = _block(value, f"{indent}  ", (*path, key), comments)
-            first = f"{indent}- {first.lstrip()}"
-        else:
-            first, *others = _entry(f"{indent}-", value, indent, (*path, key), comments)
-        yield f"{first} {own.beside}" if own.beside else first
-        yield from others
-
-
-def _entry(head: str, value: Any, indent: str, path: Path, comments: Mapping[Path, Comments]) -> list[str]:
-    if isinstance(value, Excerpt):
-        first, *others = value.text.split("\n")
-        return [head + first, *(line and indent + line for line in others)]
-    if not isinstance(value, Mapping | list):
-        return f"{head} {format_scalar(value, f'{indent}  ')}".split("\n")
-    if _fits_a_line(value) and not any(other[:-1] == path for other in comments):
-        return [f"{head} {_flow(value)}"]
-    return [head, *_block(value, f"{indent}  ", path, comments)]
 
 
 def _fits_a_line(value: Any) -> bool:

@@ -10,6 +10,7 @@ from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.placeholder import child_type_of
 from talos_stacks.machineconfig.redaction import kind_of, looks_secret, manifest_looks_secret
 from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Struct, Type
+from talos_stacks.machinery.yaml.commented import Annotated, Inline
 from talos_stacks.machinery.yaml.spans import Comments
 from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
@@ -17,7 +18,7 @@ from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.settings import patch_of
 from talos_stacks.migration.talos.source_patches import SourceDocument, SourcePatch, notes_on
 from talos_stacks.migration.talos.topics import Placed
-from talos_stacks.migration.yaml_writer import Annotated, Inline, SecretReference, block
+from talos_stacks.migration.yaml_writer import SecretReference, block
 
 _TOP_LEVEL_KEYS = ("machine", "cluster")
 _TYPE_KEYS = (("apiVersion",), ("kind",))
