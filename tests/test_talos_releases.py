@@ -21,6 +21,7 @@ HAND_WRITTEN_TABLES = (
     "releases/talos_features.py",
     "machineconfig/impact.py",
     "machinery/arguments.py",
+    "machinery/moved_fields.py",
     "simulator/machine/releases.py",
     "topology/extensions.py",
     "topology/overlays.py",

@@ -3,11 +3,12 @@
 Callers can then look up a setting by one path, whichever format the config has.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
 
+from talos_stacks.machinery.moved_fields import MOVED_FIELDS
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.values import deep_copy, get
 from talos_stacks.trees import values_under
@@ -54,56 +55,19 @@ def _dict_items(value: Any) -> list[dict[str, Any]]:
     return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []
 
 
-def _moves() -> Iterator[FieldMapping]:
-    for kind, keys, parent in _UNCONVERTED:
-        for key in keys.split():
-            name, _, field_name = key.partition("=")
-            yield FieldMapping(kind, tuple(name.split(".")), (*parent.split("."), *(field_name or name).split(".")))
-    yield FieldMapping("KubeProxyConfig", ("enabled",), ("cluster", "proxy", "disabled"), lambda enabled: not enabled)
-    yield FieldMapping(
-        "KubeCoreDNSConfig", ("enabled",), ("cluster", "coreDNS", "disabled"), lambda enabled: not enabled
-    )
-    yield FieldMapping("KubeAPIServerCAConfig", ("issuingCA",), ("cluster", "ca"), _encode_pair)
-    yield FieldMapping("KubeAPIServerCAConfig", ("acceptedCAs",), ("cluster", "acceptedCAs"), _encode_certificates)
-    yield FieldMapping("KubeAggregatorCAConfig", ("issuingCA",), ("cluster", "aggregatorCA"), _encode_pair)
-    yield FieldMapping(
-        "KubeEtcdEncryptionConfig", ("config",), ("cluster", "secretboxEncryptionSecret"), _secretbox_secret
-    )
-    yield FieldMapping(
-        "KubeServiceAccountConfig", ("issuer", "privateKey"), ("cluster", "serviceAccount", "key"), encode_pem
-    )
-    yield FieldMapping("KubePrismConfig", ("port",), ("machine", "features", "kubePrism", "enabled"), bool)
-    yield FieldMapping("DiscoveryServiceConfig", ("endpoint",), ("cluster", "discovery", "enabled"), bool)
-    yield FieldMapping(
-        "KubeFlannelCNIConfig", ("backendType",), ("cluster", "network", "cni", "name"), lambda _: "flannel"
-    )
-
-
-_COMPONENT = "image extraArgs env resources"
-_UNCONVERTED = (
-    ("KubeClusterConfig", "clusterName endpoint=controlPlane.endpoint", "cluster"),
-    ("KubeNetworkConfig", "dnsDomain podSubnets serviceSubnets", "cluster.network"),
-    ("KubeNodeConfig", "labels=nodeLabels annotations=nodeAnnotations taints=nodeTaints", "machine"),
-    ("KubeNodeConfig", "nodeIP skipNodeRegistration registerWithFQDN", "machine.kubelet"),
-    ("KubeletConfig", "image extraArgs clusterDNS config=extraConfig", "machine.kubelet"),
-    ("KubeAPIServerConfig", f"{_COMPONENT} certExtraSANs=certSANs", "cluster.apiServer"),
-    ("KubeAPIServerConfig", "apiPort=localAPIServerPort", "cluster.controlPlane"),
-    ("KubeAuditPolicyConfig", "configuration=auditPolicy", "cluster.apiServer"),
-    ("KubeControllerManagerConfig", _COMPONENT, "cluster.controllerManager"),
-    ("KubeSchedulerConfig", f"{_COMPONENT} config", "cluster.scheduler"),
-    ("KubeProxyConfig", "image mode extraArgs", "cluster.proxy"),
-    ("KubeCoreDNSConfig", "image", "cluster.coreDNS"),
-    ("DiscoveryIdentityConfig", "clusterID=id clusterSecret=secret", "cluster"),
-    ("KubePrismConfig", "port", "machine.features.kubePrism"),
-    ("ResolverConfig", "hostDNS", "machine.features"),
-    ("EnvironmentConfig", "variables=env", "machine"),
-    ("SysctlConfig", "params=sysctls", "machine"),
-    ("SysfsConfig", "params=sysfs", "machine"),
-    ("UnattendedInstallConfig", "installer.image=image provisioning.wipe=wipe", "machine.install"),
-    ("UnattendedInstallConfig", "provisioning.diskSelector=diskSelector", "machine.install"),
+_READERS: Mapping[str, Callable[[Any], Any]] = {
+    "copy": deep_copy,
+    "negate": lambda enabled: not enabled,
+    "is-set": bool,
+    "pair": _encode_pair,
+    "certificates": _encode_certificates,
+    "pem": encode_pem,
+    "secretbox": _secretbox_secret,
+    "flannel": lambda _: "flannel",
+}
+FIELD_MAPPINGS = tuple(
+    FieldMapping(row.kind, row.key, row.path, _READERS[row.read]) for row in MOVED_FIELDS if row.read
 )
-"""Keys whose values need no conversion, as (kind, keys, v1alpha1 parent). "key=field" marks a different name."""
-FIELD_MAPPINGS = tuple(_moves())
 _KINDS = frozenset(("KubeInlineManifestConfig", "KubeExternalManifestConfig", *(move.kind for move in FIELD_MAPPINGS)))
 
 

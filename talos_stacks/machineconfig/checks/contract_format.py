@@ -18,30 +18,15 @@ from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
-from talos_stacks.machinery.fields import FIELD_MAPPINGS, FieldMapping, Path
+from talos_stacks.machinery.fields import FIELD_MAPPINGS, Path
+from talos_stacks.machinery.moved_fields import MOVED_FIELDS
 from talos_stacks.machinery.values import get
 from talos_stacks.releases.talos_features import uses_documents
 
 _KINDS = frozenset(move.kind for move in MOVED)
 _GENERATED_KINDS = frozenset(move.kind for move in FIELD_MAPPINGS)
 _HOST_DNS = ("machine", "features", "hostDNS")
-_WHOLE_DOCUMENTS = {
-    "KubeAdmissionControlConfig": ("cluster", "apiServer", "admissionControl"),
-    "KubeAuthorizerConfig": ("cluster", "apiServer", "authorizationConfig"),
-    "KubeInlineManifestConfig": ("cluster", "inlineManifests"),
-    "KubeExternalManifestConfig": ("cluster", "extraManifests"),
-    "KubeCredentialProviderConfig": ("machine", "kubelet", "credentialProviderConfig"),
-    "TimeSyncConfig": ("machine", "time"),
-    **dict.fromkeys(("LinkConfig", "BondConfig", "VLANConfig", "DHCPv4Config"), ("machine", "network", "interfaces")),
-    **dict.fromkeys(("RegistryAuthConfig", "RegistryTLSConfig"), ("machine", "registries", "config")),
-    "RegistryMirrorConfig": ("machine", "registries", "mirrors"),
-}
-"""Kinds where a whole document replaces a field, or one entry of a field."""
-_REPLACED = (
-    *FIELD_MAPPINGS,
-    *(FieldMapping(kind, (), field) for kind, field in _WHOLE_DOCUMENTS.items()),
-    *(FieldMapping("ResolverConfig", (key,), ("machine", "network", key)) for key in ("nameservers", "searchDomains")),
-)
+_REPLACED = tuple(row for row in MOVED_FIELDS if row.kind and row.convert != "drop" and PATCH not in row.path)
 
 
 def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
@@ -69,7 +54,7 @@ def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
 
 def fields_replaced_by(kind: str) -> list[Path]:
     """Return the v1alpha1 fields that a document kind replaces."""
-    return [move.field for move in _REPLACED if move.kind == kind]
+    return [move.path for move in _REPLACED if move.kind == kind]
 
 
 def _conflicts(node_patches: NodePatches, field: Path) -> bool:
@@ -104,7 +89,7 @@ def check_ineffective_deletes(final: FinalConfig) -> Iterator[Finding]:
     node_patches = NodePatches(final.topology, final.node, final.patches)
     for part in node_patches.v1alpha1_parts:
         for entry in _deleted(part.document.root):
-            moves = [move for move in _REPLACED if move.field[: len(entry.path)] == entry.path]
+            moves = [move for move in _REPLACED if move.path[: len(entry.path)] == entry.path]
             titles = [
                 document.title
                 for document in final.configuration.documents

@@ -4,13 +4,13 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 
 from talos_stacks.findings import format_path, join_names
-from talos_stacks.machineconfig.checks.components import COMPONENTS
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.documents import Entry
 from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
-from talos_stacks.machinery.fields import FIELD_MAPPINGS, Path, v1alpha1_field_of
+from talos_stacks.machinery.fields import FIELD_MAPPINGS, v1alpha1_field_of
+from talos_stacks.machinery.moved_fields import AUTHENTICATION, MOVED_FIELDS, MOVED_FLAGS, MovedField
 
 Advice = str | Callable[[Entry], str]
 """A hint, or a function that derives it from the field's value."""
@@ -23,10 +23,6 @@ MOVED = tuple(
 """Fields that conflict with their replacement document."""
 
 
-def _by_path(table: Mapping[str, Advice]) -> dict[Path, Advice]:
-    return {tuple(field.split(".")): advice for field, advice in table.items()}
-
-
 def _switch(if_true: str, if_false: str) -> Advice:
     return lambda entry: if_true if entry.text.lower() in TRUE_WORDS else if_false
 
@@ -35,37 +31,23 @@ def _stack_key(key: str) -> str:
     return f"remove it, and set {key} in the stack file"
 
 
-def _stack_flag(key: str, *, is_inverted: bool = False) -> Advice:
-    values = ("false", "true") if is_inverted else ("true", "false")
-    return _switch(*(_stack_key(f"{key}: {value}") for value in values))
-
-
-def _disables(kind: str) -> Advice:
-    return _switch(f"use enabled: false in a {kind}", f"use enabled: true in a {kind}")
-
-
 def _cni(name: Entry) -> str:
     return _stack_key(f"network.cni: {'flannel' if name.text == 'flannel' else 'none'}")
 
 
-def _arguments(kind: str, exceptions: Mapping[str, str], arguments: Entry) -> str:
-    """Return the hint for extraArgs. ``exceptions`` has the replacement for the arguments with each prefix."""
+def _arguments(row: MovedField, arguments: Entry) -> str:
+    """Return the hint for the extraArgs of a component, some of which may have a key of their own."""
+    exceptions = dict(MOVED_FLAGS[row.path[1]])
+    if any(arguments.get(flag) for flag, text in exceptions.items() if text == AUTHENTICATION):
+        exceptions["oidc-"] = AUTHENTICATION  # a patch replaces all of it, including the issuer from the stack file
     replaced: dict[str, list[str]] = {}
     for name in (str(argument.path[-1]) for argument in arguments.keys):
         replacement = next((text for prefix, text in exceptions.items() if name.startswith(prefix)), "")
         replaced.setdefault(replacement, []).append(name)
     hints = [f"use {text} for {join_names(names)}" for text, names in replaced.items() if text]
     if "" in replaced or not hints:
-        hints.append(f"use extraArgs in a {kind}{' for the rest' if hints else ''}")
+        hints.append(f"use extraArgs in a {row.kind}{' for the rest' if hints else ''}")
     return "; ".join(hints)
-
-
-def _api_server_arguments(arguments: Entry) -> str:
-    document = "configuration in a KubeAuthenticationConfig"
-    exceptions = dict.fromkeys(("anonymous-auth", "authentication-config"), document)
-    # A patch replaces the whole configuration, including the issuer from the stack file.
-    exceptions["oidc-"] = document if any(map(arguments.get, exceptions)) else "apiServer.oidc in the stack file"
-    return _arguments("KubeAPIServerConfig", exceptions | {"authorization-": "a KubeAuthorizerConfig"}, arguments)
 
 
 def _interfaces(interfaces: Entry) -> str:
@@ -93,81 +75,34 @@ def _is_on(entry: Entry | None) -> bool:
     return entry is not None and (bool(entry.keys) or entry.text.lower() in TRUE_WORDS)
 
 
-_STACK_KEYS = {
-    "cluster.clusterName": "name",
-    "cluster.controlPlane.endpoint": "endpoint",
-    **{f"cluster.network.{key}": f"network.{key}" for key in ("dnsDomain", "podSubnets", "serviceSubnets")},
-    **dict.fromkeys(("machine.install.disk", "machine.install.diskSelector"), "the node's installDisk"),
-    "machine.install.image": "the node's image under images",
-}
-REPLACED: dict[Path, Advice] = {
-    **{move.field: f"use {format_path(move.key)} in a {move.kind}" for move in MOVED},
-    **{move.field: "remove it" for move in MOVED if move.field[:2] in MACHINE_SECRET_PATHS},
-    **_by_path({field: _stack_key(key) for field, key in _STACK_KEYS.items()}),
-    **_by_path(
-        {
-            "cluster.acceptedCAs": "use acceptedCAs in a KubeAPIServerCAConfig, with each certificate as PEM text",
-            "cluster.apiServer.admissionControl": "use a KubeAdmissionControlConfig for each plugin",
-            "cluster.apiServer.authorizationConfig": "use a KubeAuthorizerConfig for each authorizer",
-            "cluster.apiServer.extraArgs": _api_server_arguments,
-            "cluster.controllerManager.extraArgs": partial(
-                _arguments,
-                "KubeControllerManagerConfig",
-                {"node-cidr-mask-size": "nodeCIDRMaskSizeIPv4 or nodeCIDRMaskSizeIPv6 in a KubeNetworkConfig"},
-            ),
-            "cluster.coreDNS.disabled": _disables("KubeCoreDNSConfig"),
-            "cluster.discovery.enabled": _stack_flag("network.discovery"),
-            "cluster.network.cni.name": _cni,
-            "cluster.proxy.disabled": _stack_flag("network.kubeProxy", is_inverted=True),
-            "cluster.proxy.extraArgs": "use config in a KubeProxyConfig, because kube-proxy then ignores most flags",
-            "machine.features.kubePrism.enabled": _switch(
-                "remove it", "remove it, and delete the KubePrismConfig with $patch: delete"
-            ),
-            "machine.install.wipe": (
-                "use provisioning.wipe in an UnattendedInstallConfig, and repeat the selector beside it:"
-                " diskSelector: { match: {{ facts.install_expression | flow }} }"
-            ),
-            "machine.kubelet.credentialProviderConfig": "use configuration in a KubeCredentialProviderConfig",
-            "machine.network.interfaces": _interfaces,
-            "machine.network.nameservers": _stack_key("network.nameservers"),
-            "machine.network.searchDomains": "use searchDomains.domains in a ResolverConfig",
-        }
-    ),
-}
+def _advice(row: MovedField) -> Advice:
+    if row.hint:
+        return row.hint if isinstance(row.hint, str) else _switch(*row.hint)
+    if row.stack_key:
+        return _stack_advice(row.stack_key)
+    if row.convert == "negate":
+        return _switch(f"use enabled: false in a {row.kind}", f"use enabled: true in a {row.kind}")
+    if row.path[-1] == "extraArgs" and row.path[1] in MOVED_FLAGS:
+        return partial(_arguments, row)
+    by_value: Mapping[str, Advice] = {"interface": _interfaces, "flannel": _cni}
+    plain = f"use {format_path(row.key)} in a {row.kind}" if row.kind else "remove it"
+    return by_value.get(row.convert or row.read, plain)
+
+
+def _stack_advice(stack_key: str) -> Advice:
+    key, _, sign = stack_key.partition(": ")
+    if not sign:
+        return _stack_key(key)
+    on, off = _stack_key(f"{key}: true"), _stack_key(f"{key}: false")
+    return _switch(off, on) if sign == "!" else _switch(on, off)
+
+
+_STACK_KEYS = {row.field: row.stack_key for row in MOVED_FIELDS if row.stack_key and ": " not in row.stack_key}
+REPLACED = {row.path: _advice(row) for row in MOVED_FIELDS if row.rule == "replaced"}
 """The fields that no patch may set."""
-REMOVED: dict[Path, Advice] = {
-    ("machine", "kubelet", "extraMounts"): "remove it: the kubelet already sees everything under /var/mnt",
-    **{("cluster", section, "extraVolumes"): "remove it: extra volumes are not supported" for section in COMPONENTS},
-}
+REMOVED = {row.path: _advice(row) for row in MOVED_FIELDS if row.rule == "removed"}
 """The fields that no patch may set, and that have no replacement."""
-CONFLICTING: dict[Path, Advice] = _by_path(
-    {
-        "cluster.aescbcEncryptionSecret": "remove it, once all Secrets have been rewritten with the secretbox key",
-        "cluster.allowSchedulingOnControlPlanes": _stack_flag("allowSchedulingOnControlPlanes"),
-        "cluster.allowSchedulingOnMasters": _stack_flag("allowSchedulingOnControlPlanes"),
-        "cluster.apiServer.disablePodSecurityPolicy": "remove it",
-        "cluster.discovery.registries.kubernetes": "remove it: only the discovery service is supported",
-        "cluster.discovery.registries.service.disabled": _stack_flag("network.discovery", is_inverted=True),
-        "cluster.discovery.registries.service.endpoint": "use endpoint in a DiscoveryServiceConfig named default",
-        "cluster.network.cni.flannel.extraArgs": "use extraArgs in a KubeFlannelCNIConfig",
-        "cluster.network.cni.flannel.kubeNetworkPoliciesEnabled": (
-            "use kubeNetworkPoliciesEnabled in a KubeFlannelCNIConfig"
-        ),
-        "cluster.network.cni.urls": "use a KubeExternalManifestConfig for each URL",
-        "machine.controlPlane.controllerManager.disabled": _disables("KubeControllerManagerConfig"),
-        "machine.controlPlane.scheduler.disabled": _disables("KubeSchedulerConfig"),
-        "machine.features.hostDNS": "use hostDNS in a ResolverConfig",
-        "machine.install.bootloader": "remove it",
-        "machine.install.extensions": _stack_key("the extensions of the node's image under images"),
-        "machine.install.grubUseUKICmdline": "remove it",
-        "machine.install.legacyBIOSSupport": "remove it",
-        "machine.kubelet.defaultRuntimeSeccompProfileEnabled": (
-            "use defaultRuntimeSeccompProfileEnabled in a KubeletConfig"
-        ),
-        "machine.kubelet.disableManifestsDirectory": "remove it, and use a KubeStaticPodConfig for each static pod",
-        "machine.network.disableSearchDomain": _switch("use searchDomains.disableDefault in a ResolverConfig", ""),
-    }
-)
+CONFLICTING = {row.path: _advice(row) for row in MOVED_FIELDS if row.rule == "conflicting"}
 """The fields that Talos rejects unless a patch deletes the generated documents that they conflict with."""
 
 

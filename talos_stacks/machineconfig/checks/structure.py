@@ -11,6 +11,7 @@ from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPar
 from talos_stacks.machineconfig.checks.typed import struct_of, typed_entries, without_deletions, without_directives
 from talos_stacks.machineconfig.deletes import DELETE, PATCH
 from talos_stacks.machineconfig.documents import parse
+from talos_stacks.machineconfig.link_settings import INTERFACES
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.contract import release_of
 from talos_stacks.machinery.decode import DecodeState, decode
@@ -24,14 +25,6 @@ from talos_stacks.machinery.structure import DOCUMENTS, ListOf, MapOf, Release, 
 _KIND_SUFFIX = "Config"
 _LINK_KINDS = ("BridgeConfig", "DummyLinkConfig", "WireguardConfig", "DHCPv4Config", "DHCPv6Config")
 _VIP_KINDS = ("Layer2VIPConfig", "HCloudVIPConfig")
-_EQUIVALENT_FIELDS: dict[str, tuple[str, ...]] = {
-    **dict.fromkeys((*_LINK_KINDS, *_VIP_KINDS), ("machine", "network", "interfaces")),
-    "StaticHostConfig": ("machine", "network", "extraHostEntries"),
-    "EnvironmentConfig": ("machine", "env"),
-    "RegistryMirrorConfig": ("machine", "registries", "mirrors"),
-    **dict.fromkeys(("RegistryAuthConfig", "RegistryTLSConfig"), ("machine", "registries", "config")),
-}
-"""The v1alpha1 equivalent of each document kind that may be used together with it."""
 
 
 def check_document_kinds(node_patches: NodePatches) -> Iterator[Finding]:
@@ -61,7 +54,7 @@ def _equivalent_fields(part: PatchPart) -> tuple[str, ...]:
     kind = part.document.kind
     by_key = [v1alpha1_field_of(kind, tuple(map(str, key.path))) for key in part.document.root.keys]
     replaced = [field for other, field in CONFLICTING_FIELDS if other == kind] or fields_replaced_by(kind)
-    replaced += [_EQUIVALENT_FIELDS[kind]] if kind in _EQUIVALENT_FIELDS else []
+    replaced += [INTERFACES] if kind in (*_LINK_KINDS, *_VIP_KINDS) else []
     fields = [field for field in by_key if field] or replaced
     return tuple(dict.fromkeys(map(format_path, fields)))
 

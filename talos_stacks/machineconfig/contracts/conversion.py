@@ -1,13 +1,14 @@
 """Convert the fields of a v1alpha1 document, or of a patch for one, to the documents of a contract.
 
-Covers Talos 1.10 to 1.14. Source: the bridges in Talos v1.14.1, pkg/machinery/config/types/v1alpha1.
+Covers Talos 1.10 to 1.14. ``MOVED_FIELDS`` says where each field goes, and names its conversion here.
 """
 
 import hashlib
 import posixpath
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from talos_stacks.findings import Path
@@ -28,7 +29,7 @@ from talos_stacks.machineconfig.contracts.moves import (
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.disk_settings import install_expression
 from talos_stacks.machineconfig.paths import all_at
-from talos_stacks.machinery.fields import FIELD_MAPPINGS
+from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MovedField
 from talos_stacks.machinery.values import deep_copy, get
 from talos_stacks.releases.talos_features import uses_documents, uses_hostname_document
 from talos_stacks.releases.versions import Contract
@@ -36,6 +37,7 @@ from talos_stacks.releases.versions import Contract
 CONTROL_PLANE_ROLE = "node-role.kubernetes.io/control-plane"
 HOSTNAME = ("machine", "network", "hostname")
 _DISCOVERY = "https://discovery.talos.dev/"
+_Conversion = Callable[[MovedField, Any, Path], Iterable[Put]]
 
 
 @dataclass(frozen=True)
@@ -102,24 +104,16 @@ def _with_install_disk(moves: list[Move]) -> Iterator[Move]:
         yield Move(move.source, ()) if has_selector and move.source == ("machine", "install", "disk") else move
 
 
-def _copy(kind: str, key: str) -> Converter:
-    return lambda value, _: [Put(kind, tuple(key.split(".")), value, below=())]
+def _copy(row: MovedField, value: Any, _: Path) -> list[Put]:
+    return [Put(row.kind, row.key, value, below=())]
 
 
-def _negate(kind: str) -> Converter:
-    return lambda disabled, _: [Put(kind, ("enabled",), not is_true(disabled))]
+def _delete(name: str = "") -> _Conversion:
+    return lambda row, _value, _path: [deletion(row.kind, name)]
 
 
-def _delete(kind: str, name: str = "") -> Converter:
-    return lambda _value, _path: [deletion(kind, name)]
-
-
-def _drop(value: Any, path: Path) -> list[Put]:
-    return []
-
-
-def _drop_if(expected: bool) -> Converter:
-    def drop(value: Any, _: Path) -> list[Put]:
+def _drop_if(expected: bool) -> _Conversion:
+    def drop(row: MovedField, value: Any, _: Path) -> list[Put]:
         if is_true(value) != expected:
             raise NotMechanicalError
         return []
@@ -127,22 +121,22 @@ def _drop_if(expected: bool) -> Converter:
     return drop
 
 
-def _named(kind: str, keys: str, name_key: str = "name") -> Converter:
+def _named(keys: str, name_key: str = "name") -> _Conversion:
     """Convert each entry of a list to a document that is named after one of its keys."""
 
-    def converter(entry: Any, _: Path) -> Iterator[Put]:
+    def converter(row: MovedField, entry: Any, _: Path) -> Iterator[Put]:
         name = as_text(get(entry, name_key))
-        yield Put(kind, (), {}, name)
-        yield from copies(kind, entry, keys, name=name, skip=name_key)
+        yield Put(row.kind, (), {}, name)
+        yield from copies(row.kind, entry, keys, name=name, skip=name_key)
 
     return converter
 
 
-def _hostname(value: Any, _: Path) -> list[Put]:
-    return [Put("HostnameConfig", (), {"auto": "off", "hostname": as_text(value)})] if value else []
+def _hostname(row: MovedField, value: Any, _: Path) -> list[Put]:
+    return [Put(row.kind, (), {"auto": "off", "hostname": as_text(value)})] if value else []
 
 
-def _install_disk(value: Any, path: Path) -> list[Put]:
+def _install_disk(row: MovedField, value: Any, path: Path) -> list[Put]:
     if path[-1] == "disk":
         disk = as_text(value)
         match = f'"{disk}" in disk.symlinks' if disk.startswith("/dev/disk/") else f'disk.dev_path == "{disk}"'
@@ -152,14 +146,14 @@ def _install_disk(value: Any, path: Path) -> list[Put]:
             match = install_expression({key: as_text(item) for key, item in selector.items()})
         except ValueError:
             raise NotMechanicalError from None
-    return [Put("UnattendedInstallConfig", ("provisioning", "diskSelector", "match"), match)] if value else []
+    return [Put(row.kind, (*row.key, "match"), match)] if value else []
 
 
-def _wipe(wipes: Any, _: Path) -> list[Put]:
-    return [Put("UnattendedInstallConfig", ("provisioning", "wipe"), True)] if is_true(wipes) else []
+def _wipe(row: MovedField, wipes: Any, _: Path) -> list[Put]:
+    return [Put(row.kind, row.key, True)] if is_true(wipes) else []
 
 
-def _kubelet_mount(value: Any, _: Path) -> list[Put]:
+def _kubelet_mount(row: MovedField, value: Any, _: Path) -> list[Put]:
     """Drop a mount of a user volume. From Talos 1.14, the kubelet sees everything under /var/mnt."""
     mount = as_map(value, "source destination type options")
     source = posixpath.normpath(as_text(mount.get("source")))
@@ -168,25 +162,25 @@ def _kubelet_mount(value: Any, _: Path) -> list[Put]:
     return []
 
 
-def _scheduling(is_allowed: Any, _: Path) -> list[Put]:
+def _scheduling(row: MovedField, is_allowed: Any, _: Path) -> list[Put]:
     taint = {PATCH: "delete"} if is_true(is_allowed) else "NoSchedule"
-    return [Put("KubeNodeConfig", ("taints", CONTROL_PLANE_ROLE), taint)]
+    return [Put(row.kind, (*row.key, CONTROL_PLANE_ROLE), taint)]
 
 
-def _kube_prism(value: Any, _: Path) -> list[Put]:
+def _kube_prism(row: MovedField, value: Any, _: Path) -> list[Put]:
     prism = as_map(value, "enabled port")
     if not is_true(prism.get("enabled", True)):
-        return [deletion("KubePrismConfig")]
-    return [Put("KubePrismConfig", ("port",), prism.get("port") or 7445)]
+        return [deletion(row.kind)]
+    return [Put(row.kind, ("port",), prism.get("port") or 7445)]
 
 
-def _talos_api_access(value: Any, _: Path) -> list[Put]:
-    kind = "KubeTalosAPIAccessConfig"
+def _talos_api_access(row: MovedField, value: Any, _: Path) -> list[Put]:
+    kind = row.kind
     puts = copies(kind, value, "allowedRoles allowedKubernetesNamespaces", skip="enabled")
     return [Put(kind, (), {}), *puts] if is_true(value.get("enabled", True)) else [deletion(kind)]
 
 
-def _discovery(value: Any, _: Path) -> list[Put]:
+def _discovery(row: MovedField, value: Any, _: Path) -> list[Put]:
     discovery = as_map(value, "enabled registries")
     registries = as_map(discovery.get("registries"), "kubernetes service")
     service = as_map(registries.get("service"), "disabled endpoint")
@@ -194,18 +188,18 @@ def _discovery(value: Any, _: Path) -> list[Put]:
     if is_enabled and not is_true(as_map(registries.get("kubernetes"), "disabled").get("disabled", True)):
         raise NotMechanicalError
     if not is_enabled or is_true(service.get("disabled")):
-        return [deletion("DiscoveryServiceConfig", "default")]
+        return [deletion(row.kind, "default")]
     is_set = "enabled" in discovery or service
     endpoint = service.get("endpoint") or _DISCOVERY
-    return [Put("DiscoveryServiceConfig", ("endpoint",), endpoint, "default")] if is_set else []
+    return [Put(row.kind, ("endpoint",), endpoint, "default")] if is_set else []
 
 
-def _cni(value: Any, path: Path) -> Iterator[Put]:
-    kind, cni = "KubeFlannelCNIConfig", as_map(value, "name urls flannel")
+def _cni(row: MovedField, value: Any, _: Path) -> Iterator[Put]:
+    kind, cni = row.kind, as_map(value, "name urls flannel")
     if cni.get("name") in ("none", "custom"):
         yield deletion(kind)
         for url in as_list(cni.get("urls")) if cni["name"] == "custom" else ():
-            yield from _external_manifest(url, path)
+            yield _external_manifest(url)
     elif cni.get("name") in ("flannel", None) and not cni.get("urls"):
         yield Put(kind, (), {"backendType": "vxlan", "backendPort": 4789} if "name" in cni else {})
         yield from copies(kind, cni.get("flannel"), "extraArgs kubeNetworkPoliciesEnabled", below=("flannel",))
@@ -220,21 +214,21 @@ def manifest_name(url: str) -> str:
     return "-".join([*words, hashlib.sha256(url.encode()).hexdigest()[:6]])
 
 
-def _external_manifest(url: Any, _: Path) -> list[Put]:
-    return [Put("KubeExternalManifestConfig", ("url",), url, manifest_name(as_text(url)), below=())]
+def _external_manifest(url: Any) -> Put:
+    return Put("KubeExternalManifestConfig", ("url",), url, manifest_name(as_text(url)), below=())
 
 
-def _static_pod(pod: Any, _: Path) -> list[Put]:
+def _static_pod(row: MovedField, pod: Any, _: Path) -> list[Put]:
     name = "-".join(as_text(get(pod, "metadata", key) or "default") for key in ("namespace", "name"))
-    return [Put("KubeStaticPodConfig", ("pod",), pod, name)]
+    return [Put(row.kind, ("pod",), pod, name)]
 
 
-def _nameservers(servers: Any, _: Path) -> list[Put]:
-    return [Put("ResolverConfig", ("nameservers",), [{"address": server} for server in as_list(servers)])]
+def _nameservers(row: MovedField, servers: Any, _: Path) -> list[Put]:
+    return [Put(row.kind, row.key, [{"address": server} for server in as_list(servers)])]
 
 
-def _time(value: Any, _: Path) -> Iterator[Put]:
-    kind, servers = "TimeSyncConfig", as_list(get(value, "servers"))
+def _time(row: MovedField, value: Any, _: Path) -> Iterator[Put]:
+    kind, servers = row.kind, as_list(get(value, "servers"))
     devices = [server for server in servers if as_text(server).startswith("/dev/")]
     if devices not in ([], servers):
         raise NotMechanicalError
@@ -245,8 +239,8 @@ def _time(value: Any, _: Path) -> Iterator[Put]:
         yield Put(kind, ("enabled",), not is_true(value["disabled"]))
 
 
-def _mirror(value: Any, path: Path) -> Iterator[Put]:
-    kind, name = "RegistryMirrorConfig", str(path[-1])
+def _mirror(row: MovedField, value: Any, path: Path) -> Iterator[Put]:
+    kind, name = row.kind, str(path[-1])
     yield from copies(kind, value, "skipFallback", name=name, skip="endpoints overridePath")
     option = {"overridePath": True} if is_true(value.get("overridePath")) else {}
     if not (urls := as_list(value.get("endpoints"))):
@@ -254,12 +248,12 @@ def _mirror(value: Any, path: Path) -> Iterator[Put]:
     yield Put(kind, ("endpoints",), [{"url": url, **option} for url in urls], name)
 
 
-def _registry_auth(value: Any, path: Path) -> list[Put]:
-    return copies("RegistryAuthConfig", value, "username password auth identityToken", name=str(path[-2]))
+def _registry_auth(row: MovedField, value: Any, path: Path) -> list[Put]:
+    return copies(row.kind, value, "username password auth identityToken", name=str(path[-2]))
 
 
-def _registry_tls(value: Any, path: Path) -> Iterator[Put]:
-    kind, name = "RegistryTLSConfig", str(path[-2])
+def _registry_tls(row: MovedField, value: Any, path: Path) -> Iterator[Put]:
+    kind, name = row.kind, str(path[-2])
     yield from copies(kind, value, "insecureSkipVerify", name=name, skip="ca clientIdentity")
     if value.get("ca"):
         yield Put(kind, ("ca",), decode_pem(value["ca"]), name)
@@ -267,80 +261,48 @@ def _registry_tls(value: Any, path: Path) -> Iterator[Put]:
         yield Put(kind, ("clientIdentity",), key_pair(value["clientIdentity"]), name)
 
 
-def _kubernetes_ca(value: Any, _: Path) -> list[Put]:
-    kind, pair = "KubeAPIServerCAConfig", key_pair(value)
-    return [Put(kind, ("issuingCA",), pair) if "key" in pair else Put(kind, ("acceptedCAs",), [*pair.values()])]
+def _ca(row: MovedField, value: Any, _: Path) -> list[Put]:
+    pair = key_pair(value)
+    return [Put(row.kind, row.key, pair) if "key" in pair else Put(row.kind, ("acceptedCAs",), [*pair.values()])]
 
 
-def _accepted_ca(value: Any, _: Path) -> list[Put]:
-    return [Put("KubeAPIServerCAConfig", ("acceptedCAs",), [*key_pair(value).values()])]
-
-
-_HOSTNAME_RULES: dict[str, Converter] = {".".join(HOSTNAME): _hostname, "machine.features.stableHostname": _drop}
-_COPIED = {
-    "machine.kubelet.defaultRuntimeSeccompProfileEnabled": "KubeletConfig defaultRuntimeSeccompProfileEnabled",
-    "machine.kubelet.credentialProviderConfig": "KubeCredentialProviderConfig configuration",
-    "machine.network.searchDomains": "ResolverConfig searchDomains.domains",
-    "machine.network.disableSearchDomain": "ResolverConfig searchDomains.disableDefault",
-    "machine.features.imageCache.localEnabled": "ImageCacheConfig local.enabled",
-    "machine.baseRuntimeSpecOverrides": "CRIBaseRuntimeSpecConfig overrides",
-    "machine.udev.rules": "UdevRulesConfig rules",
+_KUBESPAN = "enabled advertiseKubernetesNetworks allowDownPeerBypass harvestExtraEndpoints mtu filters"
+_CONVERSIONS: Mapping[str, _Conversion] = {
+    "authorizer": _named("type webhook"),
+    "ca": _ca,
+    "cni": _cni,
+    "copy": _copy,
+    "delete": _delete(),
+    "delete-default": _delete("default"),
+    "delete-pod-security": _delete("PodSecurity"),
+    "discovery": _discovery,
+    "disk": _install_disk,
+    "drop": lambda _row, _value, _path: [],
+    "drop-if-false": _drop_if(False),
+    "drop-if-true": _drop_if(True),
+    "external-manifest": lambda _row, url, _path: [_external_manifest(url)],
+    "host": _named("aliases=hostnames", "ip"),
+    "hostname": _hostname,
+    "inline-manifest": _named("contents=manifest"),
+    "interface": lambda _row, value, path: convert_interface(value, path),
+    "kube-prism": _kube_prism,
+    "kubelet-mount": _kubelet_mount,
+    "kubespan": lambda row, value, _: copies(row.kind, value, _KUBESPAN),
+    "mirror": _mirror,
+    "module": _named(f"parameters {PATCH}"),
+    "nameservers": _nameservers,
+    "negate": lambda row, value, _: [Put(row.kind, row.key, not is_true(value))],
+    "pem": lambda row, value, _: [Put(row.kind, row.key, decode_pem(value))],
+    "plugin": _named(f"configuration {PATCH}"),
+    "registry-auth": _registry_auth,
+    "registry-tls": _registry_tls,
+    "scheduling": _scheduling,
+    "static-pod": _static_pod,
+    "talos-api-access": _talos_api_access,
+    "time": _time,
+    "wipe": _wipe,
 }
-"""The fields that a document has unchanged, in addition to those in ``FIELD_MAPPINGS``."""
-_DOCUMENT_RULES: dict[str, Converter] = {
-    **_HOSTNAME_RULES,
-    **{
-        ".".join(mapping.field): _copy(mapping.kind, ".".join(mapping.key))
-        for mapping in FIELD_MAPPINGS
-        if mapping.convert is deep_copy and mapping.kind != "KubePrismConfig"
-    },
-    **{field: _copy(*target.split()) for field, target in _COPIED.items()},
-    # Talos ignores these, or a document implies them. The proof reports a node whose kernel command line changes.
-    **dict.fromkeys(("machine.features.rbac", "machine.features.apidCheckExtKeyUsage"), _drop),
-    **dict.fromkeys(("machine.install.bootloader", "machine.install.grubUseUKICmdline"), _drop),
-    "cluster.apiServer.disablePodSecurityPolicy": _drop,
-    **dict.fromkeys((f"machine.install.disk.{PATCH}", f"machine.install.extraKernelArgs.{PATCH}"), _drop),
-    f"machine.features.kubePrism.{PATCH}": _delete("KubePrismConfig"),
-    f"cluster.apiServer.admissionControl.{PATCH}": _delete("KubeAdmissionControlConfig", "PodSecurity"),
-    f"cluster.discovery.{PATCH}": _delete("DiscoveryServiceConfig", "default"),
-    "machine.install.legacyBIOSSupport": _drop_if(False),
-    "machine.kubelet.disableManifestsDirectory": _drop_if(True),
-    "machine.install.wipe": _wipe,
-    "machine.install.disk": _install_disk,
-    "machine.install.diskSelector": _install_disk,
-    "machine.kubelet.extraMounts.*": _kubelet_mount,
-    "machine.controlPlane.controllerManager.disabled": _negate("KubeControllerManagerConfig"),
-    "machine.controlPlane.scheduler.disabled": _negate("KubeSchedulerConfig"),
-    "machine.features.kubePrism": _kube_prism,
-    "machine.features.kubernetesTalosAPIAccess": _talos_api_access,
-    "machine.kernel.modules.*": _named("KernelModuleConfig", f"parameters {PATCH}"),
-    "machine.network.extraHostEntries.*": _named("StaticHostConfig", "aliases=hostnames", "ip"),
-    "machine.network.interfaces.*": convert_interface,
-    "machine.network.kubespan": lambda value, _: copies(
-        "KubeSpanConfig",
-        value,
-        "enabled advertiseKubernetesNetworks allowDownPeerBypass harvestExtraEndpoints mtu filters",
-    ),
-    "machine.network.nameservers": _nameservers,
-    "machine.pods.*": _static_pod,
-    "machine.registries.mirrors.*": _mirror,
-    "machine.registries.config.*.auth": _registry_auth,
-    "machine.registries.config.*.tls": _registry_tls,
-    "machine.time": _time,
-    "cluster.acceptedCAs.*": _accepted_ca,
-    "cluster.aggregatorCA": lambda value, _: [Put("KubeAggregatorCAConfig", ("issuingCA",), key_pair(value))],
-    "cluster.allowSchedulingOnControlPlanes": _scheduling,
-    "cluster.allowSchedulingOnMasters": _scheduling,
-    "cluster.apiServer.admissionControl.*": _named("KubeAdmissionControlConfig", f"configuration {PATCH}"),
-    "cluster.apiServer.authorizationConfig.*": _named("KubeAuthorizerConfig", "type webhook"),
-    "cluster.ca": _kubernetes_ca,
-    "cluster.coreDNS.disabled": _negate("KubeCoreDNSConfig"),
-    "cluster.discovery": _discovery,
-    "cluster.extraManifests.*": _external_manifest,
-    "cluster.inlineManifests.*": _named("KubeInlineManifestConfig", "contents=manifest"),
-    "cluster.network.cni": _cni,
-    "cluster.proxy.disabled": _negate("KubeProxyConfig"),
-    "cluster.serviceAccount.key": lambda value, _: [
-        Put("KubeServiceAccountConfig", ("issuer", "privateKey"), decode_pem(value))
-    ],
+_DOCUMENT_RULES: Mapping[str, Converter] = {
+    row.field: partial(_CONVERSIONS[row.convert], row) for row in MOVED_FIELDS if row.convert
 }
+_HOSTNAME_RULES = {row.field: _DOCUMENT_RULES[row.field] for row in MOVED_FIELDS if row.kind == "HostnameConfig"}

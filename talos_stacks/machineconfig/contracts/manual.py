@@ -6,7 +6,7 @@ from functools import cache
 from typing import Any
 
 from talos_stacks.findings import Path, format_path, join_names
-from talos_stacks.machineconfig.contracts.conversion import HOSTNAME, Move
+from talos_stacks.machineconfig.contracts.conversion import Move
 from talos_stacks.machineconfig.contracts.link_conversion import is_unique_selector
 from talos_stacks.machineconfig.deletes import PATCH
 from talos_stacks.machineconfig.link_settings import INTERFACES
@@ -14,44 +14,13 @@ from talos_stacks.machineconfig.paths import all_at, leaves
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery.base import base_documents
 from talos_stacks.machinery.checks.conflicts import conflicting_fields
+from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MOVED_FLAGS
 from talos_stacks.machinery.values import get
 from talos_stacks.releases.talos_features import uses_documents
 from talos_stacks.releases.versions import Contract
 
-_KEY = "the key in the machine secrets; first rewrite all Secrets with that key, and deploy without this field"
-_NO_VOLUMES = "nothing: control plane components cannot mount volumes"
-_REPLACEMENTS = {
-    "machine.disks": "a UserVolumeConfig or an ExistingVolumeConfig, which mounts the volume under /var/mnt",
-    "machine.files": "an EtcFileConfig for a file in /etc, or a CRICustomizationConfig for containerd",
-    "machine.install.extensions": "images.NAME.extensions in the stack file",
-    "machine.install.extraKernelArgs": "images.NAME.extraKernelArgs in the stack file; deploy that change first",
-    "machine.install.legacyBIOSSupport": "nothing: the installer no longer marks the partition as bootable",
-    "machine.kubelet.disableManifestsDirectory": "a KubeStaticPodConfig for each pod in /etc/kubernetes/manifests",
-    "machine.kubelet.extraMounts": "a user volume: the kubelet sees only /var/mnt and its own folders",
-    "machine.network.interfaces": "otherLinks in the stack file, or a LinkConfig, BondConfig or other link document",
-    "machine.registries.config": "a RegistryTLSConfig, which takes PEM text instead of base64",
-    "machine.systemDiskEncryption": "encryption in a VolumeConfig for STATE and one for EPHEMERAL, with the same keys",
-    "cluster.aescbcEncryptionSecret": _KEY,
-    "cluster.secretboxEncryptionSecret": _KEY,
-    "cluster.apiServer.extraVolumes": _NO_VOLUMES,
-    "cluster.controllerManager.extraVolumes": _NO_VOLUMES,
-    "cluster.scheduler.extraVolumes": _NO_VOLUMES,
-    "cluster.discovery": "a DiscoveryServiceConfig; the Kubernetes registry has no document",
-    "cluster.extraManifestHeaders": "headers in each KubeExternalManifestConfig",
-}
-_FLAG_REPLACEMENTS = {
-    ("apiServer", "oidc-"): "apiServer.oidc in the stack file, or jwt in a KubeAuthenticationConfig",
-    ("apiServer", "anonymous-auth"): "anonymous in a KubeAuthenticationConfig",
-    ("apiServer", "authentication-config"): "a KubeAuthenticationConfig with the content of that file",
-    ("apiServer", "authorization-"): "a KubeAuthorizerConfig for each authorizer",
-    ("proxy", ""): "config in a KubeProxyConfig: kube-proxy ignores most flags once it has a config file",
-}
-"""The flags that a document rejects or ignores, by component and prefix."""
+_REPLACEMENTS = {row.path: row.manual for row in MOVED_FIELDS if row.manual}
 _WIPE = ("machine", "install", "wipe")
-_WIPE_REPLACEMENT = (
-    "provisioning: { wipe: true, diskSelector: { match: {{ facts.install_expression | flow }} } }"
-    " in an UnattendedInstallConfig"
-)
 _ALIAS = "a selector with busPath or permanentAddr: a LinkAliasConfig names only one link"
 
 
@@ -82,12 +51,7 @@ def _replacing_kinds(path: Path, contract: Contract) -> list[str]:
 def _rejected_fields(contract: Contract) -> tuple[tuple[Path, str], ...]:
     documents = base_documents("controlplane", "any", "https://any", "", placeholder_bundle(), contract)
     fields = [(field, document.kind) for document in documents for field in conflicting_fields(document.kind)]
-    others = (
-        (INTERFACES, "LinkConfig"),
-        ((*HOSTNAME[:2], "nameservers"), "ResolverConfig"),
-        (("machine", "features", "hostDNS"), "ResolverConfig"),
-        (("cluster", "acceptedCAs"), "KubeAPIServerCAConfig"),
-    )
+    others = [(row.path, row.kind) for row in MOVED_FIELDS if row.rule and row.kind]
     return (*fields, *(others if uses_documents(contract) else ()))
 
 
@@ -100,22 +64,22 @@ def manual_steps(values: Mapping[str, Any], moves: list[Move], contract: Contrac
         is_moved = any(path[: len(move.source)] == move.source for move in moves)
         if is_moved or PATCH in path or value in (None, {}, []):
             continue
-        fields = (tuple(field.split(".")) for field in _REPLACEMENTS)
         kinds = _replacing_kinds(path, contract)
-        if field := next((field for field in fields if path[: len(field)] == field), None):
-            steps.append(ManualStep(field, _REPLACEMENTS[".".join(field)], is_required=bool(kinds)))
+        if field := next((field for field in _REPLACEMENTS if path[: len(field)] == field), None):
+            steps.append(ManualStep(field, _REPLACEMENTS[field], is_required=bool(kinds)))
         elif kinds:
             steps.append(ManualStep(path[:3], f"a key in a {join_names(kinds, conjunction='or')}"))
     return [*dict.fromkeys(steps)]
 
 
 def _lossy_fields(values: Mapping[str, Any]) -> Iterator[ManualStep]:
-    for (component, prefix), replacement in _FLAG_REPLACEMENTS.items():
+    for component in ("apiServer", "proxy"):
         for path, _ in all_at(values, "cluster", component, "extraArgs", "*"):
-            if str(path[-1]).startswith(prefix) and path[-1] != PATCH:
-                yield ManualStep(path, replacement)
+            for prefix, replacement in MOVED_FLAGS[component].items():
+                if str(path[-1]).startswith(prefix) and path[-1] != PATCH:
+                    yield ManualStep(path, replacement)
     if get(values, *_WIPE) is True:  # a patch that sets it also resets the selector
-        yield ManualStep(_WIPE, _WIPE_REPLACEMENT)
+        yield ManualStep(_WIPE, _REPLACEMENTS[_WIPE])
     for steps in (("deviceSelector",), ("bond", "deviceSelectors", "*")):
         for path, selector in all_at(values, *INTERFACES, "*", *steps):
             if not is_unique_selector(selector):

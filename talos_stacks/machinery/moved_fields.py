@@ -1,0 +1,312 @@
+"""The one table of the v1alpha1 fields that documents replace. Covers Talos 1.10 to 1.14.
+
+``fields`` reads documents as fields with it, the checks take their hints from it, and a raise of the contract converts
+patches by it. Source: the bridges in Talos v1.14.1, pkg/machinery/config/types/v1alpha1.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any, Literal
+
+Path = tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class MovedField:
+    """A v1alpha1 field, and what replaces it."""
+
+    field: str
+    """The dotted path. ``*`` stands for each entry of a list or a map."""
+    target: str = ""
+    """``KIND`` or ``KIND:KEY``. Empty if no document has the setting."""
+    convert: str = ""
+    """The name of the conversion to the target. Empty if there is none, or if a parent's covers the field."""
+    read: str = ""
+    """The name of the conversion back to the field, if a config's documents are read as this field."""
+    rule: Literal["", "replaced", "removed", "conflicting"] = ""
+    """Why contract v1.14 rejects the field. A conflict ends if a patch deletes the generated document."""
+    stack_key: str = ""
+    """The stack key to set instead. ``KEY: =`` takes the field's boolean, and ``KEY: !`` its opposite."""
+    hint: str | tuple[str, str] = ""
+    """The fix, unless it is to use the stack key or the target. A pair is for true and for false."""
+    manual: str = ""
+    """What replaces a value that cannot be converted."""
+
+    @property
+    def path(self) -> Path:
+        """The field's keys, up to the first ``*``."""
+        return tuple(self.field.partition(".*")[0].split("."))
+
+    @property
+    def kind(self) -> str:
+        """The kind of the document that has the setting."""
+        return self.target.partition(":")[0]
+
+    @property
+    def key(self) -> Path:
+        """The path in that document. It is empty if the field fills whole documents."""
+        return tuple(filter(None, self.target.partition(":")[2].split(".")))
+
+
+def _same(parent: str, kind: str, keys: str, **columns: Any) -> Iterator[MovedField]:
+    """Yield the fields that a document has with the same value. "field=key" marks a different name."""
+    columns = {"convert": "copy", "read": "copy", "rule": "replaced", **columns}
+    for name, _, key in (entry.partition("=") for entry in keys.split()):
+        yield MovedField(f"{parent}.{name}", f"{kind}:{key or name}", **columns)
+
+
+def _replaced(field: str, target: str, convert: str = "", **columns: Any) -> MovedField:
+    return MovedField(field, target, convert, rule="replaced", **columns)
+
+
+def _conflicting(field: str, target: str = "", convert: str = "", **columns: Any) -> MovedField:
+    return MovedField(field, target, convert, rule="conflicting", **columns)
+
+
+_REMOVE = "remove it"
+_COMPONENT = "image extraArgs env resources"
+_DISK = "the node's installDisk"
+_INSTALL = "UnattendedInstallConfig"
+_KEY = "the key in the machine secrets; first rewrite all Secrets with that key, and deploy without this field"
+
+MOVED_FIELDS = (
+    # The cluster's identity
+    *_same("cluster", "KubeClusterConfig", "clusterName", stack_key="name"),
+    *_same("cluster.controlPlane", "KubeClusterConfig", "endpoint", stack_key="endpoint"),
+    *_same("cluster", "DiscoveryIdentityConfig", "id=clusterID secret=clusterSecret", hint=_REMOVE),
+    _replaced("cluster.ca", "KubeAPIServerCAConfig:issuingCA", "ca", read="pair", hint=_REMOVE),
+    _replaced(
+        "cluster.acceptedCAs.*",
+        "KubeAPIServerCAConfig:acceptedCAs",
+        "ca",
+        read="certificates",
+        hint="use acceptedCAs in a KubeAPIServerCAConfig, with each certificate as PEM text",
+        manual="acceptedCAs in a KubeAPIServerCAConfig, which takes PEM text instead of base64",
+    ),
+    _replaced("cluster.aggregatorCA", "KubeAggregatorCAConfig:issuingCA", "ca", read="pair", hint=_REMOVE),
+    _replaced(
+        "cluster.serviceAccount.key", "KubeServiceAccountConfig:issuer.privateKey", "pem", read="pem", hint=_REMOVE
+    ),
+    _replaced(
+        "cluster.secretboxEncryptionSecret",
+        "KubeEtcdEncryptionConfig:config",
+        read="secretbox",
+        hint=_REMOVE,
+        manual=_KEY,
+    ),
+    _conflicting(
+        "cluster.aescbcEncryptionSecret",
+        hint="remove it, once all Secrets have been rewritten with the secretbox key",
+        manual=_KEY,
+    ),
+    # Discovery
+    MovedField(
+        "cluster.discovery",
+        "DiscoveryServiceConfig",
+        "discovery",
+        manual="a DiscoveryServiceConfig; the Kubernetes registry has no document",
+    ),
+    _replaced(
+        "cluster.discovery.enabled", "DiscoveryServiceConfig:endpoint", read="is-set", stack_key="network.discovery: ="
+    ),
+    _conflicting("cluster.discovery.registries.kubernetes", hint="remove it: only the discovery service is supported"),
+    _conflicting("cluster.discovery.registries.service.disabled", stack_key="network.discovery: !"),
+    _conflicting(
+        "cluster.discovery.registries.service.endpoint", hint="use endpoint in a DiscoveryServiceConfig named default"
+    ),
+    # The pod network
+    *_same("cluster.network", "KubeNetworkConfig", "dnsDomain", stack_key="network.dnsDomain"),
+    *_same("cluster.network", "KubeNetworkConfig", "podSubnets", stack_key="network.podSubnets"),
+    *_same("cluster.network", "KubeNetworkConfig", "serviceSubnets", stack_key="network.serviceSubnets"),
+    MovedField("cluster.network.cni", "KubeFlannelCNIConfig", "cni"),
+    _replaced("cluster.network.cni.name", "KubeFlannelCNIConfig:backendType", read="flannel"),
+    _conflicting("cluster.network.cni.flannel.extraArgs", "KubeFlannelCNIConfig:extraArgs"),
+    _conflicting(
+        "cluster.network.cni.flannel.kubeNetworkPoliciesEnabled", "KubeFlannelCNIConfig:kubeNetworkPoliciesEnabled"
+    ),
+    _conflicting("cluster.network.cni.urls", hint="use a KubeExternalManifestConfig for each URL"),
+    *_same("cluster.proxy", "KubeProxyConfig", "image mode"),
+    *_same(
+        "cluster.proxy",
+        "KubeProxyConfig",
+        "extraArgs",
+        hint="use config in a KubeProxyConfig, because kube-proxy then ignores most flags",
+    ),
+    _replaced(
+        "cluster.proxy.disabled", "KubeProxyConfig:enabled", "negate", read="negate", stack_key="network.kubeProxy: !"
+    ),
+    *_same("cluster.coreDNS", "KubeCoreDNSConfig", "image"),
+    _replaced("cluster.coreDNS.disabled", "KubeCoreDNSConfig:enabled", "negate", read="negate"),
+    # The control plane
+    *_same("cluster.apiServer", "KubeAPIServerConfig", f"{_COMPONENT} certSANs=certExtraSANs"),
+    *_same("cluster.controlPlane", "KubeAPIServerConfig", "localAPIServerPort=apiPort"),
+    *_same("cluster.apiServer", "KubeAuditPolicyConfig", "auditPolicy=configuration"),
+    _replaced(
+        "cluster.apiServer.admissionControl.*",
+        "KubeAdmissionControlConfig",
+        "plugin",
+        hint="use a KubeAdmissionControlConfig for each plugin",
+    ),
+    _replaced(
+        "cluster.apiServer.authorizationConfig.*",
+        "KubeAuthorizerConfig",
+        "authorizer",
+        hint="use a KubeAuthorizerConfig for each authorizer",
+    ),
+    _conflicting("cluster.apiServer.disablePodSecurityPolicy", convert="drop"),
+    *_same("cluster.controllerManager", "KubeControllerManagerConfig", _COMPONENT),
+    *_same("cluster.scheduler", "KubeSchedulerConfig", f"{_COMPONENT} config"),
+    *(
+        MovedField(
+            f"cluster.{component}.extraVolumes",
+            rule="removed",
+            hint="remove it: extra volumes are not supported",
+            manual="nothing: control plane components cannot mount volumes",
+        )
+        for component in ("apiServer", "controllerManager", "scheduler")
+    ),
+    _conflicting("machine.controlPlane.controllerManager.disabled", "KubeControllerManagerConfig:enabled", "negate"),
+    _conflicting("machine.controlPlane.scheduler.disabled", "KubeSchedulerConfig:enabled", "negate"),
+    MovedField("cluster.inlineManifests.*", "KubeInlineManifestConfig", "inline-manifest"),
+    MovedField("cluster.extraManifests.*", "KubeExternalManifestConfig", "external-manifest"),
+    MovedField("cluster.extraManifestHeaders", manual="headers in each KubeExternalManifestConfig"),
+    # The Node and the kubelet
+    *_same("machine", "KubeNodeConfig", "nodeLabels=labels nodeAnnotations=annotations nodeTaints=taints"),
+    *_same("machine.kubelet", "KubeNodeConfig", "nodeIP skipNodeRegistration registerWithFQDN"),
+    *(
+        _conflicting(
+            f"cluster.{key}", "KubeNodeConfig:taints", "scheduling", stack_key="allowSchedulingOnControlPlanes: ="
+        )
+        for key in ("allowSchedulingOnControlPlanes", "allowSchedulingOnMasters")
+    ),
+    *_same("machine.kubelet", "KubeletConfig", "image extraArgs clusterDNS extraConfig=config"),
+    *_same("machine.kubelet", "KubeletConfig", "defaultRuntimeSeccompProfileEnabled", read="", rule="conflicting"),
+    _replaced("machine.kubelet.credentialProviderConfig", "KubeCredentialProviderConfig:configuration", "copy"),
+    _conflicting(
+        "machine.kubelet.disableManifestsDirectory",
+        convert="drop-if-true",
+        hint="remove it, and use a KubeStaticPodConfig for each static pod",
+        manual="a KubeStaticPodConfig for each pod in /etc/kubernetes/manifests",
+    ),
+    MovedField(
+        "machine.kubelet.extraMounts.*",
+        convert="kubelet-mount",
+        rule="removed",
+        hint="remove it: the kubelet already sees everything under /var/mnt",
+        manual="a user volume: the kubelet sees only /var/mnt and its own folders",
+    ),
+    MovedField("machine.pods.*", "KubeStaticPodConfig", "static-pod"),
+    # Features. Talos ignores those that are dropped, or a document implies them.
+    MovedField("machine.features.rbac", convert="drop"),
+    MovedField("machine.features.apidCheckExtKeyUsage", convert="drop"),
+    MovedField("machine.features.kubePrism", "KubePrismConfig", "kube-prism"),
+    _replaced("machine.features.kubePrism.port", "KubePrismConfig:port", read="copy"),
+    _replaced(
+        "machine.features.kubePrism.enabled",
+        "KubePrismConfig:port",
+        read="is-set",
+        hint=(_REMOVE, "remove it, and delete the KubePrismConfig with $patch: delete"),
+    ),
+    MovedField("machine.features.kubernetesTalosAPIAccess", "KubeTalosAPIAccessConfig", "talos-api-access"),
+    MovedField("machine.features.imageCache.localEnabled", "ImageCacheConfig:local.enabled", "copy"),
+    # The installation
+    *_same("machine.install", _INSTALL, "image=installer.image", stack_key="the node's image under images"),
+    _replaced(
+        "machine.install.wipe",
+        f"{_INSTALL}:provisioning.wipe",
+        "wipe",
+        read="copy",
+        hint="use provisioning.wipe in an UnattendedInstallConfig, and repeat the selector beside it:"
+        " diskSelector: { match: {{ facts.install_expression | flow }} }",
+        manual="provisioning: { wipe: true, diskSelector: { match: {{ facts.install_expression | flow }} } }"
+        " in an UnattendedInstallConfig",
+    ),
+    _replaced("machine.install.disk", f"{_INSTALL}:provisioning.diskSelector", "disk", stack_key=_DISK),
+    _replaced(
+        "machine.install.diskSelector", f"{_INSTALL}:provisioning.diskSelector", "disk", read="copy", stack_key=_DISK
+    ),
+    _conflicting("machine.install.bootloader", convert="drop"),
+    _conflicting("machine.install.grubUseUKICmdline", convert="drop"),
+    _conflicting(
+        "machine.install.legacyBIOSSupport",
+        convert="drop-if-false",
+        manual="nothing: the installer no longer marks the partition as bootable",
+    ),
+    _conflicting(
+        "machine.install.extensions",
+        stack_key="the extensions of the node's image under images",
+        manual="images.NAME.extensions in the stack file",
+    ),
+    MovedField(
+        "machine.install.extraKernelArgs",
+        manual="images.NAME.extraKernelArgs in the stack file; deploy that change first",
+    ),
+    # The host's network
+    MovedField("machine.network.hostname", "HostnameConfig:hostname", "hostname"),
+    MovedField("machine.features.stableHostname", "HostnameConfig:auto", "drop"),
+    _replaced(
+        "machine.network.interfaces.*",
+        "LinkConfig",
+        "interface",
+        manual="otherLinks in the stack file, or a LinkConfig, BondConfig or other link document",
+    ),
+    *(MovedField("machine.network.interfaces.*", kind) for kind in ("BondConfig", "VLANConfig", "DHCPv4Config")),
+    *_same("machine.features", "ResolverConfig", "hostDNS", rule="conflicting"),
+    _replaced(
+        "machine.network.nameservers", "ResolverConfig:nameservers", "nameservers", stack_key="network.nameservers"
+    ),
+    _replaced("machine.network.searchDomains", "ResolverConfig:searchDomains.domains", "copy"),
+    _conflicting(
+        "machine.network.disableSearchDomain",
+        "ResolverConfig:searchDomains.disableDefault",
+        "copy",
+        hint=("use searchDomains.disableDefault in a ResolverConfig", ""),
+    ),
+    MovedField("machine.network.extraHostEntries.*", "StaticHostConfig", "host"),
+    MovedField("machine.network.kubespan", "KubeSpanConfig", "kubespan"),
+    MovedField("machine.time", "TimeSyncConfig", "time"),
+    # The host's other settings
+    *_same("machine", "EnvironmentConfig", "env=variables", rule=""),
+    *_same("machine", "SysctlConfig", "sysctls=params", rule=""),
+    *_same("machine", "SysfsConfig", "sysfs=params", rule=""),
+    MovedField("machine.baseRuntimeSpecOverrides", "CRIBaseRuntimeSpecConfig:overrides", "copy"),
+    MovedField("machine.udev.rules", "UdevRulesConfig:rules", "copy"),
+    MovedField("machine.kernel.modules.*", "KernelModuleConfig", "module"),
+    MovedField("machine.registries.mirrors.*", "RegistryMirrorConfig", "mirror"),
+    MovedField("machine.registries.config.*.auth", "RegistryAuthConfig", "registry-auth"),
+    MovedField(
+        "machine.registries.config.*.tls",
+        "RegistryTLSConfig",
+        "registry-tls",
+        manual="a RegistryTLSConfig, which takes PEM text instead of base64",
+    ),
+    MovedField(
+        "machine.disks", manual="a UserVolumeConfig or an ExistingVolumeConfig, which mounts the volume under /var/mnt"
+    ),
+    MovedField(
+        "machine.files", manual="an EtcFileConfig for a file in /etc, or a CRICustomizationConfig for containerd"
+    ),
+    MovedField(
+        "machine.systemDiskEncryption",
+        manual="encryption in a VolumeConfig for STATE and one for EPHEMERAL, with the same keys",
+    ),
+    # Deletions in a patch
+    MovedField("machine.install.disk.$patch", convert="drop"),
+    MovedField("machine.install.extraKernelArgs.$patch", convert="drop"),
+    MovedField("machine.features.kubePrism.$patch", "KubePrismConfig", "delete"),
+    MovedField("cluster.apiServer.admissionControl.$patch", "KubeAdmissionControlConfig", "delete-pod-security"),
+    MovedField("cluster.discovery.$patch", "DiscoveryServiceConfig", "delete-default"),
+)
+
+AUTHENTICATION = "configuration in a KubeAuthenticationConfig"
+MOVED_FLAGS = {
+    "apiServer": {
+        "anonymous-auth": AUTHENTICATION,
+        "authentication-config": AUTHENTICATION,
+        "oidc-": "apiServer.oidc in the stack file",
+        "authorization-": "a KubeAuthorizerConfig",
+    },
+    "controllerManager": {"node-cidr-mask-size": "nodeCIDRMaskSizeIPv4 or nodeCIDRMaskSizeIPv6 in a KubeNetworkConfig"},
+    "proxy": {"": "config in a KubeProxyConfig: kube-proxy ignores most flags once it has a config file"},
+}
+"""What replaces the entries of ``extraArgs`` that have a setting of their own, by component and prefix."""
