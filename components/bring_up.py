@@ -222,12 +222,13 @@ class _Children:
     def _add_release(self, node: Node) -> None:
         """A Release precedes the apply, because a node accepts a config for a newer Talos only once it runs that."""
         args = self._args
-        if not args.topology.installs(node):
+        if not args.topology.installs(node) or (node.hold and node.name not in self._deployed.releases):
             return
         provisioned, membership = args.machines[node.name], self._registry.memberships[node.name]
         control_planes = [*self._control_planes, *args.leaving]
         options = self._lifecycle_options(
             replace_with=[membership],
+            ignore_changes=["version", "schematic", "image"] if node.hold else None,
             depends_on=self._order.release_dependencies(node, *provisioned.dependencies, membership),
             hooks=_merge_hooks(
                 _merge_hooks(self._arrival_hooks, self._endpoints.replacement_hooks), args.rollout.release_gates
@@ -268,6 +269,7 @@ class _Children:
                 replace_with=[membership, *release],
                 depends_on=self._order.apply_dependencies(node, *provisioned.dependencies, membership, *release),
                 hooks=self._apply_hooks,
+                ignore_changes=list(inputs) if node.hold else None,
             ),
         )
         return apply

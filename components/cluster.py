@@ -25,6 +25,7 @@ from talos_stacks.topology.state_check import DELETION_PREFIX, RESULT_PREFIX
 
 from .bring_up import AdminConfigs, BringUpArgs, BringUpParent, register_bring_up
 from .changes.change import StackChange
+from .changes.held_nodes import check_replacements
 from .changes.irreversible_steps import irreversible_steps
 from .changes.pinned_images import effective_installer
 from .cluster_args import ClusterArgs
@@ -227,6 +228,19 @@ class CheckedChange:
         return {node.name: installed_schematic(topology.image_of(node)) for node in topology.nodes}
 
     @property
+    def replaced(self) -> frozenset[str]:
+        """The nodes that join again: on request, or because they were reset or have lost their VM."""
+        deployed = self.previous.deployed
+        lost = deployed.memberships - self.previous.machines.keys() if self.module.creates_machines else set()
+        names = {*self.replacements.rejoining, *deployed.reset_nodes, *deployed.replaced_nodes}
+        nodes = [node for node in self.plan.topology.nodes if not node.hold]
+        return frozenset(
+            node.name
+            for node in nodes
+            if node.name in names or (node.name in lost and not getattr(node, "adopt", None))
+        )
+
+    @property
     def leaving(self) -> list[Node | KubeadmNode]:
         """The control planes that retire at the end of this update, and the remaining kubeadm control planes."""
         topology, deployed = self.plan.topology, self.previous.deployed
@@ -251,7 +265,8 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
         *module.check_changes(topology, resources),
     ]
     stack_change = StackChange(deployed, plan, module, plan.secrets_source)
-    check_change_rules(stack_change, platform_errors)
+    guard = ReplacementGuard(resources, set(module.replaced_nodes(topology, resources)))
+    check_change_rules(stack_change, [*platform_errors, *check_replacements(stack_change, guard.rejoining)])
     source = previous.secrets_to_import
     if source and not deployed.is_bootstrapped and (errors := check_importable(source)):
         raise validation_error(errors)
@@ -260,7 +275,6 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
         await recovery.check()
     # A protection that comes from the user's own options stays, and so blocks the retirement.
     unprotected = [] if cluster._protect else protected_retiring_nodes(topology, resources)
-    guard = ReplacementGuard(resources, set(module.replaced_nodes(topology, resources)))
     steps = irreversible_steps(stack_change, guard.rejoining)
     return CheckedChange(plan, module, previous, recovery, unprotected, guard, steps)
 
@@ -348,7 +362,7 @@ async def create_machines(cluster: Cluster, change: CheckedChange, shared: Share
     reboots = RebootWarnings(topology, module.reboots)
     gates = prepend_hook(shared.obstacles.hook, prepend_hook(reboots.hook, rollout.machine_gates))
     migration = MigrationOrder(topology, topology.migration) if topology.migration else None
-    node_order = NodeOrder(plan, rollout, deployed, shared.replacements.rejoining)
+    node_order = NodeOrder(plan, rollout, deployed, change.replaced)
     existing = deployed.nodes if module.reboots else ()
     machine_order = MachineOrder(topology, rollout, existing, None if migration else node_order)
     blank = blank_machines(topology, deployed.configured)
@@ -358,6 +372,12 @@ async def create_machines(cluster: Cluster, change: CheckedChange, shared: Share
     machines, configs = {}, {}
     for node in topology.nodes:
         name, is_member = node.name, node.name in deployed.memberships
+        if node.hold:
+            machines[name], configs[name] = (
+                _held_machine(node, change, shared),
+                pulumi.Output.secret(deployed.nodes[name].text),
+            )
+            continue
         args = replace(
             _node_args(node, topology, shared, gates),
             protected=node.is_controlplane and name not in blank and not is_member,
@@ -427,7 +447,16 @@ def _create_rollout(change: CheckedChange, shared: SharedResources) -> Rollout:
         shared.obstacles.check_update,
     )
     topology, causes = change.plan.topology, SourceLookup(change.plan, pulumi.get_stack(), current_program().origins)
-    return Rollout(topology, change.schematic_ids, credentials, change.leaving, deployed, power=power, causes=causes)
+    return Rollout(
+        topology,
+        change.schematic_ids,
+        credentials,
+        change.leaving,
+        deployed,
+        power=power,
+        causes=causes,
+        replaced=change.replaced,
+    )
 
 
 def _node_args(node: Node, topology: Topology, shared: SharedResources, hooks: pulumi.ResourceHookBinding) -> NodeArgs:
@@ -441,9 +470,14 @@ def _unprotect(node: Node, change: CheckedChange, shared: SharedResources) -> No
         f"{node.name}: its VM is protected in the state, so this update only lifts the protection; run `up` once"
         " more to delete the VM"
     )
+    _held_machine(node, change, shared)
+
+
+def _held_machine(node: Node, change: CheckedChange, shared: SharedResources) -> ProvisionedNode:
+    """Register a node's machine as the state has it."""
     args = _node_args(node, change.plan.topology, shared, pulumi.ResourceHookBinding())
     options = pulumi.ResourceOptions(parent=shared.platform, transformations=[keep_unchanged])
-    change.module.provision(node.name, args, options)
+    return change.module.provision(node.name, args, options)
 
 
 def _node_table(plan: Plan) -> list[NodeInfo]:

@@ -22,7 +22,7 @@ def when_healthy(
         identity = await credentials.future()
         assert identity is not None  # noqa: S101 - the kubeconfig is known, and it depends on the credentials
         try:
-            await _wait_for_nodes(topology, identity)
+            await _wait_for_nodes(topology.without_held_nodes(), identity)
         except (NotReady, CredentialsError) as error:
             raise pulumi.RunError(
                 f"the resources that use the kubeconfig were not updated, because the cluster is unhealthy: {error}\n"

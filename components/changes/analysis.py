@@ -13,6 +13,7 @@ from . import (
     create_only,
     disk_encryption,
     etcd_upgrade,
+    held_nodes,
     kubernetes_upgrade,
     migration,
     node_changes,
@@ -43,6 +44,8 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(migration.check_up_to, before_bootstrap=True),
     ChangeRule(migration.check_versions, before_bootstrap=True),
     ChangeRule(migration.check_vip_handover, before_bootstrap=True),
+    ChangeRule(held_nodes.check_deployed, before_bootstrap=True),
+    ChangeRule(held_nodes.check_lockout),
     ChangeRule(node_changes.check_missing_nodes),
     ChangeRule(node_changes.check_retiring_nodes),
     ChangeRule(node_changes.check_roles),
@@ -95,6 +98,7 @@ NOTES: tuple[ChangeRule[str], ...] = (
     ChangeRule(kubernetes_upgrade.describe_upgrade),
     ChangeRule(create_only.describe_kept_secrets),
     ChangeRule(node_changes.describe_removals),
+    ChangeRule(held_nodes.describe_holds),
 )
 """What the update will do to the nodes, in addition to what the preview shows."""
 

@@ -26,7 +26,7 @@ def irreversible_steps(change: StackChange, replaced: Collection[str]) -> list[s
         steps += _cluster_steps(change)
         for applied, node in change.existing_nodes:
             # A node that was already reset has no data to lose.
-            if node.is_controlplane and node.name in state.joined & state.configured:
+            if node.is_controlplane and not node.hold and node.name in state.joined & state.configured:
                 steps += [f"replacement of {node.name}"] if node.name in replaced else []
                 steps += _control_plane_steps(change, applied, node)
     return list(dict.fromkeys(steps))

@@ -58,6 +58,8 @@ class RelayEndpoints:
         async def choose() -> Any:
             urns = [await resource.urn.future() for resource in replace_with]  # their hooks have run by then
             applied = self._state.nodes.get(node.name)
+            if applied and node.hold:
+                return _stored_endpoint(applied.resource)
             if applied and self._replaced_urns.isdisjoint(urns) and self._is_kept(applied.resource):
                 desired = await pulumi.Output.from_input(inputs).future()
                 if desired == {name: _stored(applied.resource, name) for name in inputs} and not is_revert_requested(

@@ -36,6 +36,7 @@ class Kubernetes(pulumi.CustomResource):
                 node.is_controlplane,
                 # The config as a whole is a secret, but image names are not.
                 deferred(pulumi.Output.unsecret(configs[node.name].apply(kubernetes_images))),
+                is_held=node.hold,
             )
             for node in topology.nodes
         )

@@ -38,7 +38,7 @@ class Manifests(pulumi.CustomResource):
     ) -> None:
         """Read the manifests from the control plane configs. ``is_bootstrapped`` refers to the start of this update."""
         topology = plan.topology
-        names = [node.name for node in topology.controlplanes]
+        names = [node.name for node in topology.without_held_nodes().controlplanes]
         # The configs as a whole are secrets, but manifests that the patches contain in plaintext may be shown.
         texts = pulumi.Output.unsecret(pulumi.Output.all(*(configs[name] for name in names)))
         manifests: pulumi.Output[dict[str, str]] = texts.apply(partial(_manifest_inputs, visible_manifests(plan)))
@@ -48,6 +48,7 @@ class Manifests(pulumi.CustomResource):
             texts=deferred(manifests),
             timeout=topology.rollout.timeout,
             secrets=sorted(secrets),
+            held=[node.name for node in topology.held],
             talos=str(topology.versions.talos),
             settings=deferred(settings),
             cluster_exists=is_bootstrapped,

@@ -88,7 +88,11 @@ class Release(pulumi.CustomResource):
     ) -> None:
         """``schematic`` is the schematic ID. ``control_planes`` includes those that are leaving."""
         node = topology.node(machine.name)
-        inputs = replace(talos_installation(topology, node, schematic, control_planes), machine=machine_input(machine))
+        inputs = replace(
+            talos_installation(topology, node, schematic, control_planes),
+            machine=machine_input(machine),
+            is_held=node.hold,
+        )
         super().__init__(tokens.RELEASE, node.name, inputs.properties(), opts)
 
 
@@ -110,6 +114,7 @@ class Membership(pulumi.CustomResource):
         node, reset = topology.node(machine.name), topology.rollout.reset
         inputs = MembershipInputs(
             **task_fields(topology, node, control_planes) | {"machine": machine_input(machine)},
+            is_held=node.hold,
             labels=tuple(reset.system_labels_to_wipe),
             reboot=reset.reboot and not _powers_off(node),
             is_new_machine=machine.succeeds_lost_machine,

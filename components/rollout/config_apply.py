@@ -1,11 +1,9 @@
-"""The steps that run before and after the Talos provider applies a node's machine config."""
-
-from typing import TYPE_CHECKING
+"""The steps that run before the Talos provider applies a node's machine config."""
 
 import pulumi
 
 from talos_stacks.health import vip
-from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
+from talos_stacks.lifecycle.node.spec import NodeRef, Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machineconfig.impact import Impact, effects_of_texts
@@ -14,23 +12,19 @@ from talos_stacks.topology import Node
 
 from ..changes.config_impact import ApplyInputs, config_in
 from ..state.deployed import ConfigImages
-from .context import RolloutContext, RolloutPart
+from .context import NodeTurn, RolloutContext, RolloutPart
 from .image_drift import check_image_drift
-
-if TYPE_CHECKING:
-    from talos_stacks.lifecycle.node.config_change import ConfigChange  # not needed in a preview
 
 _REBOOTING_MODES = ("auto", "reboot")
 """The values of ``rollout.applyMode`` that allow a reboot."""
 
 
 class ConfigApplySteps(RolloutPart):
-    """Prepares each node for its ConfigurationApply, and uncordons it afterwards."""
+    """Prepares each node for its ConfigurationApply."""
 
     def __init__(self, context: RolloutContext, probe: HealthProbe) -> None:
         super().__init__(context)
         self._probe = probe
-        self._changes: dict[str, ConfigChange] = {}
 
     async def is_installer_only(self, node: Node, inputs: ApplyInputs) -> bool:
         """Return whether the node at most gets another installer image. It never reads that, so this needs no slot.
@@ -46,7 +40,7 @@ class ConfigApplySteps(RolloutPart):
         expected = config.replace(ConfigImages.of(config).installer, applied.images.installer, 1)
         return await has_config(NodeRef.of(node), expected, await self._credentials())
 
-    async def prepare(self, node: Node, inputs: ApplyInputs) -> None:
+    async def prepare(self, node: Node, inputs: ApplyInputs, turn: NodeTurn) -> None:
         """Check the new config, reboot into it if needed, and move the VIP away. The node must hold a rollout slot."""
         from talos_stacks.lifecycle.node.config_change import ConfigChange
 
@@ -55,30 +49,18 @@ class ConfigApplySteps(RolloutPart):
         config, credentials = await config_in(inputs), await self._credentials()
         task = Outage(**outage_fields(topology, node, self._control_planes))
         change = ConfigChange(task, config, credentials, self._wait_options)
-        if not is_new:
-            self._changes[node.name] = change
-            if not topology.migration and (applied := self._state.nodes.get(node.name)):
-                is_staged = applied.mode == "staged"
-                await check_image_drift(
-                    node, applied.text, config, credentials, self._wait_options, is_staged=is_staged
-                )
+        if not is_new and not topology.migration and (applied := self._state.nodes.get(node.name)):
+            is_staged = applied.mode == "staged"
+            await check_image_drift(node, applied.text, config, credentials, self._wait_options, is_staged=is_staged)
         talos = topology.talos_of(node)
         if mode in _REBOOTING_MODES and not await change.reboot_if_needed(talos, for_any_change=mode == "reboot"):
             await self._probe.wait_until_safe_to_reboot(node)
             if not is_new:
                 pulumi.log.warn(f"{node.name}: may reboot without a drain, because its dry run of the config failed")
+        turn.note_outage(change.prior)
+        turn.may_be_cordoned = not is_new and not change.is_uncordoned
         if node.is_controlplane and mode != "staged":
             await self._hand_off_vip(node, config)
-
-    def prior_state(self, node: Node) -> PriorState:
-        """Return the node's state before `prepare` rebooted it."""
-        return self._changes[node.name].prior if node.name in self._changes else PriorState()
-
-    async def uncordon(self, node: Node, *, wait: bool) -> None:
-        """Remove a cordon that `prepare` did not remove. ``wait`` gives the Kubernetes API the full timeout."""
-        change = self._changes.pop(node.name, None)
-        if change and not await change.uncordon(wait=wait):
-            pulumi.log.warn(f"{node.name}: may still be cordoned; if so, run `kubectl uncordon {node.name}`")
 
     async def _hand_off_vip(self, node: Node, config: str) -> None:
         """Move the VIP to another control plane if this config can restart the node's API server."""

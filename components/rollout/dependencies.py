@@ -11,16 +11,16 @@ from itertools import islice, takewhile
 import pulumi
 
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.lifecycle.rollout.steps import StepKind
 from talos_stacks.lifecycle.rollout.unhealthy_first import HEAD_START, HealthSurvey
 from talos_stacks.machineconfig import Plan
 from talos_stacks.once import Once
 from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.pulumi_state import StateResource, tokens, urn_type
-from talos_stacks.releases.versions import image_version
 from talos_stacks.topology import Node, Topology
 
 from ..sdk_patches import parallel_steps
-from ..state.deployed import DeployedState, InstalledTalos, kubernetes_images
+from ..state.deployed import DeployedState
 from .hooks import Rollout
 from .registry import wait_for_steps
 from .replacement_order import ReplacementOrder
@@ -40,7 +40,7 @@ class MachineOrder:
     ) -> None:
         """``existing`` names the machines that may change. A kubeadm migration has no ``node_order``."""
         self._node_order = node_order
-        self._workers = {node.name: node for node in topology.workers if node.name in existing}
+        self._workers = {node.name: node for node in topology.workers if node.name in existing and not node.hold}
         # In a kubeadm migration, the last control plane joins after the workers, so it cannot go before them.
         early = (
             takewhile(lambda node: node.is_controlplane, topology.migration.order)
@@ -167,11 +167,11 @@ class NodeOrder:
     async def _order_kubernetes(self) -> bool:
         """Return whether the Kubernetes resource precedes the applies."""
         applies = (applied.resource for applied in self._state.nodes.values())
-        return self._must_follow(applies, tokens.KUBERNETES) or await self._compare_kubernetes_images()
+        return self._must_follow(applies, tokens.KUBERNETES) or await self._rollout.planner.changes_kubernetes()
 
     async def _follows_control_planes(self, node: Node) -> bool:
         """Return whether this is a worker of a running cluster. If the control planes do not respond, use the state."""
-        if node.is_controlplane:
+        if node.is_controlplane or node.hold:
             return False
         etcd_exists = await self._rollout.etcd_exists()
         return self._state.is_bootstrapped if etcd_exists is None else etcd_exists
@@ -231,34 +231,19 @@ class NodeOrder:
     async def _queue_for_upgrade(
         self, node: Node, static: Sequence[pulumi.Resource], last_steps: Mapping[str, pulumi.Resource]
     ) -> None:
-        installed = self._state.releases.get(node.name)
-        if installed and not installed.satisfies(InstalledTalos.desired(self._plan, node)):
+        if await self._rollout.planner.has_step(node, StepKind.UPGRADE):
             await _wait_for(static)
             await self._replacements.wait_before_change(node, last_steps)
             await self._rollout.wait_for_predecessors(node, is_upgrade=True)
             await self._wait_for_window(node, self._registry.releases, last_steps)
 
     async def _queue_for_apply(self, node: Node, static: Sequence[pulumi.Resource]) -> None:
-        applied, config = self._state.nodes.get(node.name), await self._registry.configs[node.name].future() or ""
-        if applied and applied.text != config and not applied.differs_by_installer_only(config):
+        if await self._rollout.planner.has_step(node, StepKind.CONFIG):
             await _wait_for(static)
             await self._replacements.wait_before_change(node, self._registry.applies)
             await self._rollout.wait_for_predecessors(node, is_upgrade=False)
             await self._wait_for_groups(node, self._registry.applies)
             await self._wait_for_window(node, self._registry.applies, self._registry.applies)
-
-    async def _compare_kubernetes_images(self) -> bool:
-        """Return whether any existing node gets a different Kubernetes image."""
-        for name, config in self._registry.configs.items():
-            running = self._state.kubernetes_images_of(name)
-            if running and self._images_differ(running, await config.future()):
-                return True
-        return False
-
-    def _images_differ(self, running: Mapping[str, str], config: str | None) -> bool:
-        if config is None:  # unknown in a preview, for example before a rotation
-            return any(image_version(image) != self._plan.topology.versions.kubernetes for image in running.values())
-        return running != kubernetes_images(config)
 
 
 async def _wait_for(resources: Iterable[pulumi.Resource]) -> None:

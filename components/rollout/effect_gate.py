@@ -4,6 +4,7 @@ import asyncio
 import math
 from collections.abc import Iterable
 from dataclasses import replace
+from itertools import compress
 
 import pulumi
 
@@ -11,9 +12,10 @@ from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.polling import all_of, poll_until
-from talos_stacks.health.probes import ONE_SLOW_TRY
+from talos_stacks.health.probes import NODE_PROBE, ONE_SLOW_TRY
 from talos_stacks.lifecycle.inspection.effects import GATED, Inspection, inspect_node
 from talos_stacks.lifecycle.inspection.probes import RunningNode
+from talos_stacks.lifecycle.node.early_config import running_early_config
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
@@ -56,7 +58,7 @@ class EffectGate(RolloutPart):
         pending = (await self._inspect_all([node], config))[node.name].new_since(self._before[node.name])
         for name, inspection in (await self._unchanged()).items() if pending else ():
             for fault in inspection.all_faults:
-                if fault.blocks and any(map(fault.is_like, pending)):
+                if name != node.name and fault.blocks and any(map(fault.is_like, pending)):
                     raise pulumi.RunError(f"{node.name} was not changed, because the change fails on {name}: {fault}")
 
     async def wait(self, *nodes: Node, timeout: float | None = None) -> None:
@@ -103,9 +105,13 @@ class EffectGate(RolloutPart):
     async def _inspect_unchanged_nodes(self) -> dict[str, Inspection]:
         applied = self._state.nodes
         nodes = [node for node in self._topology.nodes if node.name in applied]
-        return await self._inspect_all(
-            [node for node in nodes if applied[node.name].text == await self._registry.config_of(node.name)]
-        )
+
+        async def has_new_config(node: Node) -> bool:
+            if applied[node.name].text == await self._registry.config_of(node.name):
+                return True
+            return bool(await running_early_config(node, await self._credentials(), NODE_PROBE))
+
+        return await self._inspect_all(compress(nodes, await asyncio.gather(*map(has_new_config, nodes))))
 
     async def _inspect_all(self, nodes: Iterable[Node], config: str = "") -> dict[str, Inspection]:
         async with ONE_SLOW_TRY.client_pool(await self._credentials()) as client_pool:

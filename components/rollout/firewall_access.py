@@ -32,7 +32,8 @@ class FirewallAccess(RolloutPart):
         deployed = self._state.nodes.values()
         known = {node.address for node in deployed}
         self._joining = [node for node in self._topology.nodes if str(node.address) not in known]
-        self._pending = [node for node in deployed if self._joining and RULE_KIND in node.text]
+        firewalled = (node for node in deployed if RULE_KIND in node.text and node.name not in context.held)
+        self._pending = list(firewalled) if self._joining else []
         self._wait_options = replace(context.wait_options, timeout=min(context.wait_options.timeout, _TIMEOUT))
 
     async def open_all(self) -> None:

@@ -53,6 +53,12 @@ class HardwareGate(RolloutPart):
         if (node.name, is_new) not in self._checked and (node.selected_disk or not is_new):
             self._reject(node, await self._check(node, is_new=is_new, wait=True))
 
+    async def fits(self, node: Node) -> bool:
+        """Return whether a running node passes the check now. If not, `check` repeats it later."""
+        if errors := await self._check(node, is_new=False, wait=True):
+            self._checked.discard((node.name, False))
+        return not errors
+
     def _reject(self, node: Node, errors: str) -> None:
         if errors in self._reported:
             raise pulumi.RunError(

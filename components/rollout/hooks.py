@@ -9,8 +9,10 @@ is not registered. It takes the names of all other hooks here from the running p
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
+from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
@@ -19,36 +21,40 @@ import pulumi
 from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.health.polling import WaitOptions, report_heartbeats
+from talos_stacks.health.probes import NODE_PROBE
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
-from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.node.spec import NodeRef, Task
+from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.health import HealthProbe
-from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutScheduler
+from talos_stacks.lifecycle.rollout.scheduler import NodeChange, NodeStep, RolloutScheduler
+from talos_stacks.lifecycle.rollout.steps import Step, StepKind
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.machineconfig import NodeFacts
-from talos_stacks.machineconfig.kernel_arguments import grub_arguments
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.once import Once
+from talos_stacks.pulumi_cli.invocation import is_partial_update
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..changes.config_impact import config_in
 from ..relay.trust import NodeTrust
 from ..state.deployed import DeployedState
 from .config_apply import ConfigApplySteps
-from .context import RolloutContext, log_progress
+from .context import NodeTurn, RolloutContext, log_progress
 from .dead_member import remove_dead_member
 from .firewall_access import FirewallAccess
 from .hardware_gate import HardwareGate
 from .machine_change import MachineChangeSteps, PowerBehavior, describe_stopped_machine
 from .migration_gates import MigrationGates
+from .planner import Planner
 from .registry import NodeRegistry, wait_for_steps
 from .server_gate import ServerGate
-from .upgrade_config import prepare_upgrade
 from .upgrade_preflight import UpgradePreflight
 from .workload_gate import WorkloadGate
 
 if TYPE_CHECKING:
     from .effect_gate import EffectGate
     from .network_gate import NetworkGate
+    from .shared_drain import SharedDrain
 
 
 class Rollout:
@@ -70,6 +76,7 @@ class Rollout:
         probe: HealthProbe | None = None,
         power: PowerBehavior | None = None,
         causes: SourceLookup | None = None,
+        replaced: Collection[str] = (),
     ) -> None:
         """Set up the rollout of one update.
 
@@ -82,10 +89,16 @@ class Rollout:
             probe: The source of node health. By default, the nodes are queried.
             power: When the platform powers a machine off. By default, it never does.
             causes: Finds the patch or stack file key to name when a change is reverted.
+            replaced: The nodes that this update removes and joins again.
         """
-        self._topology, self._state, self._credentials_output = topology, state or DeployedState(), credentials
-        self._wait_options = wait_options = WaitOptions(timeout=topology.rollout.timeout, report=log_progress)
+        self._state, self._credentials_output = state or DeployedState(), credentials
         self.registry = NodeRegistry()
+        self.planner = Planner(topology, self._state, self.registry, replaced)
+        self._whole, held = topology, topology.held
+        self._topology = topology = topology.without_held_nodes()
+        # A held control plane counts for quorum as a leaving one does, and no gate waits for its health.
+        leaving = [*leaving, *(node for node in held if node.is_controlplane and node not in topology.nodes)]
+        self._wait_options = wait_options = WaitOptions(timeout=topology.rollout.timeout, report=log_progress)
         self._blank_machines = blank_machines(topology, self._state.configured)
         is_half_created = self._state.memberships and not self._state.is_bootstrapped
         self.probe = probe or HealthProbe(
@@ -106,10 +119,19 @@ class Rollout:
             soak = Soak.of(topology, members, self._credentials, wait_options)
         self._scheduler = RolloutScheduler(topology, self.probe, self._survey, soak)
         self._context = context = RolloutContext(
-            topology, members, self._credentials, wait_options, self._state, self.registry, schematics, causes
+            topology,
+            members,
+            self._credentials,
+            wait_options,
+            self._state,
+            self.registry,
+            schematics,
+            causes,
+            frozenset(node.name for node in held),
         )
         self._apply = ConfigApplySteps(context, self.probe)
-        self._machine = MachineChangeSteps(context, power or PowerBehavior())
+        self._power = power or PowerBehavior()
+        self._machine = MachineChangeSteps(context, self._power)
         self._accepts_outage = len(members) == 1 or (len(members) == 2 and topology.rollout.accept_quorum_loss)
         self._preflight = UpgradePreflight(context)
         self._migration = MigrationGates(context)
@@ -121,8 +143,9 @@ class Rollout:
         self._cluster_prepared = Once(self._prepare_cluster)
         self._uncordoning = asyncio.Lock()
         self._has_started_upgrades = False
-        self._quorum_locks: dict[str, AsyncExitStack] = {}
-        self._heartbeats: dict[str, asyncio.Task[None]] = {}
+        self._early_configs_repaired = Once(self._repair_early_configs)
+        self._turns: defaultdict[str, NodeTurn] = defaultdict(NodeTurn)
+        self._taken_early: set[tuple[str, StepKind]] = set()
 
     @cached_property
     def _effects(self) -> "EffectGate":
@@ -135,6 +158,12 @@ class Rollout:
         from .network_gate import NetworkGate  # not needed in a preview
 
         return NetworkGate(self._context, self.probe, self._effects)
+
+    @cached_property
+    def _shared(self) -> "SharedDrain":
+        from .shared_drain import SharedDrain  # not needed in a preview
+
+        return SharedDrain(self._context, self.planner, self._hardware, self._effects, self._network)
 
     @cached_property
     def machine_gates(self) -> pulumi.ResourceHookBinding:
@@ -162,7 +191,7 @@ class Rollout:
     def release_gates(self) -> pulumi.ResourceHookBinding:
         """The gates around a Talos upgrade. Creating the Release of an existing node can be an upgrade too."""
         before = pulumi.ResourceHook("health gate before upgrade", self._before_upgrade)
-        after = pulumi.ResourceHook("health gate after upgrade", self._after_change)
+        after = pulumi.ResourceHook("health gate after upgrade", self._after_upgrade)
         return pulumi.ResourceHookBinding(
             before_create=[before],
             before_update=[before],
@@ -223,9 +252,9 @@ class Rollout:
 
     async def wait_for_predecessors(self, node: Node, *, is_upgrade: bool) -> None:
         """Wait for the nodes that go before this one, as its gate will, but without occupying a Pulumi step."""
-        if self._topology.rollout.health_checks and not await self.goes_first(node):
-            await self.workload.wait_for_replacements(node)
-        await self._scheduler.wait_for_predecessors(node, await self._preflight.interrupted() if is_upgrade else ())
+        interrupted = await self._preflight.interrupted() if is_upgrade else ()
+        change = NodeChange(nodes=await self.planner.changing_nodes())
+        await self._scheduler.wait_for_predecessors(node, interrupted, change)
 
     async def goes_first(self, node: Node) -> bool:
         """Return whether a worker is unhealthy, half done or yet to join, and so does not wait for its zone's turn."""
@@ -266,35 +295,86 @@ class Rollout:
     async def _acquire_for_machine_change(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
         if node.is_controlplane and self._accepts_outage and not await self.probe.is_configured(node):
             # A failed change may have left it off. Etcd then has no quorum to check until this change starts it.
-            await self._machine.prepare(args, node)
+            await self._machine.prepare(args, node, self._turns[node.name])
             return
         await self._cluster_prepared()
+        turn, powers_off, drained = self._turns[node.name], self._power.powers_off(args), await self._left_drained()
+        if powers_off:
+            turn.shared = await self._steps_after_power_off(node)
+        if StepKind.UPGRADE in turn.shared:
+            drained = await self._start_upgrades()
         machines = {name: machine.resources for name, machine in self.registry.machines.items()}
-        change = self._change("machine", lambda name: machines.get(name, ()))
-        prepare, drained = partial(self._prepare_machine, args), await self._left_drained()
+        change = await self._change(node, StepKind.MACHINE, lambda name: machines.get(name, ()))
+        change, prepare = (
+            replace(change, kind=_kind_of(StepKind.MACHINE, turn), nodes=None, takes_down=powers_off),
+            partial(self._prepare_machine, args),
+        )
         await self._scheduler.acquire(node, prepare, check_quorum=self._lock_quorum, interrupted=drained, change=change)
 
-    def _change(self, kind: str, resources_of: Callable[[str], Iterable[pulumi.Resource | None]]) -> NodeChange:
-        """Describe a change that the resources of a node make. A migration has its own order."""
+    async def _steps_after_power_off(self, node: Node) -> dict[StepKind, Step]:
+        """Return the steps that share the drain of a machine change, unless that could hold up a repair."""
+        shared = _shareable((await self.planner.plan_with_power_off(node)).sharing_drain(node.name, StepKind.MACHINE))
+        if not shared:
+            return {}
+        joining = (await self.planner.plan()).nodes_with(StepKind.JOIN)
+        # The machine change of an unhealthy worker follows those of the control planes, and an upgrade may need it.
+        needed = (
+            [other for other in self._topology.nodes if other.name not in joining] if node.is_controlplane else [node]
+        )
+        for other in needed:
+            if await self._survey.is_unhealthy(other):
+                pulumi.log.warn(
+                    f"{node.name}: is drained again after its machine change, because {other.name} is unhealthy"
+                )
+                return {}
+        return shared
+
+    async def _change(
+        self, node: Node, kind: StepKind, resources_of: Callable[[str], Iterable[pulumi.Resource | None]]
+    ) -> NodeChange:
+        """Describe a node's step to the scheduler. A migration has its own order."""
 
         async def wait_until_done(name: str) -> None:
             if name in self._state.joined:
                 await wait_for_steps(filter(None, resources_of(name)))
 
-        return NodeChange(kind, None if self._topology.migration else wait_until_done)
+        plan = await self.planner.plan()
+        step = next((step for step in plan.steps.get(node.name, ()) if step.kind is kind), None)
+        soaked_as = _kind_of(kind, self._turns[node.name]) if step or kind is StepKind.UPGRADE else ""
+        if self._topology.migration:
+            return NodeChange(soaked_as)
+        nodes = await self.planner.changing_nodes() if step else None
+        return NodeChange(soaked_as, wait_until_done, nodes, takes_down=bool(step and step.reboots))
 
     async def _before_upgrade(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
-        if await self.etcd_exists() is False or await self.probe.wait_for_response(node):
+        if (node.name, StepKind.UPGRADE) in self._taken_early:
+            return
+        if await self.etcd_exists() is False or await self._wait_for_response(node):
             return  # A new cluster, or a node in maintenance mode, has nothing to upgrade.
         await self._wait_for_removals()
+        interrupted = await self._start_upgrades()
+        if shared := _shareable((await self.planner.plan()).sharing_drain(node.name, StepKind.UPGRADE)):
+            self._turns[node.name].shared = {StepKind.UPGRADE: Step(StepKind.UPGRADE), **shared}
+        # The upgrade runs the quorum check itself, right before the reboot.
+        change = await self._change(node, StepKind.UPGRADE, lambda name: [self.registry.releases.get(name)])
+        await self._scheduler.acquire(node, self._prepare_upgrade, interrupted=interrupted, change=change)
+
+    async def _start_upgrades(self) -> Sequence[str]:
+        """Run the preflight, and return the nodes with an interrupted upgrade."""
+        await self._early_configs_repaired()
         interrupted = await self._preflight.run()
         if not self._has_started_upgrades:
             self._has_started_upgrades = True
             self._survey.refresh("worker")  # Workers may have been queued since long before the preflight ended.
-        # The provider runs the quorum check itself, right before the reboot.
-        change = self._change("upgrade", lambda name: [self.registry.releases.get(name)])
-        await self._scheduler.acquire(node, self._prepare_upgrade, interrupted=interrupted, change=change)
+        return interrupted
+
+    async def _repair_early_configs(self) -> None:
+        await self._shared.repair(await self._preflight.interrupted(), self.probe)
+
+    async def _wait_for_response(self, node: Node) -> bool:
+        wait = self.probe.wait_unless_dead if node.name in self._state.configured else self.probe.wait_for_response
+        return await wait(node)
 
     async def _before_join(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
@@ -313,17 +393,21 @@ class Rollout:
             if await self.probe.is_configured(node):
                 await self._network.record(node)
                 await self._network.try_change(node, await config_in(args.new_inputs), has_cluster=False)
-        elif not await self._apply.is_installer_only(node, args.new_inputs):
+        elif not await self._has_config_already(node, args):
             await self._wait_for_removals()
-            applied = self._state.nodes.get(node.name)
-            is_done = applied and applied.differs_by_images_only(await config_in(args.new_inputs))
-            change = self._change("" if is_done else "config", lambda name: [self.registry.applies.get(name)])
+            await self._wait_for_response(node)  # without a slot, which a joining node may need meanwhile
+            change = await self._change(node, StepKind.CONFIG, lambda name: [self.registry.applies.get(name)])
             prepare, drained = partial(self._prepare_apply, args), await self._left_drained()
             await self._scheduler.acquire(node, prepare, interrupted=drained, change=change)
         self._start_heartbeat(node)
 
+    async def _has_config_already(self, node: Node, args: pulumi.ResourceHookArgs) -> bool:
+        if (node.name, StepKind.CONFIG) in self._taken_early:
+            return await self._shared.has_booted(node, await config_in(args.new_inputs))
+        return await self._apply.is_installer_only(node, args.new_inputs)
+
     async def _after_join(self, args: pulumi.ResourceHookArgs) -> None:
-        await self._after_change(args, is_joining=True)
+        await self._after_change(args, first=self.probe.wait_until_installed)
         node, migration = self._topology.node(args.name), self._topology.migration
         self.workload.record_join(node)
         if migration and any(old.address == node.address for old in migration.control_planes):
@@ -331,38 +415,63 @@ class Rollout:
 
     async def _after_machine_change(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
-        if await self._machine.is_running_again(node) is False:
+        if await self._machine.is_running_again(node, self._turns[node.name]) is False:
             await self._on_error(args)
             raise pulumi.RunError(describe_stopped_machine(node))
-        await self._after_change(args)
+        await self._after_change(args, first=self._continue_drain)
+
+    async def _continue_drain(self, node: Node) -> None:
+        if (turn := self._turns[node.name]).shared:
+            await self.probe.wait_until_healthy(node)
+            await self._shared.run(node, turn)
+
+    async def _after_upgrade(self, args: pulumi.ResourceHookArgs) -> None:
+        await self._after_change(args, has_restarted=not self._turns[args.name].shared)
 
     async def _after_config_change(self, args: pulumi.ResourceHookArgs) -> None:
         await self._after_change(args, reconfigured=True)
 
     async def _after_change(
-        self, args: pulumi.ResourceHookArgs, *, reconfigured: bool = False, is_joining: bool = False
+        self,
+        args: pulumi.ResourceHookArgs,
+        *,
+        first: NodeStep | None = None,
+        reconfigured: bool = False,
+        has_restarted: bool = False,
     ) -> None:
-        node, is_healthy = self._topology.node(args.name), False
+        """Wait until the node is healthy, and end its turn. ``first`` precedes that, if the node holds a slot."""
+        node, turn, is_healthy = self._topology.node(args.name), self._turns[args.name], False
+
+        async def settle(_: Node) -> None:
+            if first:
+                await first(node)
+            await self._network.settle(node)
+
         await self._end_provider_step(node)
         try:
-            prior = self._machine.prior_state(node) or self._apply.prior_state(node)
-            settled = self.probe.wait_until_installed if is_joining else self._network.settle
             await self._scheduler.release_when_healthy(
                 node,
-                ready=prior.was_ready,
+                ready=turn.prior.was_ready,
                 reconfigured=reconfigured,
-                before=settled,
-                after=partial(self._verify, was_serving=prior.was_serving),
+                has_restarted=has_restarted,
+                before=settle,
+                after=self._verify,
             )
             is_healthy = True
+            self._taken_early.update((node.name, kind) for kind in turn.shared)
         finally:
+            if turn.is_powered_off and turn.shared and not is_healthy:
+                pulumi.log.warn(
+                    f"{node.name}: may be ahead of the state; if you undo this change, run `talos-stacks up --refresh`"
+                )
             await self._uncordon(node, wait=is_healthy)
+            del self._turns[node.name]
 
-    async def _verify(self, node: Node, *, was_serving: bool) -> None:
+    async def _verify(self, node: Node) -> None:
         """Wait for the config's effects. If a ready Node was taken down, also wait for the workload to recover."""
         await self._effects.wait(node)
-        if was_serving and (self._topology.rollout.health_checks or self._topology.rollout.soak):
-            await self._uncordon(node, wait=True)  # storage pods are bound to their node, and a soak needs pods
+        if self._turns[node.name].prior.was_serving:
+            await self._uncordon(node, wait=True)  # before the next drain, the recovery of storage pods and a soak
             await self.workload.wait_for_recovery(node)
 
     async def _left_drained(self) -> Sequence[str]:
@@ -371,8 +480,9 @@ class Rollout:
 
     async def _on_machine_error(self, args: pulumi.ErrorHookArgs) -> bool:
         if args.failed_operation == "update":
-            if not await self._machine.is_running_again(node := self._topology.node(args.name)):
-                self._machine.warn_if_left_off(node)
+            node = self._topology.node(args.name)
+            if not await self._machine.is_running_again(node, self._turns[node.name]):
+                pulumi.log.warn(describe_stopped_machine(node))
             return await self._on_error(args)
         if args.failed_operation == "create":
             pulumi.log.warn(
@@ -389,8 +499,16 @@ class Rollout:
         return False  # Do not retry.
 
     async def _uncordon(self, node: Node, *, wait: bool) -> None:
-        await self._apply.uncordon(node, wait=wait)
-        await self._machine.uncordon(node, wait=wait)
+        """Remove the cordon of this or an interrupted change. ``wait`` gives the Kubernetes API the full timeout."""
+        from talos_stacks.lifecycle.node.staged_config import uncordon_node  # not needed in a preview
+
+        turn = self._turns[node.name]
+        if not turn.may_be_cordoned:
+            return
+        turn.may_be_cordoned = False
+        task = Task(**task_fields(self._topology, node, self._context.control_planes))
+        if not await uncordon_node(task, await self._credentials(), self._wait_options if wait else NODE_PROBE):
+            pulumi.log.warn(f"{node.name}: may still be cordoned; the next successful update uncordons it")
 
     async def _prepare_join(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
         if self._topology.migration:
@@ -404,7 +522,7 @@ class Rollout:
             await self._migration.wait_for_vip_release(node)
         if not await self._inspect(node):
             await self._effects.reject_known_failure(node, await config_in(args.new_inputs))
-        await self._apply.prepare(node, args.new_inputs)
+        await self._apply.prepare(node, args.new_inputs, self._turns[node.name])
         await self._network.try_change(node, await config_in(args.new_inputs))
 
     async def _inspect(self, node: Node) -> bool:
@@ -418,14 +536,18 @@ class Rollout:
 
     async def _prepare_machine(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
         await self._effects.record(node)
-        await self._machine.prepare(args, node, holds_quorum_lock=node.name in self._quorum_locks)
+        await self._machine.prepare(args, node, self._turns[node.name])
 
     async def _prepare_upgrade(self, node: Node) -> None:
         await self._effects.record(node)
-        desired, applied = self.registry.configs.get(node.name), self._state.nodes.get(node.name)
-        if desired and applied:
-            config, arguments = await desired.future() or "", grub_arguments(self._topology, node)
-            await prepare_upgrade(node, config, applied.text, arguments, await self._credentials(), self._wait_options)
+        if not (turn := self._turns[node.name]).shared:
+            await self._shared.prepare_upgrade(node)
+            return
+        try:
+            await self._shared.run(node, turn)
+        except Exception:
+            await self._uncordon(node, wait=False)
+            raise
 
     async def _wait_for_removals(self) -> None:
         """Wait until replaced control planes have left etcd, because two going down at once could cost quorum.
@@ -444,7 +566,7 @@ class Rollout:
 
     async def _remove_dead_nodes(self) -> None:
         async def remove(node: Node) -> None:
-            if await remove_dead_member(self._topology, node, await self._credentials()):
+            if await remove_dead_member(self._whole, node, await self._credentials()):
                 self._retiring = [other for other in self._retiring if other != node]
 
         await asyncio.gather(*map(remove, self._retiring))
@@ -456,7 +578,9 @@ class Rollout:
         async with AsyncExitStack() as lock:
             await lock.enter_async_context(quorum_lock(node, await self._credentials(), self._wait_options))
             await self.probe.wait_until_safe_to_reboot(node)
-            self._quorum_locks[node.name] = lock.pop_all()
+            turn = self._turns[node.name]
+            turn.provider_step.push_async_exit(lock.pop_all())
+            turn.holds_quorum_lock = True
 
     def _start_heartbeat(self, node: Node) -> None:
         """Log periodically while the provider changes the node, because the provider logs nothing."""
@@ -465,15 +589,22 @@ class Rollout:
             async with report_heartbeats(pulumi.log.info, partial(progress.still_waiting, node, "the provider")):
                 await asyncio.Event().wait()
 
-        self._heartbeats[node.name] = asyncio.create_task(log_until_canceled())
+        self._turns[node.name].provider_step.callback(asyncio.create_task(log_until_canceled()).cancel)
 
     async def _end_provider_step(self, node: Node) -> None:
-        if lock := self._quorum_locks.pop(node.name, None):
-            await lock.aclose()
-        if heartbeat := self._heartbeats.pop(node.name, None):
-            heartbeat.cancel()
+        await self._turns[node.name].provider_step.aclose()
 
     async def _credentials(self) -> Credentials:
         credentials = await self._credentials_output.future()
         assert credentials is not None  # noqa: S101 - hooks run only in updates, where secrets are known
         return credentials
+
+
+def _shareable(steps: Sequence[Step]) -> dict[StepKind, Step]:
+    """With ``--target`` or ``--exclude``, the user may have left the later steps out."""
+    return {} if not steps or is_partial_update(pulumi.get_stack()) else {step.kind: step for step in steps}
+
+
+def _kind_of(first: StepKind, turn: NodeTurn) -> str:
+    """Name a turn's steps. Each combination has its own soak."""
+    return " and ".join(dict.fromkeys((first, *turn.shared)))

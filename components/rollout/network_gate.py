@@ -45,13 +45,18 @@ class NetworkGate(RolloutPart):
         """Note a running node's config, once the trial of an interrupted update is over. Call this before any apply."""
         self._running[node.name] = await self._probe.wait_for_config(node)
 
-    async def try_change(self, node: Node, config: str, *, has_cluster: bool = True) -> None:
-        """Try a config that changes the network of a recorded node, and keep it if it works. Raises RunError."""
-        recorded, leases = self._running.pop(node.name, ""), await self._probe.leases()
+    async def expect_untried(self, node: Node, config: str) -> None:
+        """Prepare the gate after a recorded node's change for a network change that no trial has verified."""
+        recorded = self._running.get(node.name)
         if recorded and _changes(recorded, config):
             self._untried.add(node.name)
             if node.is_controlplane:  # Its own kubelet needs no network to reach its API server.
-                await leases.record_dependents(node, self._topology.workers)
+                await (await self._probe.leases()).record_dependents(node, self._topology.workers)
+
+    async def try_change(self, node: Node, config: str, *, has_cluster: bool = True) -> None:
+        """Try a config that changes the network of a recorded node, and keep it if it works. Raises RunError."""
+        await self.expect_untried(node, config)
+        recorded, leases = self._running.pop(node.name, ""), await self._probe.leases()
         if not self._needs_trial(node, recorded, config):
             return
         running = await self._probe.wait_for_config(node)  # The node may have rebooted into the config meanwhile.

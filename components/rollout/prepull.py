@@ -52,7 +52,9 @@ async def pull_installers(
         return ""
 
     async with wait_options.client_pool(credentials) as client_pool:
-        results = await asyncio.gather(*(pull(node) for node in topology.nodes if topology.installs(node)))
+        results = await asyncio.gather(
+            *(pull(node) for node in topology.nodes if topology.installs(node) and not node.hold)
+        )
     if errors := [error for error in results if error]:
         hint = "check that the version and the extensions exist, and that the registry is reachable"
         raise InstallerPullError("\n".join([*errors, hint]))

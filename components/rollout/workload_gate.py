@@ -1,9 +1,7 @@
 """The health checks of the workload after a change that the program has prepared. Each drain runs them before."""
 
-import asyncio
 import contextlib
 from collections.abc import AsyncIterator
-from functools import partial
 from typing import TYPE_CHECKING
 
 import pulumi
@@ -12,8 +10,6 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.node.spec import Task
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.rollout.health import HealthProbe
-from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
-from talos_stacks.once import Once
 from talos_stacks.topology import Node
 
 from .context import RolloutContext, RolloutPart
@@ -29,33 +25,12 @@ class WorkloadGate(RolloutPart):
         super().__init__(context)
         self._probe = probe
         self._replaced: Node | None = None
-        self._order = order = RolloutOrder.of(self._topology)
-        self._replacements_joined = [Once(partial(self._wait_for_replacements, group)) for group in order.groups]
 
     async def wait_for_recovery(self, node: Node) -> None:
         """Wait until the workload is healthy again. The node must be back and uncordoned. Raises NotReady."""
         if self._topology.rollout.health_checks:
             async with self._machine_node(node) as machine_node:
                 await machine_node.wait_for_workload()
-
-    async def wait_for_replacements(self, node: Node) -> None:
-        """Hold a worker back until the replaced workers of its group have rejoined, for at most ``rollout.timeout``.
-
-        A removal takes no rollout slot. The worker could go down along with it, or wait for the health checks in the
-        slot that the replacement needs. The workers of later groups are replaced only after this one has changed.
-        """
-        await self._replacements_joined[self._order.positions[node.name]]()
-
-    async def _wait_for_replacements(self, group: Group) -> None:
-        async def wait_for(node: Node) -> None:
-            await self._registry.memberships[node.name].urn.future()
-            if not await self._probe.is_configured(node):
-                await self._registry.applies[node.name].urn.future()
-
-        existing = (self._topology.node(name) for name in group.roles if name in self._state.memberships)
-        await asyncio.wait(
-            [asyncio.gather(*map(wait_for, existing), return_exceptions=True)], timeout=self._wait_options.timeout
-        )
 
     def record_join(self, node: Node) -> None:
         """Note that a node has joined. If it was a member before, it is a replacement."""

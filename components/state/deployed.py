@@ -77,11 +77,6 @@ class AppliedConfig:
         """The installer and kubelet images in the config."""
         return ConfigImages.of(self.text)
 
-    def differs_by_installer_only(self, config: str) -> bool:
-        """Return whether another config has a different installer image, and is otherwise identical byte for byte."""
-        old, new = self.images.installer, ConfigImages.of(config).installer
-        return old != new and self.text.replace(old, new, 1) == config
-
     def differs_by_images_only(self, config: str) -> bool:
         """Return whether another config differs only in images that the upgrades of Talos and Kubernetes roll out."""
         return differ_by_images_only(self.text, config)

@@ -28,7 +28,7 @@ async def hand_off(
     """
     holds = False
     try:
-        if holds := await _holds_vip(client_pool, machine):
+        if holds := await holds_vip(client_pool, machine):
             await (await client_pool.client(machine)).restart_service(KUBELET.name)
             short = replace(wait_options, timeout=min(wait_options.timeout, _TIMEOUT))
             await poll_until(machine, lambda: _moved(peers).unmet(client_pool, machine), short)
@@ -40,18 +40,19 @@ async def hand_off(
             )
 
 
-async def _holds_vip(client_pool: ClientPool, machine: Addressable) -> bool:
+async def holds_vip(client_pool: ClientPool, machine: Addressable) -> bool:
+    """Return whether a node has the VIP now. Raises TalosError."""
     addresses = await (await client_pool.client(machine)).resources("network-config", "AddressSpecs.net.talos.dev")
     return any(name.startswith("vip/") for name in addresses)
 
 
 def _moved(peers: Sequence[Addressable]) -> Condition:
     async def check(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
-        if await _holds_vip(client_pool, machine):
+        if await holds_vip(client_pool, machine):
             return Unmet("the node holds the VIP", "")
         for peer in peers:
             with contextlib.suppress(TalosError):
-                if await _holds_vip(client_pool, peer):
+                if await holds_vip(client_pool, peer):
                     return None
         return Unmet("no control plane holds the VIP", "") if peers else None
 

@@ -64,7 +64,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _select_nodes(context: ClusterContext, requested: list[str], deployed: Collection[str]) -> list[str]:
-    """Return the requested nodes, or else all, in rollout order. Raises CliError with every unknown name."""
+    """Return the requested nodes, or else all but the held ones, in rollout order. Raises CliError."""
     topology = context.topology
     known = list(RolloutOrder.of(topology).positions)
     errors = [
@@ -77,6 +77,8 @@ def _select_nodes(context: ClusterContext, requested: list[str], deployed: Colle
         for name in requested or known
         if name in known and name not in deployed
     ]
+    held = [node.name for node in topology.held]
+    errors += [f"{name} is held; remove its `hold: true` first" for name in requested if name in held]
     if errors:
         raise CliError("\n".join(errors))
-    return [name for name in known if name in requested or not requested]
+    return [name for name in known if name in (requested or known) and name not in held]

@@ -35,13 +35,18 @@ async def read_pending_reason(client: Client, path: str, *, down: int, require_a
     reason = pending_reason(workload, down=down, require_available=require_available)
     if not (reason and down and workload["kind"] == "DaemonSet"):
         return reason
-    dead = [node.name for node in await nodes(client) if not node.is_reporting]
+    dead = await dead_nodes(client)
     if not dead:
         return reason
     return (
         f"{reason}, and a pod on a dead Node counts against its maxUnavailable: repair {join_names(dead, limit=5)},"
         " or set `retire: true` (docs/how-to/nodes.md#if-the-machine-is-dead)"
     )
+
+
+async def dead_nodes(client: Client) -> list[str]:
+    """Return the Nodes whose kubelets have stopped reporting."""
+    return [node.name for node in await nodes(client) if not node.is_reporting]
 
 
 def pending_reason(workload: Object, *, down: int, require_available: bool) -> str:

@@ -135,7 +135,7 @@ class _Upgrade:
 
     async def _read_configs(self) -> list[NodeConfig]:
         """Read all machine configs concurrently. Raises one NotReady that names every unreachable node."""
-        configs = await all_of(self._read_config(member) for member in self._kubernetes.in_order)
+        configs = await all_of(self._read_config(member) for member in self._kubernetes.in_order if not member.is_held)
         return [config for config in configs if config]
 
     async def _read_config(self, member: NodeImages) -> NodeConfig | None:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.health.workload.spec import HealthChecks
-from talos_stacks.lifecycle.node.spec import NodeInputs
+from talos_stacks.lifecycle.node.spec import HOLD, NodeInputs
 from talos_stacks.lifecycle.provider.inputs import NOT_STORED, ResourceInputs, check_inputs, wire, wire_seconds
 from talos_stacks.lifecycle.provider.unknown import UNKNOWN
 from talos_stacks.lifecycle.rollout.order import Group, RolloutOrder
@@ -81,11 +81,13 @@ def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
     """Return the properties that differ from the state. A new node is no change: it joins with the target version."""
     diffs = [] if inputs.get("version") in (state.get("version"), UNKNOWN) else ["version"]
     before = _images(state.get("nodes"))
-    after = _images(inputs.get("nodes"))
+    after = _images(inputs.get("nodes"), without_held=True)
     if any(before[name] != images for name, images in after.items() if name in before and images is not UNKNOWN):
         diffs.append("nodes")
     return diffs
 
 
-def _images(nodes: Any) -> dict[str, Any]:
-    return {node["node"]: node["images"] for node in nodes} if isinstance(nodes, list) else {}
+def _images(nodes: Any, *, without_held: bool = False) -> dict[str, Any]:
+    if not isinstance(nodes, list):
+        return {}
+    return {node["node"]: node["images"] for node in nodes if not (without_held and node.get(HOLD))}

@@ -9,7 +9,7 @@ from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.conditions import Unmet
-from talos_stacks.health.polling import Report, WaitOptions
+from talos_stacks.health.polling import Report, WaitOptions, warn
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.manifests.apply import Applier, DesiredObject, Outcome
 from talos_stacks.lifecycle.manifests.desired import DesiredManifests, read_desired_manifests, secret_references
@@ -116,7 +116,16 @@ class _Sync:
                 missing[reference] = await rollouts.read_pending_reason(
                     api, path, down=down or 0, require_available=reference in self._changed
                 )
-        return format_reasons({reference: reason for reference, reason in missing.items() if reason})
+        pending = {reference: reason for reference, reason in missing.items() if reason}
+        if pending and self._manifests.held and all(reference.kind == "DaemonSet" for reference in pending):
+            dead = await rollouts.dead_nodes(api)
+            if dead and set(dead) <= set(self._manifests.held):
+                warn(
+                    self._wait_options.report,
+                    f"not waiting for a rollout that a held node can stop: {format_reasons(pending)}",
+                )
+                return ""
+        return format_reasons(pending)
 
     def _report_taken_over(self) -> None:
         """Report the objects that other tools have taken over, in one line for each manifest and tool."""

@@ -28,6 +28,7 @@ class Manifests(ResourceInputs):
         talos: The Talos version, whose change starts a sync.
         settings: The digest of the settings that Talos builds its own manifests from.
         cluster_exists: Whether the cluster was bootstrapped before this update.
+        held: The held nodes. A DaemonSet's rolling update can stop at one that is dead.
     """
 
     control_planes: tuple[NodeRef, ...] = field(metadata=CONTROL_PLANES)
@@ -37,6 +38,7 @@ class Manifests(ResourceInputs):
     talos: str = field(default="", metadata=wire("talos", str))
     settings: str = field(default="", repr=False, metadata=wire("settings", str))
     cluster_exists: bool = field(default=True, metadata=wire("living", bool))
+    held: Sequence[str] = field(default=(), metadata=wire("held", list, optional=True))
 
     @property
     def names(self) -> frozenset[str]:

@@ -24,7 +24,8 @@ class ConfigChange:
         self._config = config
         self._credentials = credentials
         self._wait_options = wait_options
-        self._is_uncordoned = False
+        self.is_uncordoned = False
+        """Whether the cordon of this or an interrupted update is known to be gone."""
         self.prior = PriorState()
         """The node's state before its reboot, if it was rebooted."""
 
@@ -46,18 +47,9 @@ class ConfigChange:
             report(progress.activity(self._task.machine, f"its configuration needs a reboot: {', '.join(reasons)}"))
             self.prior = await stage_and_reboot(self._task, self._config, self._credentials, report)
         # Without a reboot, do not wait for the Kubernetes API: this config may be what repairs it.
-        await self.uncordon(wait=bool(reasons))
+        wait_options = self._wait_options if reasons else NODE_PROBE
+        self.is_uncordoned = await uncordon_node(self._task, self._credentials, wait_options)
         return True
-
-    async def uncordon(self, *, wait: bool) -> bool:
-        """Remove the cordon of this or an interrupted update, and return whether it is known to be gone.
-
-        With ``wait``, the Kubernetes API gets the full timeout instead of a few seconds.
-        """
-        if not self._is_uncordoned:
-            wait_options = self._wait_options if wait else NODE_PROBE
-            self._is_uncordoned = await uncordon_node(self._task, self._credentials, wait_options)
-        return self._is_uncordoned
 
     async def _find_reboot_reasons(self, talos: Version, *, for_any_change: bool) -> list[str] | None:
         """Return the config paths that need a reboot, or None if that is unknown.

@@ -10,6 +10,8 @@ from talos_stacks.lifecycle.provider.inputs import NOT_STORED, ResourceInputs, W
 if TYPE_CHECKING:
     from talos_stacks.clients.talos.pool import Addressable as Node  # slow to import, and a preview does not need it
 
+HOLD = "hold"
+"""The input with which a node has no diff, whatever a refresh has found."""
 MAINTENANCE = "maintenance"
 """The stage of a machine without a config: it was reset, or another machine has taken its address."""
 
@@ -83,6 +85,7 @@ class NodeInputs(ResourceInputs):
             encode=lambda is_control_plane: "controlplane" if is_control_plane else "worker",
         )
     )
+    is_held: bool = field(default=False, kw_only=True, metadata=wire(HOLD, bool, optional=True))
 
 
 @dataclass(frozen=True)

@@ -1,5 +1,6 @@
 """The health queries behind the rollout's gates."""
 
+import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import replace
@@ -7,9 +8,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from talos_stacks import progress
-from talos_stacks.clients.talos import Credentials, TalosError
+from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health import etcd
+from talos_stacks.health import etcd, vip
 from talos_stacks.health.cluster import wait_for_healthy_cluster, wait_for_member, wait_for_other_control_planes
 from talos_stacks.health.conditions import (
     API_RESPONDS,
@@ -23,6 +24,7 @@ from talos_stacks.health.polling import Report, WaitOptions, not_ready, poll_unt
 from talos_stacks.health.probes import NO_RETRY, NODE_PROBE
 from talos_stacks.health.quorum import Decision, MemberOperation
 from talos_stacks.health.try_mode import settled_configs
+from talos_stacks.lifecycle.rollout.dead_nodes import describe_choices
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 if TYPE_CHECKING:
@@ -84,6 +86,30 @@ class HealthProbe:
         """Return whether the node accepts this cluster's credentials right now."""
         async with NODE_PROBE.client_pool(await self._credentials()) as client_pool:
             return await API_RESPONDS.unmet(client_pool, node) is None
+
+    async def is_ready(self, node: Node) -> bool:
+        """Return whether Talos reports the machine as ready within seconds."""
+        return not await not_ready([(node, [READY])], await self._credentials(), wait_options=NODE_PROBE)
+
+    async def find_vip_holders(self) -> frozenset[str]:
+        """Return the control planes that have a VIP now. One that does not respond has none."""
+
+        async def holder(node: Node) -> str:
+            try:
+                return node.name if await vip.holds_vip(client_pool, node) else ""
+            except TalosError:
+                return ""
+
+        async with NODE_PROBE.client_pool(await self._credentials()) as client_pool:
+            return frozenset(filter(None, await asyncio.gather(*map(holder, self._topology.controlplanes))))
+
+    async def wait_unless_dead(self, node: Node) -> bool:
+        """Like `wait_for_response`, for a node that has joined. The error names the ways to go on without it."""
+        try:
+            return await self.wait_for_response(node)
+        except NotReady as error:
+            hint = f"{error.hint}; {describe_choices(node.name)}"
+            raise NotReady(error.node, error.waiting_for, error.seen, hint, waited=error.waited) from None
 
     async def find_unhealthy(self, nodes: Sequence[Node]) -> frozenset[str]:
         """Return the names of the nodes that are unhealthy now, or cut off from the API servers.

@@ -37,9 +37,10 @@ class RollingReboot:
         wait_options: WaitOptions,
     ) -> None:
         """``deployed`` names the nodes in the state."""
-        self._topology, self._credentials, self._wait_options = topology, credentials, wait_options
+        self._credentials, self._wait_options = credentials, wait_options
         self._members = possible_members(topology, deployed)
-        leaving = self._members[len(topology.controlplanes) :]
+        self._topology = topology = topology.without_held_nodes()
+        leaving = [node for node in self._members if node not in topology.controlplanes]
         self._probe = probe = HealthProbe(topology, leaving, self._get_credentials, wait_options)
         soak = Soak.of(topology, self._members, self._get_credentials, wait_options)
         self._scheduler = RolloutScheduler(topology, probe, HealthSurvey(probe, topology.nodes), soak)
@@ -53,10 +54,11 @@ class RollingReboot:
         nodes = [self._topology.node(name) for name in RolloutOrder.of(self._topology).positions if name in names]
         members = [NodeRef.of(node) for node in self._members]
         interrupted = await self._find_interrupted(nodes, members)
+        change = NodeChange(_COMMAND, nodes=names, takes_down=True)
         async with forgetting_command(_COMMAND, members, self._credentials):
             for is_controlplane in (True, False):
                 group = (node for node in nodes if node.is_controlplane is is_controlplane)
-                reboots = (self._reboot(node, interrupted, check_no_update) for node in group)
+                reboots = (self._reboot(node, change, interrupted, check_no_update) for node in group)
                 for result in await asyncio.gather(*reboots, return_exceptions=True):
                     if isinstance(result, BaseException) and not isinstance(result, RolloutStopped):
                         raise result
@@ -69,7 +71,9 @@ class RollingReboot:
             raise OperationError(f"{', '.join(upgrading)}: {UNFINISHED_UPGRADE}")
         return [name for name, (_, is_cordoned) in states.items() if is_cordoned]
 
-    async def _reboot(self, node: Node, interrupted: Collection[str], check_no_update: Check) -> None:
+    async def _reboot(
+        self, node: Node, change: NodeChange, interrupted: Collection[str], check_no_update: Check
+    ) -> None:
         task, prior = Outage(**outage_fields(self._topology, node, self._members)), PriorState()
 
         async def reboot(_: Node) -> None:
@@ -84,7 +88,7 @@ class RollingReboot:
             async with operation_context(task.timeout, self._credentials, self._wait_options.report) as context:
                 await NodeOutage(task, *context).restore(prior)
 
-        await self._scheduler.acquire(node, reboot, interrupted=interrupted, change=NodeChange("reboot"))
+        await self._scheduler.acquire(node, reboot, interrupted=interrupted, change=change)
         await self._scheduler.release_when_healthy(node, after=finish)
         self.rebooted.append(node.name)
         self._wait_options.report(progress.activity(node, "is back"))

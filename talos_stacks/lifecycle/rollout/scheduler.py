@@ -3,13 +3,14 @@
 import asyncio
 import contextlib
 import time
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from talos_stacks import progress
 from talos_stacks.clients.talos import NotReady
+from talos_stacks.health.polling import all_of
 from talos_stacks.health.propagation import SETTLE
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
 
 NodeStep = Callable[[Node], Awaitable[None]]
 
-_JOINING, _UNHEALTHY, _INTERRUPTED, _IN_ORDER = range(4)
+_JOINING, _UNHEALTHY, _INTERRUPTED, _IN_ORDER, _HAS_VIP = range(5)
 """The priorities of the nodes that wait for a slot."""
 _SHARED_CHECK_SECONDS = 2.0
 """How long after its start a control plane health check is reused for more workers, unless a slot is released."""
@@ -39,11 +40,19 @@ class NodeChange:
 
     Attributes:
         kind: The first node of each role is soaked once for each kind. Empty if the change cannot harm the node.
+        nodes: The nodes for which the plan has work. None if only a provider knows, so that any may.
+        takes_down: Whether the node goes down. The control plane with the VIP then goes last, so that it moves once.
         wait_until_done: Waits until the node with this name has made such a change, or turns out to have none.
     """
 
     kind: str = ""
     wait_until_done: Callable[[str], Awaitable[None]] | None = None
+    nodes: Collection[str] | None = None
+    takes_down: bool = False
+
+    def among(self, names: Iterable[str]) -> list[str]:
+        """Return those of the nodes that may ask for a slot."""
+        return [name for name in names if self.nodes is None or name in self.nodes]
 
 
 class RolloutScheduler:
@@ -71,6 +80,8 @@ class RolloutScheduler:
         self._shared_check: asyncio.Task[None] | None = None
         self._shared_check_expiry = 0.0
         self._unhealthy_workers_recovered = Once(self._wait_for_unhealthy_workers)
+        self._unhealthy_workers_respond = Once(self._wait_for_dead_workers)
+        self._vip_holders = Once(probe.find_vip_holders)
         self._failed_node: str | None = None
 
     async def acquire(
@@ -101,14 +112,18 @@ class RolloutScheduler:
             OperationError: A node failed the soak that an earlier rollout left unfinished.
         """
         leases = await self._probe.leases()
-        await self.wait_for_predecessors(node, interrupted)
+        if node.is_controlplane or not is_joining:
+            await self.wait_for_predecessors(node, interrupted, change)
         priority = _JOINING if is_joining else await self._priority(node, interrupted)
-        if priority == _IN_ORDER and change.wait_until_done:
-            await self._wait_for_peers(node, change.wait_until_done)
+        if priority > _UNHEALTHY and not node.is_controlplane:
+            await self._unhealthy_workers_respond()  # without a slot, which a joining worker may need meanwhile
+        if priority == _IN_ORDER:
+            last = await self._vip_holders() if node.is_controlplane and change.takes_down else frozenset()
+            priority = _HAS_VIP if node.name in last else priority
+            await self._wait_for_peers(node, change, last)
         take_slot = partial(self._take_slot, node, priority, change.kind, await self._unfinished_soaks())
         self._queued[node.name].set()  # No await follows before the node is in the queue, ahead of its followers.
-        is_joining = is_joining and node.is_controlplane
-        await (self._take_slot_to_join(take_slot) if is_joining else take_slot())
+        await (self._take_slot_to_join(take_slot) if is_joining and node.is_controlplane else take_slot())
         try:
             while not await self._wait_for_others(node, check_quorum, is_joining=is_joining):
                 self.release(node)
@@ -137,6 +152,7 @@ class RolloutScheduler:
         *,
         ready: bool = False,
         reconfigured: bool = False,
+        has_restarted: bool = False,
         before: NodeStep | None = None,
         after: NodeStep | None = None,
     ) -> None:
@@ -148,6 +164,7 @@ class RolloutScheduler:
             node: The node that has changed.
             ready: Also wait until Talos reports the machine as ready.
             reconfigured: A config was just applied, and Talos may not have acted on it yet.
+            has_restarted: The whole change took effect with a reboot, so any renewal of the Lease since then counts.
             before: A wait that precedes the health check.
             after: A wait that follows it.
 
@@ -163,7 +180,7 @@ class RolloutScheduler:
             if before:
                 await before(node)
             await self._probe.wait_until_healthy(node)
-            await (await self._probe.leases()).wait(node)
+            await (await self._probe.leases()).wait(node, has_restarted=has_restarted)
             if ready:
                 await self._probe.wait_until_ready(node)
             if after:
@@ -197,10 +214,14 @@ class RolloutScheduler:
             self._failed_node = self._failed_node or node.name
         self._slots[node.machine_type].release(node.name)
 
-    async def wait_for_predecessors(self, node: Node, interrupted: Collection[str]) -> None:
+    async def wait_for_predecessors(
+        self, node: Node, interrupted: Collection[str], change: NodeChange = NodeChange()
+    ) -> None:
         """Wait until the nodes that go before this one have queued for a slot, or their head start is over."""
         for group in await self._survey.predecessors_of(node, {*interrupted, *await self._unfinished_soaks()}):
-            await asyncio.gather(*map(self._wait_until_queued, group))
+            await asyncio.gather(
+                *map(self._wait_until_queued, {*change.among(group), *group.intersection(interrupted)})
+            )
 
     async def goes_first(self, node: Node, interrupted: Collection[str]) -> bool:
         """Return whether the node goes before the others, whatever its zone."""
@@ -211,12 +232,19 @@ class RolloutScheduler:
             return _UNHEALTHY
         return _INTERRUPTED if node.name in interrupted or node.name in await self._unfinished_soaks() else _IN_ORDER
 
-    async def _wait_for_peers(self, node: Node, wait_until_done: Callable[[str], Awaitable[None]]) -> None:
+    async def _wait_for_peers(self, node: Node, change: NodeChange, last: Collection[str]) -> None:
         """Let the earlier nodes of the group queue first. This is limited, because they may need this Pulumi step."""
+        if not change.wait_until_done and change.nodes is None:
+            return
+        peers = self._order.group_of(node.name).roles if node.name in last else self._order.peers_before(node.name)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(min(HEAD_START, self._topology.rollout.timeout)):
-                for name in (name for name in self._order.peers_before(node.name) if not self._queued[name].is_set()):
-                    waits = [asyncio.ensure_future(wait) for wait in (self._queued[name].wait(), wait_until_done(name))]
+                for name in (
+                    name for name in change.among(peers) if name not in last and not self._queued[name].is_set()
+                ):
+                    waits: list[asyncio.Future[Any]] = [asyncio.ensure_future(self._queued[name].wait())]
+                    if change.wait_until_done:
+                        waits.append(asyncio.ensure_future(change.wait_until_done(name)))
                     try:
                         await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
                     finally:
@@ -271,7 +299,7 @@ class RolloutScheduler:
     async def _wait_for_others(self, node: Node, check_quorum: NodeStep | None, *, is_joining: bool) -> bool:
         """Wait until the other nodes allow the change. Return False if a joining control plane preempts the wait."""
         if not node.is_controlplane:
-            await self._wait_as_worker(node)
+            await self._wait_as_worker(node, is_joining=is_joining)
             return True
         if is_joining:
             await self._probe.wait_for_control_planes(node)
@@ -300,14 +328,18 @@ class RolloutScheduler:
                 return
         await self._probe.wait_for_control_planes(node)
 
-    async def _wait_as_worker(self, node: Node) -> None:
+    async def _wait_as_worker(self, node: Node, *, is_joining: bool) -> None:
         """Workers that arrive together share one check of the control planes, which takes about 60 calls."""
         if self._shared_check is None or (self._shared_check.done() and time.monotonic() > self._shared_check_expiry):
             self._shared_check_expiry = time.monotonic() + _SHARED_CHECK_SECONDS
             self._shared_check = asyncio.create_task(self._probe.wait_for_control_planes(node))
         await asyncio.shield(self._shared_check)
-        if not await self._survey.is_unhealthy(node):
+        if not is_joining and not await self._survey.is_unhealthy(node):
             await self._unhealthy_workers_recovered()
+
+    async def _wait_for_dead_workers(self) -> None:
+        workers = map(self._topology.node, sorted(await self._survey.unhealthy("worker")))
+        await all_of(map(self._probe.wait_unless_dead, workers))
 
     async def _wait_for_unhealthy_workers(self) -> None:
         """Before the first healthy worker changes, make sure that no worker is still down from an earlier update."""

@@ -11,7 +11,7 @@ from talos_stacks.once import Once
 from talos_stacks.topology import MachineType, Node
 
 HEAD_START = 15
-"""Seconds that a node waits for its predecessors. The limit is needed because they may have no change to make."""
+"""Seconds that a node waits for its predecessors. They may need the Pulumi step that it occupies."""
 
 
 def predecessors(name: str, unhealthy: frozenset[str], interrupted: frozenset[str]) -> list[frozenset[str]]:

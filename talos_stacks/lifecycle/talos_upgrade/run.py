@@ -12,37 +12,54 @@ from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.health.polling import Report, WaitOptions, label, report_heartbeats
 from talos_stacks.health.pulling import explain_failed_pull, registry_hint
 from talos_stacks.lifecycle.errors import OperationError
-from talos_stacks.lifecycle.node.annotations import Marker, Phase
+from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
-from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
+from talos_stacks.lifecycle.node.outage import Action, Disruption, NodeOutage
 from talos_stacks.lifecycle.node.reboot import NodeReboot
+from talos_stacks.lifecycle.node.spec import PriorState
 from talos_stacks.lifecycle.talos_upgrade.observe import Observer
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, UpgradeStep, is_staged, next_step
 from talos_stacks.releases.compatibility import upgrade_path_error
 
+BeforeReboot = Callable[[NodeReboot, PriorState], Awaitable[None]]
 _IMAGE_DELETED = "not found in containerd store"
 """Part of the error of an installation whose image is gone. The installer has not started then."""
 
 
 async def upgrade_node(
-    release: TalosInstallation, credentials: Credentials, report: Report, *, adopt: bool
+    release: TalosInstallation,
+    credentials: Credentials,
+    report: Report,
+    *,
+    adopt: bool,
+    in_shared_drain: BeforeReboot | None = None,
 ) -> Mapping[str, str]:
     """Upgrade the node, or resume its upgrade. Raises OperationError.
 
     ``adopt`` means that the node is not in the Pulumi state yet, so it may be in maintenance mode. Its first config
     installs the target, unless Talos is already on its disk. In that case the node joins with the version and schematic
     on its disk, which are returned. Otherwise the result is empty.
+
+    ``in_shared_drain`` runs right before the reboot. After that reboot, it is the caller who uncordons the Node.
     """
     async with operation_context(release.timeout, credentials, report) as (client_pool, wait_options):
-        return await _Upgrade(release, client_pool, wait_options.with_pool(client_pool), adopt=adopt).run()
+        return await _Upgrade(
+            release, client_pool, wait_options.with_pool(client_pool), in_shared_drain, adopt=adopt
+        ).run()
 
 
 class _Upgrade:
     """The upgrade of one node."""
 
     def __init__(
-        self, release: TalosInstallation, client_pool: ClientPool, wait_options: WaitOptions, *, adopt: bool
+        self,
+        release: TalosInstallation,
+        client_pool: ClientPool,
+        wait_options: WaitOptions,
+        before_reboot: BeforeReboot | None,
+        *,
+        adopt: bool,
     ) -> None:
         self._release = release
         self._machine = release.machine
@@ -52,6 +69,8 @@ class _Upgrade:
         self._node = self._outage.node
         self._node_reboot = NodeReboot(release, self._node, client_pool, wait_options)
         self._observer = Observer(release, client_pool, self._node, wait_options, adopt=adopt)
+        self._before_reboot = before_reboot
+        self._keeps_cordon = False
         self._lost_installer = False  # this update has already lost its connection to an installer once
         self._lost_image = False  # Talos has already deleted the installer image once during this update
         self._has_started = False  # this update has requested an installation
@@ -70,6 +89,9 @@ class _Upgrade:
         while observed := await self._observer.observe():
             step = next_step(self._release, observed)
             if step is UpgradeStep.NOTHING:
+                return {}
+            if step is UpgradeStep.FINISH and self._keeps_cordon:
+                await self._node.annotate({ANNOTATION: None})
                 return {}
             self._report(progress.step(self._machine, step.value, f"running {observed.version}"))
             await self._steps[step](observed)
@@ -157,8 +179,7 @@ class _Upgrade:
         await self._reboot(observed)
 
     async def _reboot(self, observed: UpgradeObservation) -> None:
-        await self._outage.take_down(
-            Disruption.UPGRADE,
+        await self._take_down(
             lambda: self._node_reboot.reboot(observed.boot),
             lambda: self._node_reboot.wait_for_reboot(observed.boot),
         )
@@ -169,11 +190,19 @@ class _Upgrade:
         staged = is_staged(self._release, observed)
         if observed.marker is None:  # otherwise an interrupted run has pulled, and the node may be about to reboot
             await self._pull(await self._client())  # the call pulls too, but only after the Node is drained
-        await self._outage.take_down(
-            Disruption.UPGRADE,
+        await self._take_down(
             lambda: self._request_upgrade(observed, staged=staged),
             lambda: self._node_reboot.wait_for_reboot(observed.boot, talos_drains=not staged),
         )
+
+    async def _take_down(self, action: Action, until: Action) -> None:
+        async def act() -> None:
+            if self._before_reboot:
+                await self._before_reboot(self._node_reboot, self._outage.prior)
+                self._keeps_cordon = True
+            await action()
+
+        await self._outage.take_down(Disruption.UPGRADE, act, until)
 
     async def _mark(self, phase: Phase, observed: UpgradeObservation) -> None:
         await self._node.set_marker(Marker(phase, observed.boot, self._release.image, observed.unmet))

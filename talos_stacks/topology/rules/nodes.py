@@ -95,6 +95,25 @@ def check_retiring_control_planes(topology: Topology) -> Iterator[Finding]:
         yield Finding.at(path, True, message, "retire one control plane node, run `up`, then retire the next")
 
 
+def check_holds(topology: Topology) -> Iterator[Finding]:
+    """Reject holding a node that retires, or any node during a kubeadm migration, whose steps form one chain."""
+    for index, node in enumerate(topology.nodes):
+        if node.hold and node.retire:
+            yield Finding.at(
+                ("nodes", index, "hold"),
+                True,
+                f"contradicts `retire: true` of {node.name}",
+                "remove `hold`; a dead node can retire too",
+            )
+        elif node.hold and topology.kubeadm:
+            yield Finding.at(
+                ("nodes", index, "hold"),
+                True,
+                "cannot be used during a kubeadm migration",
+                "remove it; `kubeadm.upTo` pauses a migration",
+            )
+
+
 def check_zones_declared(topology: Topology) -> Iterator[Finding]:
     """Require node zones to be declared and, if the stack has zones, every node to be in one."""
     for index, node in enumerate(topology.nodes):

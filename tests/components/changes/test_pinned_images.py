@@ -70,4 +70,4 @@ def test_own_installer_is_installed_only_with_a_new_version() -> None:
     assert warning.endswith("one node at a time") and "only with the next Talos version" in warning
     assert notes(change) == []
     upgrade = change_of(combined(own, versions(talos="v1.13.10")))
-    assert warnings(upgrade) == [] and notes(upgrade)[0].startswith("Talos v1.13.9 to v1.13.10 on ")
+    assert warnings(upgrade) == [] and notes(upgrade)[0].startswith("plan: Talos v1.13.9 to v1.13.10 on ")

@@ -34,8 +34,8 @@ def canary(talos: str) -> Edit:
 
 def test_upgrade_has_one_note_with_nodes_and_steps():
     assert notes_for(versions(talos="v1.13.10")) == [
-        f"plan: Talos v1.13.9 to v1.13.10 on {ALL_NODES}: each node is drained, upgraded and rebooted; one control plane at"
-        " a time, then 1 worker at a time"
+        f"plan: Talos v1.13.9 to v1.13.10 on {ALL_NODES}: each node is drained, upgraded and rebooted; one control"
+        " plane at a time, then 1 worker at a time"
     ]
 
 

@@ -59,7 +59,11 @@ class FakeProbe(HealthProbe):
         self.control_plane_checks: list[str] = []
         """The nodes that waited for the health of the control planes."""
         self.awaited_workers: list[str] = []
+        self.vip_holders = frozenset()
         self.lease_gate = AsyncMock(LeaseGate)
+
+    async def find_vip_holders(self):
+        return self.vip_holders
 
     async def leases(self):
         return self.lease_gate

@@ -1,6 +1,7 @@
 """When late dependencies let Pulumi register the resources of a worker."""
 
 import asyncio
+from dataclasses import replace
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
@@ -9,6 +10,7 @@ import pytest
 from pulumi.runtime import rpc
 from talos_stacks.components.rollout import dependencies
 from talos_stacks.components.rollout.dependencies import MachineOrder, NodeOrder
+from talos_stacks.components.rollout.planner import Planner
 from talos_stacks.components.rollout.registry import NodeRegistry
 from talos_stacks.components.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 
@@ -26,6 +28,12 @@ def fake_rollout(probe, **registry):
     return AsyncMock(
         probe=probe, etcd_exists=probe.etcd_exists, goes_first=goes_first, registry=NodeRegistry(**registry)
     )
+
+
+def node_order(plan, rollout, state, replaced=()):
+    state = replace(state, nodes=state.nodes or dict.fromkeys(state.releases, AppliedConfig("", "", "")))
+    rollout.planner = Planner(plan.topology, state, rollout.registry, replaced)
+    return NodeOrder(plan, rollout, state, replaced)
 
 
 def resource(done: asyncio.Event):
@@ -76,10 +84,8 @@ async def test_machine_of_a_worker_follows_the_control_planes(probe, is_healthy)
     probe.unhealthy |= set() if is_healthy else {worker.name}
     machines = {node.name: SimpleNamespace(resources=[resource(resized)]) for node in topology.controlplanes}
     rollout = fake_rollout(probe, machines=machines)
-    node_order = SimpleNamespace(wait_for_turn=lambda _: upgraded.wait())
-    registered = resolve(
-        MachineOrder(topology, rollout, {*machines, worker.name}, node_order).machine_dependencies(worker)
-    )
+    order = SimpleNamespace(wait_for_turn=lambda _: upgraded.wait())
+    registered = resolve(MachineOrder(topology, rollout, {*machines, worker.name}, order).machine_dependencies(worker))
     await settle()
     assert not registered.done()
     resized.set()
@@ -96,7 +102,7 @@ async def test_upgrades_are_limited_to_two_batches_except_replaced_machines(prob
     probe.unconfigured.add("replaced")
     done = {name: asyncio.Event() for name in names}
     rollout = fake_rollout(probe, applies={name: resource(done[name]) for name in names})
-    order = NodeOrder(plan, rollout, DeployedState(releases=dict.fromkeys(names, InstalledTalos("v1.13.0", ""))))
+    order = node_order(plan, rollout, DeployedState(releases=dict.fromkeys(names, InstalledTalos("v1.13.0", ""))))
     first, second, third, replaced = (resolve(order.release_dependencies(node)) for node in workers)
     await asyncio.wait_for(asyncio.gather(first, second, replaced), 60)
     await settle()
@@ -115,7 +121,7 @@ async def test_waiting_upgrades_do_not_occupy_all_of_pulumis_steps(probe, monkey
     done = {name: asyncio.Event() for name in names}
     steps = {name: resource(event) for name, event in done.items()}
     state = DeployedState(releases=dict.fromkeys(names, InstalledTalos("v1.13.0", "")))
-    order = NodeOrder(plan, fake_rollout(probe, releases=steps, applies=steps), state)
+    order = node_order(plan, fake_rollout(probe, releases=steps, applies=steps), state)
     releases = [resolve(order.release_dependencies(node)) for node in workers]
     await asyncio.wait_for(asyncio.gather(*releases[:registered]), 60)
     await settle()
@@ -135,7 +141,7 @@ async def test_state_decides_whether_workers_wait_if_etcd_is_unknown(probe, has_
     plan, _ = unchecked_plan(lab_topology(), CHECKOUT / "patches")
     probe.has_etcd, done = has_etcd, asyncio.Event()
     rollout = fake_rollout(probe, applies={node.name: resource(done) for node in plan.topology.nodes})
-    order = NodeOrder(plan, rollout, DeployedState(is_bootstrapped=is_bootstrapped))
+    order = node_order(plan, rollout, DeployedState(is_bootstrapped=is_bootstrapped))
     worker = resolve(order.release_dependencies(plan.topology.workers[0]))
     await settle()
     assert worker.done() is not waits
@@ -154,7 +160,7 @@ async def test_preview_and_update_agree_on_the_kubernetes_dependency(probe, upgr
     for is_preview in (True, False):
         monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda is_preview=is_preview: is_preview)
         config = pulumi.Output.from_input(pulumi.UNKNOWN if is_preview and not is_known else text)
-        order = NodeOrder(plan, fake_rollout(probe, configs={node.name: config}, kubernetes="kubernetes"), state)
+        order = node_order(plan, fake_rollout(probe, configs={node.name: config}, kubernetes="kubernetes"), state)
         assert await resolve(order.apply_dependencies(node)) == (["kubernetes"] if upgrades else [])
 
 
@@ -170,7 +176,7 @@ async def test_healthy_worker_waits_until_the_earlier_zones_have_finished(probe)
     probe.unhealthy.add("a2")
     done = {node.name: asyncio.Event() for node in topology.workers}
     rollout = fake_rollout(probe, applies={name: resource(event) for name, event in done.items()})
-    order = NodeOrder(plan, rollout, DeployedState())
+    order = node_order(plan, rollout, DeployedState())
     b1, a1, b2, a2 = (resolve(order.membership_dependencies(node)) for node in topology.workers)
     await asyncio.wait_for(asyncio.gather(b1, b2, a2), 60)
     done["b1"].set()
@@ -193,7 +199,7 @@ def order_replacements(probe, replaced):
         applies={name: resource(event) for name, event in applied.items()},
     )
     state = DeployedState(releases=dict.fromkeys(changed, InstalledTalos("v1.13.0", "")))
-    order = NodeOrder(plan, rollout, state, replaced)
+    order = node_order(plan, rollout, state, replaced)
     return topology, order, changed, applied
 
 

@@ -199,7 +199,7 @@ async def test_vip_moves_before_a_platform_cuts_the_power(lab):
     async with WaitOptions().client_pool(lab.credentials()) as pool:
 
         async def holders():
-            return [attempt for attempt in attempts if await vip._holds_vip(pool, attempt.release.machine)]
+            return [attempt for attempt in attempts if await vip.holds_vip(pool, attempt.release.machine)]
 
         (holder,) = await until(holders, "the VIP")
         await prepare_power_off(holder.release, lab.credentials(), print, shut_down=False)

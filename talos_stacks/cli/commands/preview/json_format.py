@@ -3,7 +3,7 @@
 from typing import Any
 
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange, VersionChange
-from talos_stacks.lifecycle.rollout.steps import Step, StepKind
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
 
 _BATCHES = {
     "machines": StepKind.MACHINE,
@@ -39,9 +39,14 @@ def to_json(summary: Preview) -> dict[str, Any]:
             for change, kind in _BATCHES.items()
             for batch in summary.rollout.batches(kind)
         ],
-        "plan": [{"node": name, "steps": [*map(_step_json, steps)]} for name, steps in summary.rollout.steps.items()],
+        "plan": plan_json(summary.rollout),
         "held": [{"node": name, "misses": list(kinds)} for name, kinds in summary.rollout.held.items()],
     }
+
+
+def plan_json(plan: RolloutPlan) -> list[dict[str, Any]]:
+    """Return each node's steps."""
+    return [{"node": name, "steps": [*map(_step_json, steps)]} for name, steps in plan.steps.items()]
 
 
 def _step_json(step: Step) -> dict[str, Any]:

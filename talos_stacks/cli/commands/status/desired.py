@@ -2,7 +2,7 @@
 
 from collections.abc import Container, Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from talos_stacks.cli.configs.rendered_configs import PreparedStack, prepare_with
@@ -18,11 +18,13 @@ from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.health.try_mode import trial_end
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig.config_images import ConfigImages
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machineconfig.plan import checked_plan
 from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.identity import certificate_expiry
+from talos_stacks.releases.versions import ImageRef
 from talos_stacks.topology import Node, Topology
 
 APPLIED, STAGED, TRIED, DIFFERS = "applied", "staged", "tried", "differs"
@@ -91,6 +93,9 @@ class DesiredState:
         """Yield what `up` would do to a node that stays, as far as that is known without running Pulumi."""
         topology = self.topology
         desired = (installed_release(topology, node), installed_schematic(topology.image_of(node)))
+        if node.hold and not report.version and self.state and (stored := self.state.configurations.get(node.name)):
+            installer = ImageRef.parse(ConfigImages.of(stored).installer)  # It may be off for as long as it is held.
+            report = replace(report, version=installer.tag, active=stored)
         # A schematic that could not be read is no evidence of a difference.
         running = (report.version, desired[1] if report.schematic is None else report.schematic)
         if report.version and not report.maintenance and not is_installed(desired, running) and topology.installs(node):

@@ -65,7 +65,14 @@ class Status:
             *_expiry_findings(expiries),
         )
         notes = (_unchecked_note(topology, observed),) if observed.unchecked and observed.unchecked.denied else ()
-        return cls(stack, cluster, nodes, findings, tuple(_pending_changes(desired, observed)), notes)
+        return cls(
+            stack,
+            cluster,
+            nodes,
+            findings,
+            tuple(_pending_changes(desired, observed)),
+            (*notes, *_held_notes(desired, observed)),
+        )
 
 
 def _distinct_versions(versions: Iterable[str | None]) -> str:
@@ -80,11 +87,19 @@ def _pending_changes(desired: DesiredState, observed: ClusterObservation) -> Ite
         actions = [] if node.name in leaving else list(desired.pending_changes(node, observed.machines[node.name]))
         if (kubernetes_node := (observed.kubernetes or {}).get(node.name)) and marker_in(kubernetes_node.annotations):
             actions.append("complete its upgrade")
-        if actions:
+        if actions and not node.hold:
             yield f"{node.name}: {', '.join(actions)}"
     yield from (f"{name}: remove it from the cluster" for name in leaving)
     yield from (f"{name}: delete its VM" for name in desired.leftover_machines)
     yield from _pending_migrations(desired.topology, observed)
+
+
+def _held_notes(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
+    for node in desired.topology.held:
+        actions = ", ".join(desired.pending_changes(node, observed.machines[node.name]))
+        yield f"{node.name} is held" + (
+            f"; when the hold ends, `up` will {actions}" if actions else ", and misses nothing"
+        )
 
 
 def _pending_migrations(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
@@ -108,6 +123,7 @@ def _node_row(node: Node, observed: ClusterObservation, desired: DesiredState) -
     return {
         "name": node.name,
         "role": node.role,
+        "held": node.hold,
         "address": str(node.address),
         "version": report.version,
         "schematic": report.schematic,

@@ -6,6 +6,7 @@ from typing import Any
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
+from talos_stacks.lifecycle.node.spec import HOLD
 from talos_stacks.lifecycle.node_removal import spec
 from talos_stacks.lifecycle.node_removal.queue import RetirementQueue
 from talos_stacks.lifecycle.node_removal.spec import Membership
@@ -32,6 +33,8 @@ class MembershipResource(Resource):
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Replace a membership that has ended. Delete first, so that its leftovers are gone before it rejoins."""
         self._remember(inputs)
+        if inputs.get(HOLD):
+            return difference([])
         result = difference(spec.replacement_reasons(state, inputs), PropertyDiffKind.UPDATE_REPLACE)
         result.delete_before_replace = True
         return result

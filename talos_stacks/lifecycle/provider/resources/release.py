@@ -8,7 +8,7 @@ from pulumi.provider.experimental.provider import DiffResponse
 
 from talos_stacks.lifecycle.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import marker_in
-from talos_stacks.lifecycle.node.spec import read_machine
+from talos_stacks.lifecycle.node.spec import HOLD, read_machine
 from talos_stacks.lifecycle.provider.resources.base import Call, Resource, Values, difference
 from talos_stacks.lifecycle.talos_upgrade import spec
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
@@ -28,7 +28,7 @@ class ReleaseResource(Resource):
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Compare the inputs with the state, and reject an unsupported upgrade path."""
-        diffs = spec.changed(state, inputs)
+        diffs = [] if inputs.get(HOLD) else spec.changed(state, inputs)
         if diffs and (problem := spec.path_error(state, inputs)):
             raise OperationError(f"{inputs['node']}: cannot install {inputs['version']}: {problem}")
         return difference(diffs)

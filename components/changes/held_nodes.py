@@ -1,0 +1,88 @@
+"""Rules for nodes with ``hold: true``. The rules for upgrade paths and version skew count them like any other."""
+
+from collections.abc import Collection, Iterator
+
+from talos_stacks.findings import Finding
+from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
+from talos_stacks.lifecycle.rotation.spec import KINDS
+from talos_stacks.machineconfig.firewall import RULE_KIND
+from talos_stacks.machinery.encryption import provider_names
+from talos_stacks.releases.versions import image_version, read_contract
+from talos_stacks.topology import Node
+
+from .change import StackChange
+
+_MANUAL = "docs/how-to/nodes.md#hold-a-node"
+
+
+def check_deployed(change: StackChange) -> Iterator[Finding]:
+    """Reject holding a node that is not part of a running cluster."""
+    for node in change.topology.held:
+        if not change.state.is_bootstrapped or node.name not in change.state.configured & change.state.memberships:
+            hint = "remove `hold`, or leave the node's entry out until its machine is ready"
+            yield _at(change, node, f"cannot be applied: {node.name} has not joined the cluster", hint)
+        elif change.platform.creates_machines and node.name not in change.state.machines:
+            yield _at(
+                change,
+                node,
+                f"cannot be applied: the VM of {node.name} is gone",
+                "remove `hold` to create a new one, or retire the node",
+            )
+
+
+def check_lockout(change: StackChange) -> Iterator[Finding]:
+    """Reject the changes after which a held node could not work in the cluster."""
+    for node in change.topology.held:
+        if node.name in change.state.nodes:
+            for step in _needs_of(change, node):
+                hint = f"repair {node.name} and end its hold, or retire it, before that change ({_MANUAL})"
+                yield _at(change, node, f"keeps {node.name} out of {step}, which needs it", hint)
+
+
+def check_replacements(change: StackChange, replaced: Collection[str]) -> Iterator[Finding]:
+    """Reject the replacement of a held node."""
+    for node in change.topology.held:
+        if node.name in replaced:
+            hint = "remove `hold` to replace it, or undo the change that replaces its machine"
+            yield _at(change, node, f"leaves {node.name} as it is, but this update would replace it", hint)
+
+
+def describe_holds(change: StackChange) -> Iterator[str]:
+    """Name the held nodes, for which Pulumi shows no change."""
+    for node in change.topology.held:
+        yield f"{PLAN_NOTE}{node.name} is held, and gets no change; `talos-stacks preview` shows what it misses"
+
+
+def _needs_of(change: StackChange, node: Node) -> Iterator[str]:
+    topology, state, applied = change.topology, change.state, change.state.nodes[node.name]
+    for kind, secret in KINDS.items():
+        if getattr(topology.secrets.rotations, kind) > state.completed_rotations.get(kind, 0):
+            yield f"the rotation of the {secret}"
+    if (contract := read_contract(state.contract)) and contract < topology.versions.contract:
+        yield "the contract raise"
+    if not change.platform.assigns_addresses and applied.address != str(node.address):
+        yield "the change of its address"
+    final = change.render(node)
+    if final and applied.configuration.endpoint != final.configuration.endpoint:
+        yield "the change of the Kubernetes endpoint"
+    if node.is_controlplane:
+        yield from _needs_of_control_plane(change, node)
+
+
+def _needs_of_control_plane(change: StackChange, node: Node) -> Iterator[str]:
+    topology, state = change.topology, change.state
+    applied, final = state.nodes[node.name], change.render(node)
+    if final and provider_names(applied.configuration) != provider_names(final.configuration):
+        yield "the change of the encryption at rest"
+    running = image_version(state.kubernetes_images_of(node.name).get("kube-apiserver", ""))
+    desired, is_last = topology.versions.kubernetes, all(peer.hold for peer in topology.controlplanes)
+    if running and (running.contract < desired.contract or (is_last and running != desired)):
+        yield f"the upgrade to Kubernetes {desired}"  # No kubelet may be a minor version ahead of an API server.
+    addresses = {other.address for other in state.nodes.values()}
+    for peer in topology.controlplanes:
+        if RULE_KIND in applied.text and str(peer.address) not in addresses:
+            yield f"the firewall change for {peer.name}"
+
+
+def _at(change: StackChange, node: Node, problem: str, hint: str) -> Finding:
+    return Finding.at((*change.topology.place_of(node), "hold"), True, problem, hint)

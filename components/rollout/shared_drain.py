@@ -1,0 +1,168 @@
+"""Take the steps that share one drain, in the gate of the first. Their own resources then find nothing left to do.
+
+A rollout slot cannot pass from one resource to the next: Pulumi may not start the next one before other nodes' steps,
+which wait for that slot.
+"""
+
+from collections.abc import Collection
+from dataclasses import replace
+from typing import TypeVar
+
+import pulumi
+
+from talos_stacks.clients.talos import ApplyMode, Code, TalosError
+from talos_stacks.health.polling import label
+from talos_stacks.health.probes import QUICK_PROBE
+from talos_stacks.health.workload.spec import HealthChecks
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.config_change import ConfigChange
+from talos_stacks.lifecycle.node.early_config import MARK, running_early_config, unstage
+from talos_stacks.lifecycle.node.reboot import NodeReboot
+from talos_stacks.lifecycle.node.spec import Outage, PriorState
+from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.lifecycle.rollout.health import HealthProbe
+from talos_stacks.lifecycle.rollout.plan import early_config
+from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
+from talos_stacks.machineconfig.impact import effects_of_texts
+from talos_stacks.machineconfig.kernel_arguments import grub_arguments
+from talos_stacks.machinery import parse_configuration
+from talos_stacks.topology import Node
+
+from ..resources.node import talos_installation
+from .context import NodeTurn, RolloutContext, RolloutPart
+from .effect_gate import EffectGate
+from .hardware_gate import HardwareGate
+from .image_drift import check_image_drift
+from .network_gate import NetworkGate
+from .planner import Planner
+from .upgrade_config import prepare_upgrade, with_installer_settings
+
+T = TypeVar("T", bound=Outage)
+
+
+class SharedDrain(RolloutPart):
+    """A config passes the same checks here as before its own ConfigurationApply."""
+
+    def __init__(
+        self,
+        context: RolloutContext,
+        planner: Planner,
+        hardware: HardwareGate,
+        effects: EffectGate,
+        network: NetworkGate,
+    ) -> None:
+        super().__init__(context)
+        self._planner, self._hardware, self._effects, self._network = planner, hardware, effects, network
+
+    async def prepare_upgrade(self, node: Node) -> None:
+        """Give a node the parts of its new config that its installer needs."""
+        desired, applied = await self._registry.config_of(node.name), self._state.nodes.get(node.name)
+        if desired and applied:
+            arguments = grub_arguments(self._topology, node)
+            await prepare_upgrade(node, desired, applied.text, arguments, await self._credentials(), self._wait_options)
+
+    async def run(self, node: Node, turn: NodeTurn) -> None:
+        """Take the steps in ``turn.shared``. The node must hold a rollout slot, and its gate uncordons it."""
+        turn.may_be_cordoned = True
+        config_step, config = turn.shared.get(StepKind.CONFIG), ""
+        if config_step:
+            config = await self._checked_config(node)
+        if StepKind.UPGRADE in turn.shared:
+            boots_config = bool(config_step and not config_step.reboots)
+            if boots_config and not await self._hardware.fits(node):
+                _warn_of_second_reboot(node, "it does not pass the hardware check before the upgrade")
+                boots_config = False
+            await self._upgrade(node, turn, config if boots_config else "")
+        if config and await self._would_change(node, config):
+            await self._hardware.check(node, is_new=False)
+            change = await self._reboot_into(node, config, _within(turn, self._outage(node)))
+            turn.note_outage(change.prior)
+
+    async def has_booted(self, node: Node, config: str) -> bool:
+        """Return whether a node runs an early config that its ConfigurationApply does not change."""
+        running = await running_early_config(node, await self._credentials(), QUICK_PROBE)
+        return bool(running) and not effects_of_texts(running, config, self._topology.talos_of(node).minor)
+
+    async def repair(self, interrupted: Collection[str], probe: HealthProbe) -> None:
+        """Correct the early config that has left a node unhealthy. Its upgrade, which comes first, would never end."""
+        credentials = await self._credentials()
+        for node in self._topology.nodes:
+            # Only Kubernetes knows the interrupted nodes, and it may be down with a control plane.
+            if (
+                node.hold
+                or node.name not in self._state.nodes
+                or not (node.is_controlplane or node.name in interrupted)
+            ):
+                continue
+            if not await running_early_config(node, credentials, QUICK_PROBE):
+                continue
+            config = await self._early_config(node)
+            if await self._would_change(node, config) and not await probe.is_ready(node):
+                pulumi.log.info(f"{label(node)}: is not ready since a failed update, so its config is corrected first")
+                await self._reboot_into(node, config, self._outage(node))
+                async with self._wait_options.client_pool(credentials) as client_pool:
+                    await (await client_pool.client(node)).apply(MARK + config, mode=ApplyMode.NO_REBOOT)
+
+    async def _early_config(self, node: Node) -> str:
+        return early_config(self._planner.deployed(node.name), await self._planner.desired(node))
+
+    async def _would_change(self, node: Node, config: str) -> bool:
+        return not await self.has_booted(node, self._for_installer(node, config))
+
+    async def _checked_config(self, node: Node) -> str:
+        config, credentials = await self._early_config(node), await self._credentials()
+        await self._network.record(node)
+        await self._effects.reject_known_failure(node, config)
+        await check_image_drift(node, self._state.nodes[node.name].text, config, credentials, self._wait_options)
+        await self._network.expect_untried(node, config)
+        return config
+
+    async def _upgrade(self, node: Node, turn: NodeTurn, config: str) -> None:
+        """Upgrade the node and leave it cordoned. ``config`` is staged last, so that no other boot can find it."""
+
+        async def before_reboot(reboot: NodeReboot, prior: PriorState) -> None:
+            turn.note_outage(prior)
+            if not config:
+                return
+            try:
+                await reboot.stage_config(MARK + self._for_installer(node, config))
+            except TalosError as error:
+                if error.code is not Code.INVALID_ARGUMENT:
+                    raise
+                _warn_of_second_reboot(node, "its running Talos version rejects that config")
+
+        await self.prepare_upgrade(node)
+        credentials, report = await self._credentials(), self._wait_options.report
+        release = talos_installation(self._topology, node, self._schematics[node.name], self._control_planes)
+        try:
+            await upgrade_node(_within(turn, release), credentials, report, adopt=False, in_shared_drain=before_reboot)
+        except OperationError:
+            await unstage(node, credentials, QUICK_PROBE)
+            raise
+
+    def _for_installer(self, node: Node, config: str) -> str:
+        """A staged upgrade installs with the config that the node boots."""
+        if not self._topology.rollout.staged:
+            return config
+        parsed = parse_configuration(config)
+        extended = with_installer_settings(parsed, parsed, grub_arguments(self._topology, node))
+        return extended.text if extended != parsed else config
+
+    async def _reboot_into(self, node: Node, config: str, task: Outage) -> ConfigChange:
+        change = ConfigChange(task, MARK + config, await self._credentials(), self._wait_options)
+        for_any_change = self._topology.rollout.apply_mode == "reboot"
+        await change.reboot_if_needed(self._topology.talos_of(node), for_any_change=for_any_change)
+        return change
+
+    def _outage(self, node: Node) -> Outage:
+        return Outage(**outage_fields(self._topology, node, self._control_planes))
+
+
+def _within(turn: NodeTurn, task: T) -> T:
+    """Drop the health checks once the node is drained. They have passed before, and need not pass without it."""
+    return replace(task, health_checks=HealthChecks()) if turn.prior.was_serving else task
+
+
+def _warn_of_second_reboot(node: Node, reason: str) -> None:
+    pulumi.log.warn(f"{node.name}: reboots once more for its config, in the same drain, because {reason}")
