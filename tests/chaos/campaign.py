@@ -1,7 +1,8 @@
 """Rounds of changes, faults and kills on one cluster, each of which must converge.
 
 A round edits the stack file, may inject a fault, runs an update and may kill it. No invariant may be violated, whatever
-the outcome. After the fault is cleared, one update must bring the cluster to the desired state. A cluster with
+the outcome. After the fault is cleared, one update must bring the cluster to the desired state, with the
+drains, reboots and erasures of the plan. A cluster with
 workloads also has incidents: each one at the start, and later at random.
 """
 
@@ -91,7 +92,7 @@ class Campaign:
         steps = [description for _ in range(self._random.randint(1, 6)) if (description := self._perform(EDITS))]
         fault = self._inject_fault() if self._random.random() < 0.5 else ""
         self._set_timeout(self._cluster.short_timeout if fault else self._cluster.long_timeout)
-        kills = 0
+        kills, plan, since = 0, self._cluster.plan(), len(self._cluster.journal())
         while (outcome := self._cluster.attempt(self._kill_after())) == "killed":
             kills += 1
         self._report(f"{', '.join(steps) or 'no edit'}; {fault or 'no fault'}; {kills} killed, {outcome}")
@@ -99,8 +100,11 @@ class Campaign:
         if fault:
             self._clear_faults()
             self._set_timeout(self._cluster.long_timeout)
+            rest, resumed = self._cluster.plan(), len(self._cluster.journal())
             self._cluster.resume()
+            self._cluster.assert_kept(rest, resumed, is_finished=False)
         self._assert_converged()
+        self._cluster.assert_kept(plan, since, kills=kills + (outcome == "failed"))
         return len(steps) + bool(fault) + kills
 
     def _kill_after(self) -> int:

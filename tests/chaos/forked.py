@@ -1,6 +1,7 @@
 """A campaign's cluster without Pulumi, for hundreds of updates. Each runs in a fork with all modules imported."""
 
 import contextlib
+import json
 import os
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -15,6 +16,7 @@ from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.simulator.lab.project import add_machines
 from talos_stacks.simulator.networking import namespace
+from talos_stacks.simulator.rehearsal.promise import Promise
 from talos_stacks.simulator.stackfile import read
 from tests.chaos import run
 from tests.chaos.cluster import Cluster
@@ -68,6 +70,10 @@ class ForkedCluster(Cluster):
             process.join(0.02)
         return "failed" if process.exitcode else "succeeded"
 
+    def plan(self) -> Promise:
+        self._run(run.write_plan, path := self.run.folder / "plan.json")
+        return json.loads(path.read_text())
+
     def resume(self) -> None:
         self._run(run.up)
 
@@ -93,7 +99,7 @@ class ForkedCluster(Cluster):
     def _inputs(self) -> run.Inputs:
         return run.Inputs(self.topology, self.project / "patches", self._bundle, self.run.folder / "record.json")
 
-    def _run(self, function: Callable[..., None], *arguments: str) -> None:
+    def _run(self, function: Callable[..., None], *arguments: Any) -> None:
         assert self._succeeds(function, self._inputs, *arguments), self.log_tail
 
     def _succeeds(self, function: Callable[..., None], *arguments: Any) -> bool:

@@ -125,6 +125,26 @@ def replace(cluster: Cluster, random: Random) -> str:
     return f"{name} is replaced"
 
 
+def hold(cluster: Cluster, random: Random) -> str:
+    """Hold a node that may be off, while all others get a change. It then catches up."""
+    node, is_off = random.choice(cluster.topology["nodes"]), random.random() < 0.5
+    name, since = node["name"], len(cluster.journal())
+    node["hold"] = True
+    cluster.patch("all/93-chaos.yaml", f"machine:\n  sysctls:\n    fs.aio-max-nr: '{random.randrange(10**5, 10**6)}'\n")
+    cluster.save()
+    if is_off:
+        cluster.power(name, "off")
+    cluster.resume()
+    others = {other["name"] for other in cluster.topology["nodes"]} - {name}
+    assert set(cluster.machines_with("configuration", since)) == others, cluster.log_tail
+    if is_off:
+        cluster.power(name, "on")
+    del node["hold"]
+    cluster.save()
+    cluster.resume()
+    return f"{name} is held while it {'is off' if is_off else 'runs'}, and catches up"
+
+
 def snapshot(cluster: Cluster, random: Random) -> str:
     return f"a snapshot in {Path(_snapshot(cluster)).name}"
 
@@ -157,5 +177,5 @@ def _has_quorum(machine: Json) -> bool:
     return bool(machine["etcd"] and machine["etcd"]["healthy"])
 
 
-COMMANDS: Mapping[Action, int] = {replace: 3, snapshot: 1, restore: 1}
+COMMANDS: Mapping[Action, int] = {replace: 3, hold: 3, snapshot: 1, restore: 1}
 """The commands, which run only on a healthy cluster, and their weights."""

@@ -5,7 +5,6 @@ not upgrade Kubernetes.
 """
 
 import asyncio
-import hashlib
 import json
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
@@ -17,8 +16,9 @@ from typing import Any
 import pulumi
 from talos_stacks.components.resources.node import talos_installation
 from talos_stacks.components.rollout.hooks import Rollout
-from talos_stacks.components.state.deployed import DeployedState
+from talos_stacks.components.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 
+from talos_stacks.cli.commands.preview.json_format import plan_json
 from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import ClientPool
@@ -56,7 +56,7 @@ class Inputs:
 class Update:
     """One update. A failure stops the nodes after it, and is raised at the end."""
 
-    def __init__(self, inputs: Inputs) -> None:
+    def __init__(self, inputs: Inputs, replaced: str = "") -> None:
         plan = make_plan(inputs.cluster, patches=inputs.patches)
         self._topology = topology = plan.topology
         self._configs = {
@@ -79,8 +79,27 @@ class Update:
             node.name: talos_installation(topology, node, schematics[node.name], self._control_planes)
             for node in topology.nodes
         }
-        deployed = DeployedState(memberships=frozenset(self._state), is_bootstrapped=True)
-        self._rollout = Rollout(topology, schematics, pulumi.Output.from_input(self._credentials), leaving, deployed)
+        deployed = DeployedState(
+            {
+                name: AppliedConfig(f"::{name}", entry["address"], entry["text"])
+                for name, entry in self._state.items()
+                if "text" in entry
+            },
+            {
+                name: InstalledTalos(*entry["release"].split())
+                for name, entry in self._state.items()
+                if "release" in entry
+            },
+            memberships=frozenset(self._state),
+            is_bootstrapped=True,
+        )
+        credentials = pulumi.Output.from_input(self._credentials)
+        self._rollout = Rollout(topology, schematics, credentials, leaving, deployed, replaced=[replaced])
+        self._rollout.registry.configs |= {name: pulumi.Output.from_input(text) for name, text in self._configs.items()}
+        self._replaced = replaced
+
+    async def write_plan(self, path: Path) -> None:
+        path.write_text(json.dumps(plan_json(await self._rollout.planner.plan())))
 
     async def adopt(self) -> None:
         """Record every node as up to date."""
@@ -88,15 +107,16 @@ class Update:
             self._state[node.name] = {"address": str(node.address), "role": node.role, **self._desired(node)}
         self._save_state()
 
-    async def run(self, replaced: str = "") -> None:
+    async def run(self) -> None:
         """Update every node. The node ``replaced`` is removed first, and then rejoins."""
-        if replaced:
-            await self._remove_node(replaced)
+        await self._rollout.remove_leftover_cordons(is_early=True)
+        if self._replaced:
+            await self._remove_node(self._replaced)
         for role in (self._topology.controlplanes, self._topology.workers):
             results = await asyncio.gather(*map(self._update_node, role), return_exceptions=True)
             for error in filter(None, results):
                 raise error
-        if self._topology.rollout.health_checks:
+        if self._topology.rollout.health_checks and not self._topology.held:
             await self._wait_for_manifests()
         await self._rollout.remove_leftover_cordons()
         await self._rollout.report_faults()
@@ -117,10 +137,12 @@ class Update:
         installation, config = self._installations[node.name], self._configs[node.name]
         return {
             "release": f"{installation.version} {installation.schematic}",
-            "text": hashlib.sha256(config.encode()).hexdigest(),
+            "text": config,
         }
 
     async def _update_node(self, node: Node) -> None:
+        if node.hold:
+            return
         if node.name not in self._state:
             self._state[node.name] = {"address": str(node.address), "role": node.role}
             self._save_state()
@@ -185,6 +207,7 @@ class Update:
 
     def _save_state(self) -> None:
         temporary = self._state_file.with_suffix(".new")
+        temporary.touch(mode=0o600)
         temporary.write_text(json.dumps(self._state))
         temporary.replace(self._state_file)
 
@@ -226,14 +249,18 @@ def adopt(inputs: Inputs) -> None:
 
 
 def up(inputs: Inputs, replaced: str = "") -> None:
-    asyncio.run(_with_update(inputs, lambda update: update.run(replaced)))
+    asyncio.run(_with_update(inputs, lambda update: update.run(), replaced))
+
+
+def write_plan(inputs: Inputs, path: Path) -> None:
+    asyncio.run(_with_update(inputs, lambda update: update.write_plan(path)))
 
 
 def verify(inputs: Inputs) -> None:
     asyncio.run(_with_update(inputs, lambda update: update.verify()))
 
 
-async def _with_update(inputs: Inputs, operation: Callable[[Update], Awaitable[None]]) -> None:
+async def _with_update(inputs: Inputs, operation: Callable[[Update], Awaitable[None]], replaced: str = "") -> None:
     # The SDK tries to register each hook with Pulumi, and would log an error for each.
     asyncio.get_running_loop().set_exception_handler(lambda *_: None)
-    await operation(Update(inputs))
+    await operation(Update(inputs, replaced))

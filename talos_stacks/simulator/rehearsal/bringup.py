@@ -157,7 +157,8 @@ class _Rehearsal:
         deployment = Deployment.read(run).begin(self.files, journal.read(run.journal))
         deployment.save(run)
         subject = f"applying the working tree to {outcome.base}" if is_change else "creating the stack"
-        result = deploy(run, self.stack, subject, is_base=False, verbose=self.verbose)
+        resumes = has_changes(journal.read(run.journal)[deployment.start :])
+        result = deploy(run, self.stack, subject, is_base=False, verbose=self.verbose, resumes=resumes)
         entries, is_edited = journal.read(run.journal), digest_working_tree(self.stack) != self.files
         if is_edited:
             self.log(f"==> {_EDITED}")

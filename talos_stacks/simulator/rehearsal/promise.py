@@ -34,6 +34,8 @@ def broken_promises(
     }
     foreign = {entry["machine"] for entry in entries if entry.get("kubeadm")}
     outages, disturbed = _count_outages(entries, start), _with_faults(entries, start)
+    # With a real API server, only the kubelet journals a cordon, and it may stop before it has seen one.
+    sees_cordons = all("via" in entry for entry in entries if entry["event"] == JournalEvent.KUBELET_JOINED)
     spare = Counter(drains=kills, reboots=kills)
     for machine in History(entries, start).machines.values():
         name = hostnames[machine.name] if hostnames.get(machine.name) in steps else machine.name
@@ -48,7 +50,8 @@ def broken_promises(
             repeated = min(max(seen[key] - planned, 0), spare[key]) if planned else 0
             spare[key] -= repeated
             is_more = seen[key] - repeated > planned and (key == "erases" or not is_explained)
-            if is_more or (seen[key] < planned and is_finished and not is_explained):
+            is_fewer = seen[key] < planned and (sees_cordons or key != "drains")
+            if is_more or (is_fewer and is_finished and not is_explained):
                 yield f"{name} had {plural(seen[key], noun)}, but the plan has {planned}"
 
 

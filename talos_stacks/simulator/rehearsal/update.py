@@ -1,22 +1,60 @@
 """Run the updates of a rehearsal in its lab."""
 
+import json
+import subprocess
+import sys
+from dataclasses import replace
+
 from talos_stacks.cli.deployed.update import PULUMI_WRAPPER, UpdateResult, run_update
+from talos_stacks.simulator import journal
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.lab.exec import wrap_command
+from talos_stacks.simulator.rehearsal.promise import Promise, broken_promises
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile
 
 
-def deploy(run: Run, stack: StackFile, subject: str, *, is_base: bool, verbose: bool) -> UpdateResult:
+def deploy(
+    run: Run, stack: StackFile, subject: str, *, is_base: bool, verbose: bool, resumes: bool = False
+) -> UpdateResult:
     """Deploy a stack's foundation and then the stack, and stop at the first failure.
 
     ``subject`` names the version of the stack in titles. Pulumi's output is appended to the lab's engine log.
+    The update of a running cluster fails if it does not keep its plan. One that ``resumes`` may find steps done.
     """
     warnings: tuple[str, ...] = ()
     for layer in stack.deploy_order:
         pulumi = wrap_command(run, PULUMI_WRAPPER if layer.uses_port_forwards else ("pulumi",))
         title, options = f"==> updating {layer.name}: {subject}", ["--stack", layer.name]
+        plan = _preview_plan(run, stack) if layer is stack and not is_base else None
+        start = len(journal.read(run.journal))
         result = run_update(pulumi, options, title, run.engine_log, run.environment(), verbose=verbose, brief=is_base)
+        if plan is not None:
+            result = _check_plan(run, plan, start, result, resumes=resumes)
         warnings += result.warnings
         if result.code:
             return UpdateResult(result.code, result.cause, warnings)
     return UpdateResult(0, warnings=warnings)
+
+
+def _preview_plan(run: Run, stack: StackFile) -> Promise | None:
+    """Return the plan of `talos-stacks preview`, or None if no node runs yet. A failed preview plans nothing."""
+    if not any(entry["event"] == JournalEvent.RUNNING for entry in journal.read(run.journal)):
+        return None
+    command = [sys.executable, "-P", "-m", "talos_stacks.cli", "preview", "--output", "json"]
+    command += ["--project", str(stack.path.parent), "--stack", stack.name]
+    result = subprocess.run(wrap_command(run, command), env=run.environment(), capture_output=True, check=False)
+    try:
+        return list(json.loads(result.stdout)["plan"])
+    except (ValueError, LookupError):
+        return []
+
+
+def _check_plan(run: Run, plan: Promise, start: int, result: UpdateResult, *, resumes: bool) -> UpdateResult:
+    """Add the differences to the result. A warning about a node explains one, such as a skipped drain."""
+    warned = {warning.partition(" ")[0].removesuffix(":") for warning in result.warnings}
+    entries, is_finished = journal.read(run.journal), not (result.code or resumes)
+    if differences := "; ".join(broken_promises(plan, entries, start, is_finished=is_finished, excused=warned)):
+        cause = f"{result.cause}\nthe update did not keep its plan: {differences}".lstrip()
+        return replace(result, code=result.code or 1, cause=cause)
+    return result

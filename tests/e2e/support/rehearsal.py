@@ -16,6 +16,7 @@ from talos_stacks.health.reconfigure import RECONFIGURE
 from talos_stacks.simulator import control
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.lab.exec import wrap_command
+from talos_stacks.simulator.rehearsal.promise import Promise, broken_promises
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
 from tests.checkout import ROOT
@@ -195,6 +196,15 @@ class Rehearsal:
         return {
             kind_and_name(step["urn"]): step["op"] for step in steps if step["op"] not in {"same", "refresh", "read"}
         }
+
+    def plan(self) -> Promise:
+        """Return the steps that `talos-stacks preview` promises."""
+        return json.loads(self.cli_result("preview", "--output", "json").stdout)["plan"]
+
+    def assert_kept(self, plan: Promise, since: int, *, is_finished: bool = True, kills: int = 0) -> None:
+        """Assert that the drains, reboots and erasures in the journal are those of a plan."""
+        differences = list(broken_promises(plan, self.journal(), since, is_finished=is_finished, kills=kills))
+        assert not differences, differences
 
     def node(self, name: str) -> Json:
         """Return a node of the stack file."""

@@ -1,0 +1,106 @@
+"""An update takes each node down once, as its preview has promised, and leaves a held node alone."""
+
+import json
+
+import pytest
+
+from talos_stacks.simulator.rehearsal.replay import History
+from tests.e2e.support.rehearsal import Rehearsal
+
+pytestmark = pytest.mark.stack
+
+ENVIRONMENT = "apiVersion: v1alpha1\nkind: EnvironmentConfig\nvariables: {SITE: north}\n"
+DEAD, HEALTHY = "lab-worker-01", "lab-worker-02"
+
+
+def update(lab: Rehearsal, *arguments: str) -> History:
+    lab.save()
+    plan, since = lab.plan(), len(lab.journal())
+    lab.up(*arguments)
+    lab.assert_kept(plan, since)
+    assert lab.journal("violation") == []
+    return History(lab.journal(), since)
+
+
+def test_upgrades_and_config_take_one_reboot_and_a_held_node_catches_up(rehearsal: Rehearsal) -> None:
+    rehearsal.topology["rollout"] = {"timeout": 120}
+    rehearsal.save()
+    rehearsal.start()
+    rehearsal.up()
+    before = rehearsal.configurations()[DEAD]
+    rehearsal.power(DEAD, "off")
+    rehearsal.node(DEAD)["hold"] = True
+    rehearsal.topology["versions"]["talos"] = "v1.13.10"
+    rehearsal.patch("all/70-test.yaml", ENVIRONMENT)
+    history = update(rehearsal)
+    assert (history.drains, history.reboots) == (4, 4)
+    assert sum(entry["event"] == "vip-released" for entry in history.events) == 1
+    assert rehearsal.configurations()[DEAD] == before
+    notes = json.loads(rehearsal.cli_result("status", "--output", "json").stdout)["notes"]
+    assert f"{DEAD} is held; when the hold ends, `up` will install v1.13.10, update its machine config" in notes
+
+    rehearsal.power(DEAD, "on")
+    assert rehearsal.cli("preview", "--refresh").startswith(f"Held: {DEAD}, which misses a Talos upgrade and a config")
+    del rehearsal.node(DEAD)["hold"]
+    history = update(rehearsal)
+    assert (history.drains, history.reboots) == (1, 1)
+    assert rehearsal.cli("preview", "--refresh").endswith("no changes in lab\n")
+
+
+@pytest.mark.exhaustive
+def test_resize_and_both_upgrades_take_one_drain_and_spare_a_held_vm(tmp_path) -> None:
+    with Rehearsal(tmp_path, "homelab").deployed() as lab:
+        nodes = lab.topology["nodes"]
+        for node in nodes:
+            node["memory"] += 1024
+        nodes[-1]["hold"] = True
+        for software in ("talos", "kubernetes"):
+            minor, _, patch = lab.topology["versions"][software].rpartition(".")
+            lab.topology["versions"][software] = f"{minor}.{int(patch) + 1}"
+        lab.patch("all/70-test.yaml", "machine: {env: {SITE: north}}\n")
+        history = update(lab)
+        assert (history.drains, history.reboots) == (len(nodes) - 1, 2 * (len(nodes) - 1))
+        assert history.machines[nodes[-1]["name"]].steps == [] and lab.steps("--refresh") == {}
+        del nodes[-1]["hold"]
+        history = update(lab)
+        assert history.drains == 1 and lab.steps("--refresh") == {}
+        assert {machine.software.kubelet for machine in history.machines.values()} == {
+            lab.topology["versions"]["kubernetes"]
+        }
+
+
+@pytest.mark.exhaustive
+def test_config_that_breaks_a_node_in_its_upgrade_can_be_reverted(rehearsal: Rehearsal) -> None:
+    rehearsal.topology["nodes"] = [rehearsal.topology["nodes"][0], rehearsal.node(DEAD), rehearsal.node(HEALTHY)]
+    rehearsal.topology["rollout"] = {"timeout": 40}
+    rehearsal.save()
+    rehearsal.start()
+    rehearsal.up()
+    rehearsal.topology["versions"]["talos"] = "v1.13.10"
+    rehearsal.save()
+    route = "{network: 127.0.10.0/28, gateway: 127.0.10.99}"
+    rehearsal.patch(
+        "worker/70-test.yaml",
+        f"machine: {{env: {{A: b}}, network: {{interfaces: [{{interface: eth0, routes: [{route}]}}]}}}}",
+    )
+    since = len(rehearsal.journal())
+    assert DEAD in rehearsal.up(fails=True)
+    assert rehearsal.machines_with("reboot", since) == ["lab-controlplane-01", DEAD]
+    (rehearsal.project / "patches/worker/70-test.yaml").unlink()
+    rehearsal.up()
+    assert rehearsal.cli("preview", "--refresh").endswith("no changes in lab\n")
+
+
+@pytest.mark.exhaustive
+def test_worker_joins_while_a_change_waits_for_a_dead_one(rehearsal: Rehearsal) -> None:
+    rehearsal.topology["nodes"] = [rehearsal.topology["nodes"][0], rehearsal.node(DEAD), rehearsal.node(HEALTHY)]
+    rehearsal.topology["rollout"] = {"timeout": 40}
+    rehearsal.save()
+    rehearsal.start()
+    rehearsal.up()
+    rehearsal.power(DEAD, "off")
+    rehearsal.topology["nodes"].append(rehearsal.node(DEAD) | {"name": "new", "address": "127.0.10.23"})
+    rehearsal.save()
+    rehearsal.patch("worker/70-test.yaml", "machine: {sysctls: {vm.swappiness: '10'}}")
+    assert "`hold: true`" in rehearsal.up(fails=True)
+    assert rehearsal.machines()["new"]["joined"]

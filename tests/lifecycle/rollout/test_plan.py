@@ -1,0 +1,113 @@
+"""The steps that the plan gives each node."""
+
+from dataclasses import replace
+
+import pytest
+
+from talos_stacks.lifecycle.rollout.plan import Desired, NodeState, early_config, plan_rollout
+from talos_stacks.lifecycle.rollout.steps import StepKind
+from talos_stacks.machineconfig.config_images import kubernetes_images
+from talos_stacks.machineconfig.final_config import build_final_config
+from talos_stacks.machineconfig.plan import unchecked_plan
+from tests.components.rollout.support import CONTROL_PLANES, lab_topology, zoned_topology
+from tests.e2e.support.rehearsal import CHECKOUT
+
+NAME = CONTROL_PLANES[0]
+
+
+def document(text):
+    return lambda node: replace(node, config=f"{node.config}---\napiVersion: v1alpha1\n{text}\n")
+
+
+def replacing(old, new):
+    def edit(node):
+        assert old in node.config
+        config = node.config.replace(old, new)
+        return replace(node, config=config, kubernetes=kubernetes_images(config))
+
+    return edit
+
+
+def talos(version):
+    return lambda node: replace(replacing(":v1.13.9", f":{version}")(node), talos=(version, "id"))
+
+
+UPGRADE, MINOR_UPGRADE, KUBERNETES = talos("v1.13.10"), talos("v1.14.2"), replacing(":v1.36.2", ":v1.36.3")
+LIVE = document("kind: StaticHostConfig\nname: 192.0.2.1\nhostnames: [a]")
+REBOOT = document("kind: EnvironmentConfig\nvariables: {SITE: north}")
+NEWER_DOCUMENT = document("kind: SecurityProfileConfig\nworkloadIsolation: true")
+LINK = document("kind: DummyLinkConfig\nname: dummy1")
+FLAG = replacing("    scheduler:\n", "    scheduler:\n        env: {A: b}\n")
+ETCD = replacing("    etcd:\n", "    etcd:\n        image: registry.k8s.io/etcd:v3.6.9\n")
+
+
+@pytest.fixture(scope="module")
+def deployed():
+    plan, _ = unchecked_plan(lab_topology(), CHECKOUT / "patches")
+    config = build_final_config(plan.topology, plan.topology.node(NAME), plan.patches[NAME]).text
+    return NodeState("127.0.10.11", ("v1.13.9", "id"), kubernetes_images(config), config)
+
+
+def describe(steps):
+    flags = ("drains", "reboots", "erases", "is_tried")
+    return ", ".join(" ".join([step.kind, *(flag for flag in flags if getattr(step, flag))]) for step in steps)
+
+
+@pytest.mark.parametrize(
+    ("edits", "powers_off", "mode", "steps"),
+    [
+        ([], None, "auto", ""),
+        ([LIVE], None, "auto", "config"),
+        ([LINK], None, "auto", "config is_tried"),
+        ([LIVE], None, "reboot", "config drains reboots"),
+        ([REBOOT], None, "staged", "config"),
+        ([UPGRADE, KUBERNETES], None, "reboot", "upgrade drains reboots, kubernetes"),
+        ([UPGRADE, KUBERNETES, LIVE], None, "auto", "upgrade drains reboots, kubernetes, config"),
+        ([UPGRADE, REBOOT], None, "auto", "upgrade drains reboots, config"),
+        ([UPGRADE, REBOOT, KUBERNETES], None, "auto", "upgrade drains reboots, config, kubernetes"),
+        (
+            [UPGRADE, REBOOT, KUBERNETES, FLAG],
+            None,
+            "auto",
+            "upgrade drains reboots, kubernetes, config drains reboots",
+        ),
+        ([MINOR_UPGRADE, REBOOT], None, "auto", "upgrade drains reboots, config"),
+        ([MINOR_UPGRADE, NEWER_DOCUMENT], None, "auto", "upgrade drains reboots, config reboots"),
+        ([MINOR_UPGRADE, ETCD], None, "auto", "upgrade drains reboots, config reboots"),
+        ([UPGRADE, REBOOT], True, "auto", "machine drains reboots, upgrade reboots, config"),
+        ([REBOOT], True, "auto", "machine drains reboots, config reboots"),
+        ([UPGRADE], False, "auto", "machine, upgrade drains reboots"),
+    ],
+)
+def test_steps_that_take_a_node_down_share_one_drain(deployed, edits, powers_off, mode, steps):
+    node = deployed
+    for edit in edits:
+        node = edit(node)
+    machines = {} if powers_off is None else {NAME: powers_off}
+    desired = Desired({NAME: node}, lab_topology(rollout={"applyMode": mode}), machines=machines)
+    assert describe(plan_rollout({NAME: deployed}, desired).steps.get(NAME, ())) == steps
+
+
+def test_early_config_keeps_the_running_kubernetes_images(deployed):
+    assert early_config(deployed, KUBERNETES(REBOOT(deployed))) == REBOOT(deployed).config
+
+
+def test_nodes_are_listed_zone_by_zone_and_removals_come_last():
+    deployed = {name: NodeState(name) for name in ("a1", "b1", "b2", "old-name", "gone")}
+    deployed["b2"] = NodeState("b2", has_data=False)
+    nodes = {"a1": NodeState("a1"), "b1": NodeState("b1"), "b2": NodeState("b2"), "a2": NodeState("old-name")}
+    plan = plan_rollout(deployed, Desired(nodes, zoned_topology(("b1", "a1", "b2", "a2")), replaced={"a1"}))
+    assert [(name, describe(steps)) for name, steps in plan.steps.items()] == [
+        ("b2", "removal, join"),
+        ("a1", "removal drains erases, join"),
+        ("a2", "join"),
+        ("gone", "removal drains erases"),
+        ("old-name", "removal"),
+    ]
+
+
+def test_held_node_takes_no_step_and_lists_what_it_misses(deployed):
+    topology = lab_topology()
+    topology = topology.model_copy(update={"nodes": (topology.nodes[0].model_copy(update={"hold": True}),)})
+    plan = plan_rollout({NAME: deployed}, Desired({NAME: LIVE(UPGRADE(deployed))}, topology))
+    assert (plan.steps, plan.held) == ({}, {NAME: (StepKind.UPGRADE, StepKind.CONFIG)})
