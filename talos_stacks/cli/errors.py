@@ -1,7 +1,19 @@
 """The error that commands report to the user."""
 
+from talos_stacks.findings import FindingsError
+from talos_stacks.pulumi_cli.entrypoint import describe_internal_error
+
 NO_LAB_ON_WINDOWS = "the lab needs Linux or macOS; on Windows, use WSL 2. Real stacks do not need the lab."
 
 
 class CliError(Exception):
     """An error that the user can fix. Only its message is shown: one sentence, or one line per problem."""
+
+
+def describe_error(error: Exception) -> str:
+    """Return the message to show for any error. That of an unexpected error is left out, as it may quote a secret."""
+    if isinstance(error, CliError | FindingsError):
+        return str(error) or type(error).__name__
+    if isinstance(error, OSError) and error.strerror:
+        return f"{error.filename}: {error.strerror}" if error.filename else error.strerror
+    return describe_internal_error(error)

@@ -11,10 +11,9 @@ from keyword import iskeyword
 from types import ModuleType
 from typing import Any, NoReturn
 
-from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.errors import describe_error
 from talos_stacks.cli.output.terminal import colorize, print_result
-from talos_stacks.findings import FindingsError, nearest
-from talos_stacks.pulumi_cli.entrypoint import describe_internal_error
+from talos_stacks.findings import nearest
 
 COMMAND_GROUPS = {
     "Deploy": ("new", "check", "rehearse", "preview", "up", "status", "recover", "lab"),
@@ -34,7 +33,7 @@ COMMAND_GROUPS = {
     ),
     "Migrate": ("import", "export", "kubeadm"),
     "Project": ("update", "manifests", "pulumi", "schema", "completion"),
-    "Pipeline": ("take", "comment"),
+    "Pipeline": ("stacks", "take", "comment"),
 }
 """The commands, under their headings in `--help`, which describes only those of the first group.
 
@@ -219,15 +218,8 @@ def parser(commands: Sequence[str] = COMMANDS) -> argparse.ArgumentParser:
 
 
 def _report_error(error: Exception) -> int:
-    message = str(error) if isinstance(error, CliError | FindingsError) else _describe_unexpected(error)
-    lines = message.splitlines() or [type(error).__name__]
+    lines = describe_error(error).splitlines()
     sys.stderr.write(f"{colorize('error:', 'red', sys.stderr)} {lines[0]}\n")
     for line in lines[1:]:
         sys.stderr.write(f"  {line}\n")
     return 1
-
-
-def _describe_unexpected(error: Exception) -> str:
-    if isinstance(error, OSError) and error.strerror:
-        return f"{error.filename}: {error.strerror}" if error.filename else error.strerror
-    return describe_internal_error(error)

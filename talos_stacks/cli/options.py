@@ -76,6 +76,18 @@ def add_stack_option(parser: argparse.ArgumentParser, default: str = "all stacks
     )
 
 
+def add_all_option(parser: argparse.ArgumentParser, description: str) -> None:
+    """Add --all, for a command that otherwise works on one stack."""
+    parser.add_argument("--all", action="store_true", help=description)
+
+
+def reject_with_all(options: argparse.Namespace, *names: str) -> None:
+    """Raise CliError if --stack, or another of these options for one stack, is given together with --all."""
+    for name in ("stack", *names):
+        if getattr(options, name):
+            raise CliError(f"--{name.replace('_', '-')} is for one stack; remove it or --all")
+
+
 class _StoreOnce(argparse.Action):
     """Rejects an empty or repeated value. By default, argparse silently keeps the last one."""
 

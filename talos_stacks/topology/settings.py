@@ -10,6 +10,7 @@ from talos_stacks.topology.extensions import ALIASES
 from talos_stacks.topology.health_checks import HealthCheck, OrPresetName
 from talos_stacks.topology.image_source import Customization, InstallerName, InstallerTag, Repository, SchematicId
 from talos_stacks.topology.model import Model, reject
+from talos_stacks.topology.predecessors import Predecessors
 from talos_stacks.topology.talos_access import TalosRole
 from talos_stacks.topology.types import (
     AgeRecipient,
@@ -288,6 +289,9 @@ class Rollout(Model):
     accept_unreadable_secrets: Flag = False
     """Allow one update to enable encryption at rest, even though API servers without the key cannot read new Secrets
     in the meantime."""
+    after: Predecessors = ()
+    """The stacks that must take a change before this one, each as a name or with a soak. `talos-stacks up --all` and
+    the pipelines follow this order. A foundation precedes its clusters without an entry."""
 
 
 class Backup(Model):

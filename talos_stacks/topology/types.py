@@ -264,6 +264,9 @@ CountOrPercentage = Annotated[
     WithJsonSchema({"anyOf": [{"type": "integer", "minimum": 1}, {"type": "string", "pattern": f"^{_PERCENTAGE}$"}]}),
 ]
 Name = Annotated[str, *typed(matching(LABEL, "a valid name", _NAME_HINT), "", LABEL)]
+_STACK = r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}"
+_STACK_HINT = "use the <name> of Pulumi.<name>.yaml"
+StackName = Annotated[str, *typed(matching(_STACK, "a valid stack name", _STACK_HINT), "", _STACK)]
 _SECRET_NAME = r"[A-Za-z][A-Za-z0-9_-]*"  # noqa: S105
 _SECRET_NAME_HINT = "start with a letter, and use only letters, digits, - and _"  # noqa: S105
 

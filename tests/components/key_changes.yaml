@@ -352,6 +352,8 @@ elsewhere:
   platform.foundation: uses another stack's network; see test_foundation.py
   platform.gateway.id: as above
   platform.talosApi.open: a gateway has too few ports for this large network; see test_foundation.py
+  rollout.after.*.stack: orders whole stacks; see tests/cli/many_stacks
+  rollout.after.*.soak: as above
   waivers.*.check: an unused waiver is rejected, and a waiver is not a machine setting
   waivers.*.node: as above
   waivers.*.path: as above

@@ -18,6 +18,7 @@ from talos_stacks.cli.output.terminal import colorize, print_json, print_result,
 from talos_stacks.cli.project.all_stacks import cross_stack_warnings, orphaned_patches, shared_findings
 from talos_stacks.cli.project.foundations import check_cluster_foundation, foundation_findings
 from talos_stacks.cli.project.keys import key_errors, key_warnings, missing_secrets
+from talos_stacks.cli.project.stack_order import check_stack_order
 from talos_stacks.cli.project.stackfile import StackFile, read
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
 from talos_stacks.findings import Finding, format_path, plural
@@ -151,7 +152,7 @@ def _check(file: StackFile, without_secrets: bool) -> _StackResult:
         *(missing if without_secrets else ()),
         *(validation.secrets_source.missing if validation.secrets_source else ()),
     )
-    errors = (*key_errors(file, plan), *check_cluster_foundation(file, plan.topology), *findings)
+    errors = (*key_errors(file, plan), *check_cluster_foundation(file, plan.topology), *check_stack_order(file, plan.topology), *findings)
     return _finish_result(file, plan, warnings, errors if without_secrets else (*missing, *errors))
 
 

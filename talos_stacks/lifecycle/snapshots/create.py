@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
@@ -15,6 +15,7 @@ from talos_stacks.lifecycle.snapshots.encryption import encrypt
 from talos_stacks.lifecycle.snapshots.errors import BrokenStreamError, NoHealthyVoterError, SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 
+_NAME = "{cluster}-%Y%m%dT%H%M%SZ.db.age"
 _PROMPT = 2.0
 """Seconds after which the members that have responded are tried before those that have not."""
 
@@ -47,7 +48,7 @@ async def take_snapshot(
     The default name has the cluster and the time. If a member's stream breaks, the next member is tried.
     Raises SnapshotError, in which case nothing is stored.
     """
-    name = name or f"{cluster}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}.db.age"
+    name = name or datetime.now(UTC).strftime(_NAME.format(cluster=cluster))
     failed, unhealthy = list[str](), list[str]()
     async with (
         wait_options.client_pool(credentials) as client_pool,
@@ -68,6 +69,15 @@ async def take_snapshot(
     if not failed:
         raise NoHealthyVoterError("\n".join(["cannot take a snapshot: etcd has no healthy voter", *unhealthy]))
     raise SnapshotError("\n".join(["no etcd member returned a complete snapshot", *failed, *unhealthy]))
+
+
+def newest_snapshot_time(cluster: str, storage: SnapshotStorage) -> datetime | None:
+    """Return when a cluster's newest snapshot with a default name was taken. Raises SnapshotError."""
+    times = []
+    for name in storage.names():
+        with suppress(ValueError):  # the file is another cluster's, or no snapshot
+            times.append(datetime.strptime(name, _NAME.format(cluster=cluster)).replace(tzinfo=UTC))
+    return max(times, default=None)
 
 
 async def _voters(

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO
 from urllib.parse import urlsplit
 
-from talos_stacks.clients.object_store import UPLOAD_CONCURRENCY, describe_error, download_options, upload_options
+from talos_stacks.clients.object_store import UPLOAD_CONCURRENCY, describe_error, download_options, probe_options, upload_options
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 
 if TYPE_CHECKING:
@@ -45,6 +45,17 @@ class SnapshotStorage:
             store, prefix = self._bucket(self.to, upload_options())
             with _translate_errors(self.to, "write"):
                 _obstore().put(store, f"{prefix}/{name}".lstrip("/"), file, max_concurrency=UPLOAD_CONCURRENCY)
+
+    def names(self) -> list[str]:
+        """Return the names of the stored files."""
+        if not self.to.startswith(S3):
+            folder = self.base / self.to
+            with _translate_errors(self.to, "list"):
+                return [path.name for path in folder.iterdir()] if folder.exists() else []
+        store, prefix = self._bucket(self.to, probe_options())
+        with _translate_errors(self.to, "list"):
+            objects = _obstore().list_with_delimiter(store, prefix or None)["objects"]
+        return [item["path"].rpartition("/")[2] for item in objects]
 
     def location_of(self, name: str) -> str:
         """Return the path or URL of the snapshot with this name."""

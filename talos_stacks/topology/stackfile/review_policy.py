@@ -109,6 +109,7 @@ _CLUSTER = _keys(
     kubeadm=_keys("upTo", review="nodes configuration evidence", waivers=_keys("check object reason")),
     rollout=_keys(
         "applyMode rebootMode workersAtOnce soak timeout staged acceptQuorumLoss acceptUnreadableSecrets",
+        after=_keys("stack soak"),  # A preview does not read these stacks.
         drain=_keys("timeout onTimeout"),
         healthCheckTimeout=Permission.ALLOWED,
         tryTimeout=Permission.ALLOWED,

@@ -4,13 +4,16 @@ import argparse
 from concurrent.futures import ThreadPoolExecutor
 
 from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
+    add_all_option,
     add_command,
     add_output_option,
     add_stack_option,
     add_talosconfig_option,
+    reject_with_all,
     selected_stack,
     selected_stack_ref,
 )
@@ -38,9 +41,13 @@ has the reason.
 If etcd runs but no member has a leader, the summary reads "etcd has lost quorum" (`quorum` is false in
 JSON). A finding names the control planes to bring back, and the command to restore etcd if they are lost.
 
+--all prints one row for each stack instead; docs/how-to/many-clusters.md#see-them-all describes its columns.
+A stack that cannot be read or reached gets a row with the reason, and the exit code is then 1.
+
 For logs, use `talosctl -n ADDRESS logs SERVICE` or `talosctl -n ADDRESS dmesg --follow`."""
 _EPILOG = """examples:
   talos-stacks status --stack prod
+  talos-stacks status --all
   talos-stacks status --stack prod --watch
   talos-stacks status --stack prod --output json
   talos-stacks status --stack prod --output html > prod.html
@@ -57,6 +64,7 @@ def add(parsers: Parsers) -> None:
         parsers, "status", run, summary="show node, etcd and Kubernetes health", about=_ABOUT, epilog=_EPILOG
     )
     add_stack_option(parser, SINGLE_STACK)
+    add_all_option(parser, "show one row for each stack of the project")
     add_talosconfig_option(parser)
     parser.add_argument("--watch", action="store_true", help="refresh until interrupted")
     parser.add_argument(
@@ -71,6 +79,13 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Show the status once, or repeatedly with --watch."""
+    if options.all:
+        reject_with_all(options, "talosconfig")
+        if options.output == "html":
+            raise CliError("--output html is for one stack; with --all, use text or json")
+        from talos_stacks.cli.commands.status.overview import show_all  # slow to import
+
+        return show_all(options)
     stack = selected_stack_ref(options)
     if not stack.path.is_file():  # report a missing stack file before looking for Pulumi
         stack = selected_stack(options)

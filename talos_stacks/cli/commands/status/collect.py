@@ -46,6 +46,11 @@ class ClusterObservation:
     cut_off: frozenset[str] = frozenset()
     """The names of the nodes that respond, but whose kubelet has stopped renewing its Lease."""
 
+    @property
+    def is_unreachable(self) -> bool:
+        """Whether no node has responded."""
+        return all(report.unknown and not report.maintenance for report in self.machines.values())
+
 
 @dataclass(frozen=True)
 class NoKubeconfig:

@@ -51,6 +51,11 @@ class DesiredState:
         except CliError as error:
             return cls(topology, context.state, {}, str(error).splitlines()[0])
 
+    @property
+    def secrets(self) -> Mapping[str, str]:
+        """The decrypted secrets in the stack's config."""
+        return self.state.config if self.state else {}
+
     def config_state(self, node: Node, report: NodeReport) -> str | None:
         """Return how a node's config compares with the last applied one, or None if that is unknown."""
         applied = self.state.configurations.get(node.name) if self.state else None

@@ -3,9 +3,10 @@
 import argparse
 import asyncio
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import Future
 from dataclasses import asdict
+from pathlib import Path
 from typing import Any
 
 from talos_stacks.cli.commands.status.collect import observe_cluster
@@ -32,25 +33,35 @@ _ENDPOINT_STATES = {True: "is reachable", False: "is unreachable", None: "was no
 
 def show(options: argparse.Namespace, stack: StackFile, resources: Future[backend.Resources] | None) -> int:
     """Print the status and return the exit code. ``resources`` is the state being read, or None with a talosconfig."""
+    context, desired = load_desired(stack, resources.result if resources else options.talosconfig)
+    return run_async(lambda: _poll_and_print(options, desired, stack, context.credentials))
+
+
+def load_desired(stack: StackFile, source: Callable[[], backend.Resources] | Path) -> tuple[ClusterContext, DesiredState]:
+    """Render a stack, with the credentials from its decrypted resources or from a talosconfig. Raises CliError."""
     plan, errors = unchecked_plan(load_topology(stack), stack.patches)
-    if resources is None:
-        context = ClusterContext.of(stack, plan.topology, running_configs.read_talosconfig(options.talosconfig))
+    if isinstance(source, Path):
+        context = ClusterContext.of(stack, plan.topology, running_configs.read_talosconfig(source))
     else:
         needs_secrets = plan.secrets or PLATFORMS[plan.topology.platform.kind].secrets
         secrets = backend.secret_config(stack) if needs_secrets and stack.may_have_secrets else {}
-        context = ClusterContext.of(stack, plan.topology, state.from_resources(stack, resources.result(), secrets))
-    desired = DesiredState.of(context, plan, errors)
-    return run_async(lambda: _poll_and_print(options, desired, stack, context.credentials))
+        context = ClusterContext.of(stack, plan.topology, state.from_resources(stack, source(), secrets))
+    return context, DesiredState.of(context, plan, errors)
+
+
+def clear_screen(options: argparse.Namespace) -> None:
+    """Clear the terminal before each table of --watch."""
+    if options.watch and options.output == "text" and supports_color(sys.stdout):
+        sys.stdout.write("\x1b[H\x1b[2J")
 
 
 async def _poll_and_print(
     options: argparse.Namespace, desired: DesiredState, stack: StackFile, credentials: Credentials
 ) -> int:
     while True:
-        observed = await observe_cluster(desired.topology, credentials, desired.state.config if desired.state else {})
+        observed = await observe_cluster(desired.topology, credentials, desired.secrets)
         status = Status.of(stack.name, desired, observed, lambda: backend.is_updating(stack))
-        if options.watch and options.output == "text" and supports_color(sys.stdout):
-            sys.stdout.write("\x1b[H\x1b[2J")
+        clear_screen(options)
         if options.output == "json":
             print_json(asdict(status))
         elif options.output == "html":
@@ -62,7 +73,7 @@ async def _poll_and_print(
         if not options.watch:
             break
         await asyncio.sleep(options.interval)
-    if all(report.unknown and not report.maintenance for report in observed.machines.values()):
+    if observed.is_unreachable:
         raise CliError(f"no node of {stack.name} is reachable")
     return 2 if status.findings or status.todo else 0
 

@@ -10,17 +10,14 @@ from talos_stacks.topology.model import Model
 from talos_stacks.topology.node import Node, Platform, PortForwardMode
 from talos_stacks.topology.platforms.scaleway.node import BlockVolume, FilesystemVolume, Id, RootVolume, ScalewayNode
 from talos_stacks.topology.role import MachineType
-from talos_stacks.topology.types import Address, Text, matching, typed
+from talos_stacks.topology.types import Address, StackName, Text, matching, typed
 from talos_stacks.topology.volume import LocalVolume, SizedDisk, Volume
 
 _ZONE = r"[a-z]{2}-[a-z]{3}-[1-9]"
 _BUCKET = r"[a-z0-9]([a-z0-9-]{1,61}[a-z0-9])"
-_STACK = r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}"
-_STACK_HINT = "use the <name> of Pulumi.<name>.yaml"
 _BUCKET_HINT = "use 3 to 63 lowercase letters, digits and hyphens"
 
 Zone = Annotated[str, *typed(matching(_ZONE, "a Scaleway zone", "use a zone such as fr-par-1"), "fr-par-1", _ZONE)]
-StackName = Annotated[str, *typed(matching(_STACK, "a valid stack name", _STACK_HINT), "staging-foundation", _STACK)]
 Bucket = Annotated[str, *typed(matching(_BUCKET, "a valid bucket name", _BUCKET_HINT), "talos-images", _BUCKET)]
 Policy = Literal["enforced", "optional"]
 

@@ -1,0 +1,55 @@
+"""`talos-stacks stacks`: list the stacks that `--all` selects, in their order."""
+
+import argparse
+from typing import Any
+
+from talos_stacks.cli.options import Parsers, add_command, add_output_option, resolve_project
+from talos_stacks.cli.output.terminal import print_json, print_result, warn
+from talos_stacks.cli.project.stack_order import StackOrder
+
+_ABOUT = """List the stacks that --all selects, in the order in which `up --all` changes them: each after its
+foundation and after the stacks in its `rollout.after`. This reads only the project's files.
+
+Outside a lab, the stack `lab` is left out if its nodes have loopback addresses."""
+_EPILOG = """examples:
+  talos-stacks stacks
+  talos-stacks stacks --with-backup
+
+exit codes:
+  0  success
+  1  error; see stderr
+  2  a stack file or the order is invalid; the stacks are still listed"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    summary = "list the stacks in the order of their rollout"
+    parser = add_command(parsers, "stacks", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser.add_argument("--with-backup", action="store_true", help="list only the clusters that have `backup`")
+    add_output_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Print the stacks."""
+    order = StackOrder.read(resolve_project(options))
+    entries = [_entry(order, name) for name in order.names]
+    if options.with_backup:
+        entries = [entry for entry in entries if entry["backup"]]
+    if options.output == "json":
+        print_json({"stacks": entries})
+    else:
+        for entry in entries:
+            print_result(entry["stack"])
+    errors = order.errors()
+    for error in errors:
+        warn(error)
+    return 2 if errors else 0
+
+
+def _entry(order: StackOrder, name: str) -> dict[str, Any]:
+    topology = order.stacks[name].topology
+    return {
+        "stack": name,
+        "after": [{"stack": other, "soak": soak} for other, soak in order.predecessors(name).items()],
+        "backup": bool(topology and topology.backup),
+    }

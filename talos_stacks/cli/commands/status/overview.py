@@ -1,0 +1,173 @@
+"""`status --all`: one row for each stack."""
+
+import argparse
+import sys
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+from talos_stacks.cli.commands.status.collect import observe_cluster
+from talos_stacks.cli.commands.status.desired import DIFFERS
+from talos_stacks.cli.commands.status.display import clear_screen, load_desired
+from talos_stacks.cli.commands.status.evaluate import Status
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed.cluster_context import run_async
+from talos_stacks.cli.deployed.each_stack import Unreadable, read_each
+from talos_stacks.cli.options import resolve_project
+from talos_stacks.cli.output.table import format_cell, format_table
+from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
+from talos_stacks.cli.project.stack_order import StackOrder
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.findings import plural
+from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.settings import storage_for
+from talos_stacks.topology import Topology
+
+Row = dict[str, Any]
+
+_AT_ONCE = 16
+_LINES_PER_STACK = 3
+_EMPTY: Mapping[str, Any] = {
+    **dict.fromkeys(("stack", "state", "error", "talos", "kubernetes", "nodes", "healthyNodes", "etcd")),
+    **dict.fromkeys(("pending", "drift", "snapshot", "nextCertificate")),
+    "findings": (),
+}
+"""The keys of a row. None means that the value is unknown, or does not apply."""
+
+
+def show_all(options: argparse.Namespace) -> int:
+    """Print the rows once, or repeatedly with --watch, and return the exit code."""
+    order = StackOrder.read(resolve_project(options))
+    for error in order.order_errors():
+        warn(error)
+    while True:
+        results = read_each(_read_row, order.folder, order.names, at_once=_AT_ONCE)
+        rows = [_complete_row(name, result) for name, result in results.items()]
+        clear_screen(options)
+        if options.output == "json":
+            print_json({"stacks": rows})
+        else:
+            for line in _format_rows(rows):
+                print_result(line)
+        sys.stdout.flush()
+        if not options.watch:
+            break
+        time.sleep(options.interval)
+    if any(row["error"] for row in rows):
+        return 1
+    return 2 if any(row["findings"] or row["pending"] for row in rows) else 0
+
+
+def _complete_row(name: str, result: Row | Unreadable) -> Row:
+    if isinstance(result, Unreadable):
+        return {**_EMPTY, "stack": name, "state": "unreadable", "error": result.error}
+    return {**_EMPTY, "stack": name, **result}
+
+
+def _read_row(stack: StackFile) -> Row:
+    if not stack.has_cluster:
+        return {"state": "foundation", "pending": None if backend.decrypted_resources(stack) else ["create it"]}
+    context, desired = load_desired(stack, lambda: backend.decrypted_resources(stack))
+    observed = run_async(lambda: observe_cluster(desired.topology, context.credentials, desired.secrets))
+    status = Status.of(stack.name, desired, observed, lambda: backend.is_updating(stack))
+    certificate, expiry = min(status.cluster["certificates"].items(), key=lambda item: item[1])
+    row: Row = {
+        "nodes": len(status.nodes),
+        "pending": None if desired.error_summary else status.todo,
+        "snapshot": _read_snapshot(stack, desired.topology),
+        "nextCertificate": {"name": certificate, "expires": expiry},
+        "findings": status.findings,
+    }
+    if observed.is_unreachable:
+        return row | {"state": "unreachable", "error": f"no node of {stack.name} is reachable"}
+    return row | {
+        "state": _state(status),
+        "talos": status.cluster["talos"],
+        "kubernetes": status.cluster["kubernetes"],
+        "healthyNodes": sum(bool(node["ready"] and node["kubernetesReady"]) for node in status.nodes),
+        "etcd": {key: status.cluster[key] for key in ("members", "voters", "quorum")},
+        "drift": [node["name"] for node in status.nodes if node["configState"] == DIFFERS],
+    }
+
+
+def _state(status: Status) -> str:
+    if status.findings:
+        return "findings"
+    return "pending" if status.todo else "ok"
+
+
+def _read_snapshot(stack: StackFile, topology: Topology) -> Row | None:
+    if topology.backup is None:
+        return None
+    snapshot: Row = dict.fromkeys(("taken", "ageSeconds", "error"))
+    try:
+        taken = newest_snapshot_time(topology.name, storage_for(topology.backup, stack.folder))
+    except SnapshotError as error:
+        return snapshot | {"error": str(error)}
+    if taken is None:
+        return snapshot
+    return snapshot | {"taken": taken.isoformat(), "ageSeconds": max(0, int((datetime.now(UTC) - taken).total_seconds()))}
+
+
+def _format_rows(rows: Sequence[Row]) -> Iterator[str]:
+    """Yield the table, in which the reason follows the state of an unreadable stack, and then the findings."""
+    if not rows:
+        yield "the project has no stack but the simulated one; see it with `talos-stacks lab run -- talos-stacks status`"
+        return
+    heading, *lines = format_table([_cells(row) for row in rows])
+    yield heading
+    for row, line in zip(rows, lines, strict=True):
+        yield f"{line}: {row['error'].splitlines()[0]}" if row["state"] == "unreadable" else line
+    details = [colorize(f"{row['stack']}: {line}", "yellow") for row in rows for line in _details(row)]
+    if details:
+        yield from ("", *details)
+
+
+def _cells(row: Row) -> dict[str, str]:
+    columns = ("talos", "kubernetes", "healthy", "etcd", "pending", "drift", "snapshot", "nextExpiry")
+    cells = {"stack": row["stack"], "state": row["state"], **dict.fromkeys(columns, "")}
+    if row["nodes"] is None:
+        return cells | {"pending": _count(row["pending"]) if row["pending"] else ""}
+    return cells | {
+        "talos": format_cell(row["talos"]),
+        "kubernetes": format_cell(row["kubernetes"]),
+        "healthy": "unknown" if row["healthyNodes"] is None else f"{row['healthyNodes']}/{row['nodes']}",
+        "etcd": _format_etcd(row["etcd"]),
+        "pending": _count(row["pending"]),
+        "drift": _count(row["drift"]),
+        "snapshot": _format_snapshot(row["snapshot"]),
+        "nextExpiry": "{expires} {name}".format_map(row["nextCertificate"]),
+    }
+
+
+def _count(items: Sequence[str] | None) -> str:
+    return "unknown" if items is None else str(len(items))
+
+
+def _format_etcd(etcd: Row | None) -> str:
+    if etcd and etcd["quorum"] is False:
+        return "no quorum"
+    return plural(etcd["voters"], "voter") if etcd and etcd["members"] else "unknown"
+
+
+def _format_snapshot(snapshot: Row | None) -> str:
+    if snapshot is None:
+        return "no backup"
+    if snapshot["taken"] is None:
+        return "unknown" if snapshot["error"] else "none"
+    age = timedelta(seconds=snapshot["ageSeconds"])
+    if age.days >= 2:
+        return f"{age.days} d ago"
+    hours = age // timedelta(hours=1)
+    return f"{hours} h ago" if hours else f"{age // timedelta(minutes=1)} min ago"
+
+
+def _details(row: Row) -> Iterator[str]:
+    lines = [*(row["error"] or "").splitlines()[1:], *row["findings"]]
+    yield from lines[:_LINES_PER_STACK]
+    if hidden := lines[_LINES_PER_STACK:]:
+        yield f"and {len(hidden)} more; see `talos-stacks status --stack {row['stack']}`"
+    if row["snapshot"] and row["snapshot"]["error"]:
+        yield row["snapshot"]["error"]

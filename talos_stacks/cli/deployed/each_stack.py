@@ -1,0 +1,79 @@
+"""Read several stacks concurrently.
+
+This takes processes, not threads: the address map is global to a process, and two clusters may use the same addresses.
+"""
+
+import multiprocessing
+import os
+import signal
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import Future, ProcessPoolExecutor
+from concurrent.futures.process import BrokenProcessPool
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeVar
+
+from talos_stacks.cli.deployed.backend import pulumi_executable
+from talos_stacks.cli.errors import describe_error
+from talos_stacks.cli.project.environment import restore_environment
+from talos_stacks.cli.project.stackfile import StackFile, read
+
+T = TypeVar("T")
+
+PREVIEWS_AT_ONCE = min(8, (os.cpu_count() or 1) + 1)
+"""A preview keeps a core busy, and needs several hundred megabytes."""
+_START_METHOD = "fork" if sys.platform == "linux" else "spawn"
+"""A fork saves each process the imports, which take longer than reading a small cluster. It is unsafe on macOS."""
+
+
+@dataclass(frozen=True)
+class Unreadable:
+    """The reason why a stack could not be read."""
+
+    error: str
+
+
+def read_each(
+    function: Callable[[StackFile], T], folder: Path, names: Sequence[str], *, at_once: int
+) -> dict[str, T | Unreadable]:
+    """Call a module-level function for each stack, and return the results in the order of ``names``."""
+    if not names:
+        return {}
+    restore_environment(folder)
+    pulumi_executable()  # installs it once
+    context = multiprocessing.get_context(_START_METHOD)
+    with ProcessPoolExecutor(min(at_once, len(names)), context, _exit_on_interrupt) as pool:
+        futures = {name: pool.submit(_read_one, function, folder, name) for name in names}
+        return {name: _result(future) for name, future in futures.items()}
+
+
+@contextmanager
+def own_environment() -> Iterator[None]:
+    """Undo the block's changes to the environment, so that a variable for one stack does not reach the next."""
+    before = dict(os.environ)
+    try:
+        yield
+    finally:
+        os.environ.clear()
+        os.environ.update(before)
+
+
+def _exit_on_interrupt() -> None:
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+
+
+def _read_one(function: Callable[[StackFile], T], folder: Path, name: str) -> T | Unreadable:
+    try:
+        with own_environment():
+            return function(read(name, folder))
+    except Exception as error:  # one stack must not hide the others
+        return Unreadable(describe_error(error))
+
+
+def _result(future: Future[T | Unreadable]) -> T | Unreadable:
+    try:
+        return future.result()
+    except BrokenProcessPool:
+        return Unreadable("a process that read the stacks was killed; check this machine's memory, and try again")

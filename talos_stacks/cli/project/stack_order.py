@@ -1,0 +1,123 @@
+"""The stacks that `--all` selects, and the order in which they take a change."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.project.foundations import read_foundation
+from talos_stacks.cli.project.stackfile import StackFile, read
+from talos_stacks.findings import Finding, FindingsError, did_you_mean
+from talos_stacks.project import is_simulated, stack_names
+from talos_stacks.topology import Topology, TopologyError, load
+
+
+@dataclass(frozen=True)
+class ProjectStack:
+    """One stack of a project. A foundation has no ``topology``, and an invalid stack has only its ``error``."""
+
+    name: str
+    topology: Topology | None = field(default=None, repr=False)
+    error: str = ""
+
+    @classmethod
+    def read(cls, name: str, folder: Path) -> "ProjectStack":
+        """Read and validate a stack file."""
+        try:
+            file = read(name, folder)
+            read_foundation(file)
+            return cls(name, load(file.cluster) if file.has_cluster else None)
+        except TopologyError as error:
+            return cls(name, error=file.format_findings(error.findings))
+        except (CliError, FindingsError) as error:
+            return cls(name, error=str(error))
+
+    @property
+    def after(self) -> dict[str, int]:
+        """The soak of each stack in ``rollout.after``, in seconds."""
+        return {entry.stack: entry.soak for entry in self.topology.rollout.after} if self.topology else {}
+
+    @property
+    def foundation(self) -> str | None:
+        """The other stack that has this cluster's foundation."""
+        name = self.topology.platform.foundation_stack if self.topology else None
+        return None if name == self.name else name
+
+    @property
+    def is_lab_example(self) -> bool:
+        """Whether this is the stack ``lab`` with loopback addresses, which exists only on simulated machines."""
+        if self.name != "lab" or self.topology is None:
+            return False
+        return all(node.address.is_loopback for node in self.topology.nodes)
+
+
+class StackOrder:
+    """The order of a project's stacks. An invalid order still lists every stack, so that each can be inspected."""
+
+    def __init__(self, folder: Path, stacks: Mapping[str, ProjectStack]) -> None:
+        self.folder = folder
+        self.stacks = stacks
+
+    @classmethod
+    def read(cls, folder: Path) -> "StackOrder":
+        """Read all stack files. Raises CliError if there are none."""
+        stacks = {name: ProjectStack.read(name, folder) for name in stack_names(folder)}
+        if not stacks:
+            raise CliError(f"there is no stack file in {folder}; create Pulumi.NAME.yaml from one of the examples")
+        return cls(folder, stacks)
+
+    @property
+    def names(self) -> list[str]:
+        """The stacks that `--all` selects, each after its predecessors."""
+        named = {name for stack in self.stacks.values() for name in stack.after}
+        names = [name for name, stack in self.stacks.items() if not stack.is_lab_example or name in named]
+        # A stack has all predecessors of its predecessors, and so more than any of them.
+        return sorted(self.stacks if is_simulated() else names, key=lambda name: (len(self._paths(name)), name))
+
+    def predecessors(self, name: str) -> dict[str, int]:
+        """Return the stacks that precede a stack, directly or not, each with the longest soak that applies to it.
+
+        The soaks of a stack in between count too, because that stack may not get the change.
+        """
+        earlier = self._paths(name).keys() - {name}
+        soaks = [self.stacks[follower].after for follower in (name, *earlier)]
+        return {other: max(soak.get(other, 0) for soak in soaks) for other in self.names if other in earlier}
+
+    def findings(self, name: str) -> Iterator[Finding]:
+        """Report the entries of a stack's ``rollout.after`` that name no stack, or that form a cycle."""
+        for index, other in enumerate(self.stacks[name].after):
+            path = ("rollout", "after", index)
+            if other not in self.stacks:
+                message = f"is not a stack of this project{did_you_mean(other, self.stacks.keys() - {name})}"
+                yield Finding.at(path, other, message, f"remove it, or create Pulumi.{other}.yaml")
+            elif other == name:
+                yield Finding.at(path, other, "is this stack", "remove it, or override a shared value with `after: []`")
+            elif cycle := self._paths(other).get(name):
+                message = f"forms the cycle {' after '.join((name, other, *cycle))}"
+                yield Finding.at(path, other, message, "remove one of these entries")
+
+    def order_errors(self) -> list[str]:
+        """Return the findings of all stacks, each with its file and line."""
+        return [str(read(name, self.folder).locate(item)) for name in self.names for item in self.findings(name)]
+
+    def errors(self) -> list[str]:
+        """Return the errors of the stack files and of the order."""
+        return [*dict.fromkeys(stack.error for stack in self.stacks.values() if stack.error), *self.order_errors()]
+
+    def _paths(self, name: str) -> dict[str, tuple[str, ...]]:
+        """Return each predecessor of a stack, with the shortest chain of stacks that leads to it."""
+        paths: dict[str, tuple[str, ...]] = {}
+        queue = [name]
+        for current in queue:
+            stack = self.stacks[current]
+            for other in (*stack.after, stack.foundation):
+                if other and other in self.stacks and other not in paths:
+                    paths[other] = (*paths.get(current, ()), other)
+                    queue.append(other)
+        return paths
+
+
+def check_stack_order(file: StackFile, topology: Topology) -> Iterator[Finding]:
+    """Report the errors in a cluster's ``rollout.after``."""
+    if topology.rollout.after:
+        yield from StackOrder.read(file.folder).findings(file.name)
