@@ -133,6 +133,7 @@ talhelper: setup
 bench: setup tools ## benchmark preview, creation, upgrade and status with up to 500 nodes; takes half an hour
 	@$(BIN)/python -m tools.bench
 	@$(BIN)/python -m tools.bench.day_two
+	@$(BIN)/python -m tools.bench.many_clusters
 	@$(BIN)/python -m tools.bench.snapshot --output docs/reference/performance.md
 	@$(BIN)/python -m tools.bench.render --write $(if $(AGAINST),--against "$(AGAINST)") \
 		--talhelper "$$($(BIN)/python -m tests.migration.talos.programs | tail -n 1)"

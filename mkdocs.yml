@@ -51,6 +51,7 @@ nav:
       - how-to/raise-contract.md
       - how-to/health-checks.md
       - how-to/rollout-order.md
+      - how-to/many-clusters.md
       - how-to/etcd.md
       - how-to/secrets.md
       - how-to/single-sign-on.md

@@ -1,11 +1,13 @@
-# List your stacks in .stacks, and use this file from another project, where a merge request cannot change it.
+# Use this file from another project, where a merge request cannot change it.
 # docs/how-to/ci.md describes that, and the variables.
 stages: [validate, preview, plan, apply, drift]
 
+# --all takes the stacks and their order from the project. With names instead, each stack gets its own jobs, variables
+# and approval, and the order is up to whoever approves.
 .stacks:
   parallel:
     matrix:
-      - STACK: [prod] # the stacks to preview, apply and check for drift
+      - STACK: ["--all"]
 
 .job:
   image: python:3.13-trixie # includes git and make
@@ -84,21 +86,26 @@ plan:
   stage: plan
   rules:
     - if: $CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
-      changes: ["**/*.yaml", "**/*.yml", "patches/**/*", "talos-stacks.json"]
+      changes: &inputs ["**/*.yaml", "**/*.yml", "patches/**/*", "talos-stacks.json"]
   resource_group: $STACK
   environment: *reads
   script:
     - pipelines/run plan "$STACK"
   artifacts:
-    paths: [plan-$STACK.json]
+    paths: ["plan-*.json"]
     expire_in: 1 day
 
 apply:
   extends: .closed
   stage: apply
+  timeout: 6h
   rules:
+    - if: >-
+        $CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH &&
+        $TALOS_STACKS_UNATTENDED == "yes" && $STACK == "--all"
+      changes: *inputs
     - if: $CI_PIPELINE_SOURCE == "push" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
-      changes: ["**/*.yaml", "**/*.yml", "patches/**/*", "talos-stacks.json"]
+      changes: *inputs
       when: manual
   dependencies: [plan]
   resource_group: $STACK # one at a time, across pipelines
@@ -110,10 +117,21 @@ apply:
 drift:
   extends: .closed
   stage: drift
-  rules:
+  rules: &scheduled
     # A Developer can schedule any unprotected branch.
     - if: $CI_PIPELINE_SOURCE == "schedule" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
   resource_group: $STACK
   environment: *reads
   script:
     - pipelines/run drift "$STACK"
+
+# It has no resource group, so that a long rollout does not delay a backup.
+snapshot:
+  extends: .closed
+  stage: drift
+  rules: *scheduled
+  environment:
+    name: backup/$STACK
+    action: access
+  script:
+    - pipelines/run snapshot "$STACK"

@@ -1,4 +1,4 @@
-# Every night: report drift in an issue, and close the issue when the drift is gone.
+# Every night: report each stack's drift in an issue, and close the issue when the drift is gone.
 name: drift
 on:
   schedule:
@@ -12,22 +12,17 @@ concurrency:
 jobs:
   drift:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 60
     environment: preview
     permissions:
       contents: read
       issues: write
-    strategy:
-      fail-fast: false
-      matrix:
-        stack: [prod] # the stacks to check for drift
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - run: pipelines/run drift "$STACK"
+      - run: pipelines/run drift --all
         env:
-          STACK: ${{ matrix.stack }}
           GITHUB_TOKEN: ${{ github.token }}
           PULUMI_BACKEND_URL: ${{ vars.PULUMI_BACKEND_URL }}
           PULUMI_CONFIG_PASSPHRASE: ${{ secrets.PULUMI_CONFIG_PASSPHRASE }}

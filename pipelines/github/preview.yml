@@ -1,4 +1,4 @@
-# Comment on a pull request with the preview of each stack. The job has secrets, so it runs the target branch's code
+# Comment on a pull request with the preview of all stacks. The job has secrets, so it runs the target branch's code
 # and workflow, and takes only the stack files and patches from the pull request.
 name: preview
 on:
@@ -15,25 +15,20 @@ jobs:
     # Forks get no secrets.
     if: github.event.pull_request.head.repo.full_name == github.repository
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 60
     environment: preview
     permissions:
       contents: read
       pull-requests: write
-    strategy:
-      fail-fast: false
-      matrix:
-        stack: [prod] # the stacks to preview
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           ref: refs/heads/main
           fetch-depth: 0 # all branches, including the pull request's
           persist-credentials: false
-      - run: pipelines/run request "$REQUEST" "$STACK"
+      - run: pipelines/run request "$REQUEST" --all
         env:
           REQUEST: ${{ github.event.pull_request.head.sha }}
-          STACK: ${{ matrix.stack }}
           GITHUB_TOKEN: ${{ github.token }}
           PULUMI_BACKEND_URL: ${{ vars.PULUMI_BACKEND_URL }}
           PULUMI_CONFIG_PASSPHRASE: ${{ secrets.PULUMI_CONFIG_PASSPHRASE }}

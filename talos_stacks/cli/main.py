@@ -33,7 +33,7 @@ COMMAND_GROUPS = {
     ),
     "Migrate": ("import", "export", "kubeadm"),
     "Project": ("update", "manifests", "pulumi", "schema", "completion"),
-    "Pipeline": ("stacks", "take", "comment"),
+    "Pipeline": ("take", "comment", "stacks"),
 }
 """The commands, under their headings in `--help`, which describes only those of the first group.
 

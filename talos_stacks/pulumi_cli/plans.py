@@ -55,17 +55,21 @@ def _plan(stack: PulumiStack, file: Path, flags: Sequence[str]) -> list[str]:
 
 
 def _apply(stack: PulumiStack, file: Path, flags: Sequence[str]) -> list[str]:
-    update = ["up", "--yes", "--skip-preview"]
+    return ["up", "--yes", "--skip-preview", *enforcing_options(stack, file, flags)]
+
+
+def enforcing_options(stack: PulumiStack, file: Path, flags: Sequence[str]) -> list[str]:
+    """Return the options that hold ``pulumi up FLAGS`` to a saved plan. Raises PulumiError if it is known to differ."""
     planned = _read_summary(file)
     if planned is None:
-        return [*update, "--plan", str(file)]
+        return ["--plan", str(file)]
     current = _summarize(stack, flags)
     if planned != current:
         differences = sorted(set(planned[_STEPS_KEY]) ^ set(current[_STEPS_KEY]))
         lines = [f"  {'no longer' if step in planned[_STEPS_KEY] else 'not'} planned: {step}" for step in differences]
         headline = f"{file}: stack {stack.name} changed after this plan was made; nothing was applied. Run plan again"
         raise PulumiError("\n".join([headline, *(lines or ["  the stack file or a file in patches/ differs"])]))
-    return update
+    return []
 
 
 def _read_summary(file: Path) -> dict[str, Any] | None:
@@ -88,7 +92,7 @@ def _summarize(stack: PulumiStack, flags: Sequence[str]) -> dict[str, Any]:
         for step in preview.get("steps") or ()
         if step["op"] != "same"
     )
-    return {_STEPS_KEY: steps, "files": digest_files(find_project(), stack.short_name)}
+    return {_STEPS_KEY: steps, "files": digest_files(stack.folder or find_project(), stack.short_name)}
 
 
 def digest_files(folder: Path, stack: str) -> str:

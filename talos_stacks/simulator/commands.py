@@ -87,6 +87,14 @@ def _start(options: argparse.Namespace) -> int:
     return 0
 
 
+def _add(options: argparse.Namespace) -> int:
+    run, stack = _lab_and_stack(options)
+    guests = [read(name, stack.path.parent) for name in options.guests]
+    lifecycle.start(run, stack, _print)
+    lifecycle.add_guests(run, stack, guests, _print)
+    return 0
+
+
 def _rehearse(options: argparse.Namespace) -> int:
     if options.snapshot is None:
         if options.identity:
@@ -194,6 +202,7 @@ def _join(options: argparse.Namespace) -> int:
 HANDLERS: Mapping[str, Callable[[argparse.Namespace], int]] = {
     "rehearse": _rehearse,
     "start": _start,
+    "add": _add,
     "status": _status,
     "shell": _shell,
     "run": _run,

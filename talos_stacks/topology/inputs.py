@@ -804,6 +804,17 @@ class PlacementGroupsArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
+class PredecessorArgs:
+    """A stack that must be up to date and healthy before `talos-stacks up --all` changes this one."""
+
+    stack: str
+    """The name of another stack of this project."""
+    soak: int | None = None
+    """How long that stack must have run its latest change, in seconds. If it turns unhealthy while it is watched,
+    the rollout stops."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class PreflightWaiverArgs:
     """Accepts the findings of one migration preflight check, for one object or for all."""
 
@@ -950,6 +961,9 @@ class RolloutArgs:
     accept_unreadable_secrets: bool | None = field(default=None, metadata={"key": "acceptUnreadableSecrets"})
     """Allow one update to enable encryption at rest, even though API servers without the key cannot read new Secrets
     in the meantime."""
+    after: Sequence[str | PredecessorArgs] | None = None
+    """The stacks that must take a change before this one, each as a name or with a soak. `talos-stacks up --all` and
+    the pipelines follow this order. A foundation precedes its clusters without an entry."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -5,7 +5,12 @@ from typing import Any
 
 from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
-from talos_stacks.cli.commands.status.evaluate import _cluster_findings, _file_findings, _pending_changes
+from talos_stacks.cli.commands.status.evaluate import (
+    _cluster_findings,
+    _file_findings,
+    _pending_changes,
+    rollout_blockers,
+)
 from talos_stacks.clients.talos.models import EtcdMember
 from talos_stacks.health.etcd_maintenance import EtcdReport
 from talos_stacks.health.members import EtcdCluster, NodeView
@@ -29,6 +34,19 @@ def test_unknown_etcd_state_of_a_reachable_node_is_reported() -> None:
     assert etcd_findings(NodeReport(version="v1.13.9")) == [
         "etcd: the state of cp-01 is unknown: etcd has no leader; check its console"
     ]
+
+
+def test_dead_node_blocks_later_stacks_unless_it_is_held() -> None:
+    def is_blocking(hold: bool) -> bool:
+        cluster = valid()
+        worker = next(node for node in cluster["nodes"] if node["role"] == "worker")
+        worker["hold"] = hold
+        topology = load(cluster)
+        reports = {node.name: NodeReport("no connection") for node in topology.nodes}
+        observed = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), {})
+        return any(worker["name"] in line for line in rollout_blockers(DesiredState(topology, None, {}), observed))
+
+    assert is_blocking(hold=False) and not is_blocking(hold=True)
 
 
 def test_leftover_and_failed_vms_are_reported() -> None:

@@ -51,6 +51,9 @@ def check(block: Block, tmp_path: Path, capsys: pytest.CaptureFixture[str]):
         platform = yaml.safe_load(text)["config"].get("talos-stacks:cluster", {}).get("platform", {})
         if foundation := platform.get("foundation"):
             (tmp_path / f"Pulumi.{foundation}.yaml").write_text(stack_files(block.page)[foundation])
+        for other in (item for item in blocks(block.page, "yaml") if "after:" in text and item != block):
+            if header := STACK_FILE.match(other.text):  # rollout.after names the page's other stacks
+                (tmp_path / f"Pulumi.{header['stack']}.yaml").write_text(other.text)
         code = main(["check", "--project", str(tmp_path), "--without-secrets", "--output", "json"])
         output = capsys.readouterr()
         assert code != 1, output.err

@@ -98,28 +98,30 @@ def test_merge_request_gets_one_comment_and_merge_applies_the_plan(lab: Rehearsa
     gitlab.commit(checkout)
     (checkout / "pipelines/run").unlink()  # so that the request's attributes apply, as in a fresh clone
     gitlab.git(checkout, "checkout", "--force", "request")
-    result, texts = run_job(lab, tmp_path, target, "preview: [lab]", host="gitlab")
+    result, texts = run_job(lab, tmp_path, target, "preview: [--all]", host="gitlab")
     assert result.returncode == 0, result.stdout + result.stderr
     assert "the program of the request" not in (lab.project / "__main__.py").read_text()
     assert (lab.project / "merged-later").exists() and not (lab.project / "cli").exists()
     assert (lab.project / PATCH_FILE).read_text() == SYSCTL_PATCH
     ((comment,),) = texts.values()
-    assert comment["body"].startswith("<!-- talos-stacks preview lab -->\n### lab: changes to 2 nodes\n")
-    assert f"`{PATCH_FILE}:3`" in comment["body"]
+    assert comment["body"].startswith(
+        "<!-- talos-stacks preview all stacks -->\n### `all stacks`: changes to 1 stack\n"
+    )
+    assert f"lab (2 nodes)  {PATCH_FILE}:3`" in comment["body"]
     assert 'machine.sysctls["vm.own"] (secret): changed' in comment["body"]
 
     gitlab.commit(checkout)
     before, state = len(lab.journal()), backend_files(lab)
-    result, _ = run_job(lab, tmp_path, *MERGED, "plan: [lab]", host="gitlab")
+    result, _ = run_job(lab, tmp_path, *MERGED, "plan: [--all]", host="gitlab")
     assert result.returncode == 0, result.stdout + result.stderr
     assert state and backend_files(lab) == state, "the plan job must work with read-only access"
-    plan = lab.run.project / "plan-lab.json"
+    plan = lab.project / "plan-lab.json"
     steps = json.loads(plan.read_text())["resourcePlans"]
     assert [
         plan_entry["steps"] for urn, plan_entry in steps.items() if urn.endswith("ConfigurationApply::lab-worker-01")
     ] == [["update"]]
     EXPOSED.append((plan.name, plan.read_bytes()))
-    result, _ = run_job(lab, tmp_path, *MERGED, "apply: [lab]", host="gitlab")
+    result, _ = run_job(lab, tmp_path, *MERGED, "apply: [--all]", host="gitlab")
     assert result.returncode == 0, result.stdout + result.stderr
     changed = {entry["machine"] for entry in lab.journal()[before:] if entry["event"] == "configuration"}
     assert changed == {"lab-worker-01", "lab-worker-02"}
@@ -127,7 +129,7 @@ def test_merge_request_gets_one_comment_and_merge_applies_the_plan(lab: Rehearsa
 
 def test_drift_job_opens_an_issue(lab: Rehearsal, secrets: dict[bytes, str], tmp_path: Path) -> None:
     or_skip(gitlab_ci_local)
-    result, texts = run_job(lab, tmp_path, *SCHEDULED, "drift: [lab]", host="gitlab")
+    result, texts = run_job(lab, tmp_path, *SCHEDULED, "drift: [--all]", host="gitlab")
     assert (result.returncode, texts) == (0, {}), result.stdout + result.stderr
     text = lab.configurations()["lab-worker-01"].replace(
         "disableManifestsDirectory: true", "disableManifestsDirectory: false"

@@ -15,11 +15,7 @@ REQUEST = {
 _ORIGIN = "https://gitlab.example.net/we/clusters.git"
 LOCAL_ORIGIN = {"GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": "url../.insteadOf", "GIT_CONFIG_VALUE_0": _ORIGIN}
 """The variables with which a job fetches from the clone itself."""
-_PIPELINE = """
-include: { local: pipelines/gitlab.yml }
-.stacks:
-  parallel: { matrix: [{ STACK: [lab] }] }
-"""
+_PIPELINE = "include: { local: pipelines/gitlab.yml }\n"
 
 
 def clone(folder: Path) -> str:

@@ -56,7 +56,7 @@ JOBS_WITH_SECRETS = {name: job for name, job in JOBS.items() if "environment" in
 
 
 def test_gitlab_jobs_with_secrets_use_no_untrusted_output() -> None:
-    assert set(JOBS_WITH_SECRETS) == {"preview", "plan", "apply", "drift"}
+    assert set(JOBS_WITH_SECRETS) == {"preview", "plan", "apply", "drift", "snapshot"}
     for job in JOBS_WITH_SECRETS.values():
         assert job["cache"] == [] and job["variables"]["GIT_STRATEGY"] == "clone"
         assert set(job["dependencies"]) <= set(JOBS_WITH_SECRETS)
@@ -70,13 +70,14 @@ def test_only_gitlab_apply_job_gets_write_credentials() -> None:
     assert {name: job["environment"] for name, job in JOBS_WITH_SECRETS.items()} == {
         **dict.fromkeys(("preview", "plan", "drift"), read_only),
         "apply": "production/$STACK",
+        "snapshot": {"name": "backup/$STACK", "action": "access"},
     }
 
 
 def test_github_jobs_with_secrets_restore_no_cache() -> None:
     jobs = [job for path in WORKFLOWS for job in yaml.safe_load(path.read_text())["jobs"].values()]
     with_secrets = [job for job in jobs if "secrets." in json.dumps(job)]
-    assert len(with_secrets) == 5 and all("environment" in job for job in with_secrets)
+    assert len(with_secrets) == 6 and all("environment" in job for job in with_secrets)
     for step in (step for job in with_secrets for step in job["steps"]):
         assert not step.get("uses", "").startswith("actions/cache")
         assert "setup-" not in step.get("uses", "") or step["with"]["cache"] is False
@@ -85,7 +86,15 @@ def test_github_jobs_with_secrets_restore_no_cache() -> None:
 def test_github_steps_that_run_pulumi_download_plugins_with_a_token() -> None:
     jobs = [job for path in WORKFLOWS for job in yaml.safe_load(path.read_text())["jobs"].values()]
     steps = [step for job in jobs for step in job["steps"] if "PULUMI_BACKEND_URL" in step.get("env", {})]
-    assert [step["env"].get("GITHUB_TOKEN") for step in steps] == ["${{ github.token }}"] * 4
+    assert [step["env"].get("GITHUB_TOKEN") for step in steps] == ["${{ github.token }}"] * 5
+
+
+def test_jobs_with_secrets_take_the_stacks_from_the_project() -> None:
+    workflows = [yaml.safe_load(path.read_text()) for path in (ROOT / "pipelines/github").glob("*.yml")]
+    jobs = [job for workflow in workflows for job in workflow["jobs"].values() if "environment" in job]
+    assert [job for job in jobs if "strategy" in job] == []
+    assert [step["run"].split()[-1] for job in jobs for step in job["steps"] if "run" in step] == ["--all"] * 5
+    assert all(job["parallel"] == {"matrix": [{"STACK": ["--all"]}]} for job in JOBS_WITH_SECRETS.values())
 
 
 def test_operator_refreshes_authenticates_and_polls_at_its_default_interval() -> None:

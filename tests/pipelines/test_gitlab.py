@@ -15,12 +15,12 @@ from tests.pipelines.npm import gitlab_ci_local, or_skip
 
 @pytest.fixture(scope="module")
 def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A clone with one more commit, which changes a patch."""
+    """A clone with one more commit, which changes a shared file."""
     folder = tmp_path_factory.mktemp("project")
     shutil.copytree(ROOT / "pipelines", folder / "pipelines")
     clone(folder)
-    (folder / "patches/all").mkdir(parents=True)
-    (folder / "patches/all/70-own.yaml").touch()
+    (folder / "shared").mkdir(parents=True)
+    (folder / "shared/base.yaml").touch()
     commit(folder)
     return folder
 
@@ -39,18 +39,20 @@ def jobs(project: Path, **variables: str) -> dict[str, str]:
     return {job["name"]: job["when"] for job in json.loads(result.stdout) if job["when"] != "never"}
 
 
+UNATTENDED = {"TALOS_STACKS_UNATTENDED": "yes"}
 WITHOUT_SECRETS = {"files": "on_success", "rehearse: [lab]": "on_success"}
 
 
 @pytest.mark.parametrize(
     ("variables", "expected"),
     [
-        (REQUEST, {**WITHOUT_SECRETS, "preview: [lab]": "on_success"}),
+        (REQUEST, {**WITHOUT_SECRETS, "preview: [--all]": "on_success"}),
         ({**REQUEST, "CI_MERGE_REQUEST_SOURCE_PROJECT_ID": "13"}, WITHOUT_SECRETS),
         ({**REQUEST, "CI_MERGE_REQUEST_TARGET_BRANCH_NAME": "mine"}, WITHOUT_SECRETS),
-        ({"CI_COMMIT_BRANCH": "main"}, {"plan: [lab]": "on_success", "apply: [lab]": "manual"}),
-        ({"CI_COMMIT_BRANCH": "mine"}, {}),
-        ({"CI_PIPELINE_SOURCE": "schedule"}, {"drift: [lab]": "on_success"}),
+        ({"CI_COMMIT_BRANCH": "main"}, {"plan: [--all]": "on_success", "apply: [--all]": "manual"}),
+        ({"CI_COMMIT_BRANCH": "main", **UNATTENDED}, {"plan: [--all]": "on_success", "apply: [--all]": "on_success"}),
+        ({"CI_COMMIT_BRANCH": "mine", **UNATTENDED}, {}),
+        ({"CI_PIPELINE_SOURCE": "schedule"}, {"drift: [--all]": "on_success", "snapshot: [--all]": "on_success"}),
         ({"CI_PIPELINE_SOURCE": "schedule", "CI_COMMIT_BRANCH": "mine"}, {}),
     ],
 )

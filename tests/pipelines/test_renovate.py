@@ -99,3 +99,9 @@ def test_renovate_reads_every_pipeline_and_the_dockerfile() -> None:
     pipelines = [path.as_posix() for path in FILES if path.parts[0] == "pipelines" and path.suffix in (".yml", ".yaml")]
     assert pipelines and all(re.search(pattern, path) for path in pipelines)
     assert "dockerfile" in CONFIG["enabledManagers"]
+
+
+@pytest.mark.parametrize("name", ["siderolabs/talos", "kubernetes/kubernetes"])
+def test_renovate_reads_shared_files(name: str) -> None:
+    (manager,) = (manager for manager in CONFIG["customManagers"] if manager.get("depNameTemplate") == name)
+    assert re.search(manager["managerFilePatterns"][0].strip("/"), "shared/base.yaml")

@@ -166,14 +166,15 @@ def test_shared_change_is_judged_for_a_linked_or_invalid_stack(project: Path, na
     assert take(project) == code and changed(project) == []
 
 
-def test_rejection_is_posted_instead_of_a_preview(project: Path) -> None:
+@pytest.mark.parametrize(("stack", "subject"), [("prod", "prod"), ("--all", "all stacks")])
+def test_rejection_is_posted_instead_of_a_preview(stack: str, subject: str, project: Path) -> None:
     propose(project, {FILE: REDIRECTED})
     with serving() as api:
         environment = {"PATH": os.environ["PATH"], **api.gitlab()}
-        result = subprocess.run([project / "pipelines/run", "request", "request", "prod"], env=environment)
+        result = subprocess.run([project / "pipelines/run", "request", "request", stack], env=environment)
         ((comment,),) = api.texts.values()
     assert result.returncode == 3
-    assert comment["body"].startswith("<!-- talos-stacks preview prod -->") and "needs review" in comment["body"]
+    assert comment["body"].startswith(f"<!-- talos-stacks preview {subject} -->") and "needs review" in comment["body"]
 
 
 def test_pulumi_reads_the_values_that_were_checked(project: Path, tmp_path: Path) -> None:

@@ -4,7 +4,7 @@ import os
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -54,6 +54,10 @@ class BenchLab:
     def start(self) -> None:
         """Start the simulator and create an empty stack."""
         self._lab("start", topologies.STACK)
+
+    def add(self, stacks: Sequence[str]) -> None:
+        """Start the simulator with the machines of other stacks of the project too."""
+        self._lab("add", topologies.STACK, *stacks)
 
     def rewrite(self) -> None:
         """Rewrite the stack file after a change to ``topology``, and reload it in the lab."""

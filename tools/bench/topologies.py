@@ -37,6 +37,13 @@ def cluster(nodes: int) -> dict[str, Any]:
     }
 
 
+def single_node_cluster(number: int) -> dict[str, Any]:
+    """Return one of several clusters that can share a lab. The first has the name of the lab's stack."""
+    topology = cluster(4) | {"name": STACK if number == 1 else f"{STACK}-{number}"}
+    del topology["network"]["vip"]
+    return topology | {"allowSchedulingOnControlPlanes": True, "nodes": [_node("controlplane", number)]}
+
+
 def _node(role: str, number: int) -> dict[str, Any]:
     subnet, host = divmod(number - 1, _WORKERS_PER_SUBNET)
     address = f"127.20.1.{number}" if role == "controlplane" else f"127.20.{2 + subnet}.{host + 1}"
@@ -57,4 +64,4 @@ def write(folder: Path, topology: dict[str, Any]) -> None:
 def write_stack(folder: Path, topology: dict[str, Any]) -> None:
     """Write the stack file of a project."""
     config = {"config": {"talos-stacks:cluster": topology}}
-    (folder / f"Pulumi.{STACK}.yaml").write_text(yaml.safe_dump(config, sort_keys=False))
+    (folder / f"Pulumi.{topology['name']}.yaml").write_text(yaml.safe_dump(config, sort_keys=False))

@@ -152,7 +152,12 @@ def _check(file: StackFile, without_secrets: bool) -> _StackResult:
         *(missing if without_secrets else ()),
         *(validation.secrets_source.missing if validation.secrets_source else ()),
     )
-    errors = (*key_errors(file, plan), *check_cluster_foundation(file, plan.topology), *check_stack_order(file, plan.topology), *findings)
+    errors = (
+        *key_errors(file, plan),
+        *check_cluster_foundation(file, plan.topology),
+        *check_stack_order(file, plan.topology),
+        *findings,
+    )
     return _finish_result(file, plan, warnings, errors if without_secrets else (*missing, *errors))
 
 

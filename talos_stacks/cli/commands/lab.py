@@ -34,6 +34,10 @@ def _add_words(parser: argparse.ArgumentParser) -> None:
     )
 
 
+def _add_guests(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("guests", nargs="+", metavar="OTHER", help="another stack of the project")
+
+
 def _add_keep(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--keep", action="store_true", help="keep the lab's folder with the journal, logs and state")
 
@@ -87,6 +91,7 @@ class Action:
 
 ACTIONS = (
     Action("start", "start a stack's lab without deploying anything"),
+    Action("add", "add the machines of other bare-metal stacks to a lab, to try --all", "east west", _add_guests),
     Action(
         "status",
         "show machines, active faults and invariant violations",

@@ -3,6 +3,7 @@
 Secrets pass through pipes and stay in memory. They never appear in an argument, a file or a message.
 """
 
+import json
 import os
 import shutil
 import subprocess
@@ -56,6 +57,15 @@ def secret_config(stack: StackRef) -> dict[str, str]:
         for key, entry in entries.items()
         if isinstance(entry, dict) and entry.get("secret")
     }
+
+
+def history(stack: StackRef, count: int) -> list[dict[str, Any]]:
+    """Return the newest entries of a stack's history, the newest first."""
+    output = _run(pulumi_executable(), stack, "stack", "history", "--json", "--page-size", str(count))
+    try:
+        return list(json.loads(output))
+    except ValueError:
+        raise CliError(f"`pulumi stack history` printed no JSON for stack {stack.name}") from None
 
 
 def create_stack(stack: StackRef) -> None:

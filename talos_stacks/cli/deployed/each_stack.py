@@ -7,10 +7,9 @@ import multiprocessing
 import os
 import signal
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
-from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
@@ -49,25 +48,13 @@ def read_each(
         return {name: _result(future) for name, future in futures.items()}
 
 
-@contextmanager
-def own_environment() -> Iterator[None]:
-    """Undo the block's changes to the environment, so that a variable for one stack does not reach the next."""
-    before = dict(os.environ)
-    try:
-        yield
-    finally:
-        os.environ.clear()
-        os.environ.update(before)
-
-
 def _exit_on_interrupt() -> None:
     signal.signal(signal.SIGINT, signal.SIG_DFL)
 
 
 def _read_one(function: Callable[[StackFile], T], folder: Path, name: str) -> T | Unreadable:
     try:
-        with own_environment():
-            return function(read(name, folder))
+        return function(read(name, folder))
     except Exception as error:  # one stack must not hide the others
         return Unreadable(describe_error(error))
 

@@ -9,7 +9,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO
 from urllib.parse import urlsplit
 
-from talos_stacks.clients.object_store import UPLOAD_CONCURRENCY, describe_error, download_options, probe_options, upload_options
+from talos_stacks.clients.object_store import (
+    UPLOAD_CONCURRENCY,
+    describe_error,
+    download_options,
+    probe_options,
+    upload_options,
+)
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from pathlib import Path
 
@@ -21,6 +21,7 @@ from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.kubeadm.reading import KUBEADM_VARIABLE, read_cluster_configuration, runs_older_etcd
 from talos_stacks.simulator.lab import plugins, project
 from talos_stacks.simulator.lab.bmcs import check_bmcs
+from talos_stacks.simulator.lab.guests import check_guests, guests_of, hosted_stacks
 from talos_stacks.simulator.networking import namespace, network
 from talos_stacks.simulator.run import FORMAT, Run
 from talos_stacks.simulator.settings import HOME, is_enabled, speed
@@ -66,6 +67,15 @@ def start(
                 log(f"==> {run} crashed: {reason}; starting a new one")
             _create(run, stack, log, snapshot, upcoming)
         _init_pulumi_stacks(run, stack)
+
+
+def add_guests(run: Run, stack: StackFile, guests: Sequence[StackFile], log: Log) -> None:
+    """Give a running lab the machines and empty Pulumi stacks of other stacks. Raises LabError."""
+    by_name = {guest.name: guest for guest in (*guests_of(run, stack), *guests) if guest.name != stack.name}
+    check_guests(stack, [*by_name.values()], is_isolated=bool(run.settings()["sealed"]))
+    run.save(guests=[*by_name])
+    switch(run, stack, log)
+    log(f"==> {run} has the machines of {join_names([stack.name, *by_name])}")
 
 
 def switch(run: Run, stack: StackFile, log: Log) -> None:
@@ -142,7 +152,7 @@ def _prepare_migration(run: Run, stack: StackFile, log: Log) -> None:
 
 def _write_environment(run: Run, stack: StackFile, pulumi: Path) -> None:
     """Write what commands in the lab use: wrapper scripts, plugins and the copy of the project."""
-    plugins.write(run, pulumi, [layer.path for layer in stack.deploy_order])
+    plugins.write(run, pulumi, [layer.path for layer in hosted_stacks(run, stack)])
     plugins.link_user_plugins(run)
     run.save(real_plugins=plugins.uses_real_plugins())
     project.write(stack, run, stack.path.parent)
@@ -168,8 +178,8 @@ def report_ignored_variables(run: Run, log: Log) -> None:
 
 
 def _init_pulumi_stacks(run: Run, stack: StackFile) -> None:
-    """Create the empty Pulumi stacks of a stack and its foundation in the lab's backend, unless they exist."""
-    for name in (layer.name for layer in stack.deploy_order):
+    """Create the empty Pulumi stacks of a lab in its backend, unless they exist."""
+    for name in (layer.name for layer in hosted_stacks(run, stack)):
         if list((run.folder / "state").rglob(f"stacks/**/{name}.json")):
             continue
         command = [str(run.bin / "pulumi"), "stack", "init", name]

@@ -28,6 +28,7 @@ from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab import plugins
 from talos_stacks.simulator.lab.bmcs import redirect_bmcs
+from talos_stacks.simulator.lab.guests import guests_of, hosted_stacks
 from talos_stacks.simulator.lab.health_checks import fit_checks
 from talos_stacks.simulator.lab.passphrase import Passphrase
 from talos_stacks.simulator.run import Run
@@ -54,7 +55,7 @@ ENCRYPTION_KEYS = ("secretsprovider", "encryptedkey", "encryptionsalt")
 
 
 def write(stack: StackFile, run: Run, root: Path = DATA) -> None:
-    """Write Pulumi.yaml, the stack file and its foundation's stack file into the lab's project folder."""
+    """Write Pulumi.yaml and the files of the lab's stacks into the lab's project folder."""
     project = _load(root / "Pulumi.yaml")
     project["main"] = str((root / str(project.get("main") or ".")).resolve())
     runtime = project.get("runtime")
@@ -63,7 +64,7 @@ def write(stack: StackFile, run: Run, root: Path = DATA) -> None:
         options["virtualenv"] = str(root / options["virtualenv"])
     project["plugins"] = plugins.plugin_declarations(run)
     _dump(project, run.project / "Pulumi.yaml")
-    for layer in stack.deploy_order:
+    for layer in hosted_stacks(run, stack):
         _copy(layer, run, root)
 
 
@@ -245,7 +246,8 @@ def add_machines(stack: StackFile, run: Run) -> list[str]:
     addresses = {machine["address"] for machine in machines}
     # A machine that may be configured does not move to another address. The program rejects that change.
     in_use = {it["name"] for it in machines if it["role"] or (it["stage"] == "off" and it.get("installed", True))}
-    new = [entry for entry in stack.hardware() if entry["address"] not in addresses and entry["name"] not in in_use]
+    wanted = [entry for cluster in (stack, *guests_of(run, stack)) for entry in cluster.hardware()]
+    new = [entry for entry in wanted if entry["address"] not in addresses and entry["name"] not in in_use]
     for hardware in new:
         control.delete_machine(hardware["name"], at=run.socket)  # an unused one at the node's previous address
         control.create_machine(hardware, at=run.socket)

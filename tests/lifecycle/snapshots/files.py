@@ -9,6 +9,7 @@ from datetime import timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from unittest.mock import patch
+from urllib.parse import parse_qs
 
 from talos_stacks.clients import object_store
 from tests.serving import serve_in_thread
@@ -89,7 +90,18 @@ class _Handler(BaseHTTPRequestHandler):
         tag = "CompleteMultipartUploadResult"
         return self.respond(200, f"<{tag}><ETag>tag</ETag></{tag}>".encode())
 
+    def list_objects(self) -> None:
+        path, _, query = self.path.partition("?")
+        (prefix,) = parse_qs(query).get("prefix", [""])
+        keys = (name.removeprefix(f"{path}/") for name in self.server.bucket.objects)
+        fields = "<Size>1</Size><LastModified>2026-12-01T00:00:00Z</LastModified>"
+        listed = (key for key in keys if key.startswith(prefix) and "/" not in key.removeprefix(prefix))
+        contents = "".join(f"<Contents><Key>{key}</Key>{fields}</Contents>" for key in listed)
+        self.respond(200, f"<ListBucketResult>{contents}</ListBucketResult>".encode())
+
     def do_GET(self) -> None:
+        if "delimiter=" in self.path:
+            return self.list_objects()
         if self.path not in self.server.bucket.objects:
             return self.respond(404, b"<Error><Code>NoSuchKey</Code></Error>")
         headers = {"Last-Modified": "Tue, 01 Dec 2026 00:00:00 GMT"}

@@ -1,6 +1,6 @@
 """Snapshot storage in folders and buckets holds complete files only."""
 
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from unittest.mock import patch
 
@@ -8,6 +8,7 @@ import obstore
 import pytest
 
 from talos_stacks.clients import object_store
+from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from tests.lifecycle.snapshots.files import bucket
@@ -95,6 +96,18 @@ def test_file_system_errors_are_reported_with_the_path(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(SnapshotError, match=r"cannot write .*file"):
         store(SnapshotStorage("file", tmp_path), b"small")
+
+
+@pytest.mark.usefixtures("credentials")
+@pytest.mark.parametrize("location", ["backups", "s3://backups", "s3://backups/all/"])
+def test_newest_snapshot_is_found_among_those_of_other_clusters(location: str, tmp_path: Path) -> None:
+    with bucket() as s3:
+        storage = SnapshotStorage(location, tmp_path, s3.url, "here")
+        assert newest_snapshot_time("east", storage) is None
+        for name in ("east-20260102T030405Z", "east-20250101T000000Z", "east-2-20270101T000000Z", "east-notes"):
+            with storage.writing(f"{name}.db.age") as file:
+                file.write(b"whole")
+        assert newest_snapshot_time("east", storage) == datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 
 
 def load(storage: SnapshotStorage) -> bytes:

@@ -3,12 +3,14 @@
 import argparse
 
 from talos_stacks.cli.commands.preview import json_format, markdown, pulumi_preview, text
+from talos_stacks.cli.commands.preview.all_stacks import preview_all
 from talos_stacks.cli.commands.preview.changes import summarize
 from talos_stacks.cli.deployed import state
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
     SINGLE_STACK,
     Parsers,
+    add_all_option,
     add_command,
     add_output_option,
     add_stack_option,
@@ -26,9 +28,13 @@ the Pulumi state and its passphrase or key.
 objects. A manually edited machine config is reverted by `up --refresh`, or when the files change it.
 Unreachable nodes are listed.
 
+--all previews every stack of the project concurrently, and states each change once, with the stacks that
+get it. A stack that cannot be read is listed with the reason.
+
 Markdown output is a merge request comment, truncated to fit GitHub's size limit."""
 _EPILOG = """examples:
   talos-stacks preview --stack prod
+  talos-stacks preview --all
   talos-stacks preview --stack prod --output markdown > comment.md
 
 exit codes:
@@ -43,12 +49,15 @@ def add(parsers: Parsers) -> None:
         parsers, "preview", run, summary="summarize what the next `up` will do", about=_ABOUT, epilog=_EPILOG
     )
     add_stack_option(parser, SINGLE_STACK)
+    add_all_option(parser, "preview all stacks of the project")
     parser.add_argument("--refresh", action="store_true", help="query the nodes and the platform for drift")
     add_output_option(parser, "markdown")
 
 
 def run(options: argparse.Namespace) -> int:
     """Combine Pulumi's preview with the machine configs in the state, and print the result."""
+    if options.all:
+        return preview_all(options)
     stack = selected_stack(options)
     digest = pulumi_preview.run_preview(stack, *(["--refresh"] if options.refresh else []))
     summary = summarize(stack, digest, query_nodes=options.refresh)

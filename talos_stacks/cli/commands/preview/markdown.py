@@ -4,12 +4,13 @@ Text from stack files, patches, nodes and providers appears only as code, so it 
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from talos_stacks.cli.commands.preview.changes import Preview, ValueChange
 from talos_stacks.cli.commands.preview.text import format_nodes, headline, other_notes, sections
 from talos_stacks.findings import plural
 
+_Sections = Iterable[tuple[str, Sequence[str | ValueChange]]]
 _MAX_LENGTH = 60_000
 """The length in characters at which the comment is truncated. GitHub's limit is 65,536."""
 _TRUNCATED = "The rest does not fit in a comment; run `talos-stacks preview` to see it."
@@ -19,12 +20,17 @@ _ESCAPED_PIPE = "\\|"
 
 def lines(preview: Preview) -> Iterator[str]:
     """Yield the comment's lines. The first is a marker that lets a later run find the comment."""
+    return comment_lines(preview, _summary(preview), sections(preview))
+
+
+def comment_lines(preview: Preview, summary: str, content: _Sections) -> Iterator[str]:
+    """Yield a comment with the name and messages of a preview, and with this summary and these sections."""
     yield _marker(preview.stack)
     name = preview.stack if _PLAIN_NAME.fullmatch(preview.stack) else _code(preview.stack)
-    yield f"### {name}: {_summary(preview)}"
+    yield f"### {name}: {_summary(preview) if preview.errors else summary}"
     yield ""
     length = 0
-    for block, closing in _body(preview):
+    for block, closing in _body(preview, content):
         for number, line in enumerate(block):
             length += len(line) + 1
             if length + len(closing) > _MAX_LENGTH:
@@ -49,7 +55,7 @@ def _summary(preview: Preview) -> str:
     return f"changes to {plural(len(machines), 'node')}"
 
 
-def _body(preview: Preview) -> Iterator[tuple[Sequence[str], str]]:
+def _body(preview: Preview, content: _Sections) -> Iterator[tuple[Sequence[str], str]]:
     """Yield blocks of lines, each with the line that ends it if it is truncated. Notes are the first to be cut."""
     for error in preview.errors:
         fence = _fence(error, 3)
@@ -58,7 +64,7 @@ def _body(preview: Preview) -> Iterator[tuple[Sequence[str], str]]:
     if rows := [f"- **{title}:** {_code(nodes)}" for title, nodes in headline(preview.rollout)]:
         yield [*rows, ""], ""
     yield _messages("warning", preview.warnings), ""
-    for number, (title, rows) in enumerate(sections(preview), 1):
+    for number, (title, rows) in enumerate(content, 1):
         changes = [row for row in rows if isinstance(row, ValueChange)]
         items = [f"   - {_code(row)}" for row in rows if isinstance(row, str)]
         table = [*_table(changes), *([""] if items else ())] if changes else []

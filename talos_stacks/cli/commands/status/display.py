@@ -37,7 +37,9 @@ def show(options: argparse.Namespace, stack: StackFile, resources: Future[backen
     return run_async(lambda: _poll_and_print(options, desired, stack, context.credentials))
 
 
-def load_desired(stack: StackFile, source: Callable[[], backend.Resources] | Path) -> tuple[ClusterContext, DesiredState]:
+def load_desired(
+    stack: StackFile, source: Callable[[], backend.Resources] | Path
+) -> tuple[ClusterContext, DesiredState]:
     """Render a stack, with the credentials from its decrypted resources or from a talosconfig. Raises CliError."""
     plan, errors = unchecked_plan(load_topology(stack), stack.patches)
     if isinstance(source, Path):

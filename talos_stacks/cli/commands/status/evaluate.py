@@ -75,6 +75,25 @@ class Status:
         )
 
 
+def rollout_blockers(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
+    """Yield why a cluster is no evidence that its files work: it does not run them yet, or it is unhealthy.
+
+    A held node, a manual edit, a cordon, an open port or a certificate that expires soon is no such reason.
+    """
+    topology = desired.topology.without_held_nodes()
+    yield from _file_findings(desired)
+    yield from _node_findings(topology, observed)
+    for node in topology.nodes:
+        row = _node_row(node, observed, desired)
+        if actions := ", ".join(desired.pending_changes(node, observed.machines[node.name])):
+            yield f"{node.name}: `up` has yet to {actions}"
+        if row["configState"] in (STAGED, TRIED):
+            yield f"{node.name}: its machine config {_CONFIG_PROBLEMS[row['configState']]}"
+        if row["kubernetesReady"] is False:
+            yield f"{node.name}: its Node is not ready"
+    yield from _cluster_findings(topology, observed)
+
+
 def _distinct_versions(versions: Iterable[str | None]) -> str:
     return " and ".join(sorted({version for version in versions if version})) or "unknown"
 

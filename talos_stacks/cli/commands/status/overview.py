@@ -108,13 +108,16 @@ def _read_snapshot(stack: StackFile, topology: Topology) -> Row | None:
         return snapshot | {"error": str(error)}
     if taken is None:
         return snapshot
-    return snapshot | {"taken": taken.isoformat(), "ageSeconds": max(0, int((datetime.now(UTC) - taken).total_seconds()))}
+    return snapshot | {
+        "taken": taken.isoformat(),
+        "ageSeconds": max(0, int((datetime.now(UTC) - taken).total_seconds())),
+    }
 
 
 def _format_rows(rows: Sequence[Row]) -> Iterator[str]:
     """Yield the table, in which the reason follows the state of an unreadable stack, and then the findings."""
     if not rows:
-        yield "the project has no stack but the simulated one; see it with `talos-stacks lab run -- talos-stacks status`"
+        yield "the project has only the simulated stack; see it with `talos-stacks lab run -- talos-stacks status`"
         return
     heading, *lines = format_table([_cells(row) for row in rows])
     yield heading

@@ -2,14 +2,23 @@
 
 import argparse
 from collections.abc import Sequence
+from pathlib import Path
 
+from talos_stacks.cli.commands.up.all_stacks import update_all
 from talos_stacks.cli.commands.up.planning import UpdateRequest
 from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.bmcs import power_cycle_environment
 from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.errors import CliError
-from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
+from talos_stacks.cli.options import (
+    SINGLE_STACK,
+    Parsers,
+    add_all_option,
+    add_command,
+    add_stack_option,
+    selected_stack,
+)
 from talos_stacks.cli.output.confirm import add_yes_option
 from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.pulumi_cli.stack_errors import precheck_error
@@ -29,10 +38,15 @@ and then shows each node's step and what it waits for. Pulumi's output goes to a
 It offers to create a missing stack, refreshes the state if the last update requires that, and recovers
 from an update that was killed on this machine. Ctrl-C stops the update; run the same command to resume.
 
+--all shows the plans of all stacks, asks once, and updates one stack at a time. A stack changes only while
+its foundation and the stacks in its `rollout.after` are up to date and healthy. The first failure stops
+the rest. Without --all, skipping that order is only a warning. See docs/how-to/many-clusters.md.
+
 Other options are passed on to `pulumi up`. Without a terminal, a change needs --yes."""
 _EPILOG = """examples:
   talos-stacks up --stack homelab
   talos-stacks up --stack homelab --refresh --yes
+  talos-stacks up --all
 
 exit codes:
   0    the stack is up to date
@@ -44,6 +58,13 @@ def add(parsers: Parsers) -> None:
     """Register the command."""
     parser = add_command(parsers, "up", run, summary="create or update a stack", about=_ABOUT, epilog=_EPILOG)
     add_stack_option(parser, SINGLE_STACK)
+    add_all_option(parser, "update all stacks of the project, in their order")
+    parser.add_argument(
+        "--plans",
+        type=Path,
+        metavar="DIR",
+        help="with --all, apply only what `talos-stacks pulumi plan` saved in DIR/plan-STACK.json",
+    )
     add_yes_option(parser)
     parser.add_argument("--refresh", action="store_true", help="query the nodes and the platform, and revert drift")
     parser.add_argument("--verbose", action="store_true", help="show Pulumi's output instead of the nodes' steps")
@@ -59,6 +80,10 @@ def add(parsers: Parsers) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Prepare the stack, show and confirm the change, and apply it."""
+    if options.all:
+        return update_all(options)
+    if options.plans:
+        raise CliError("--plans needs --all; for one stack, run `talos-stacks pulumi apply --stack NAME FILE`")
     return update_stack(update_request(selected_stack(options), options))
 
 
@@ -77,6 +102,7 @@ def update_request(stack: StackFile, options: argparse.Namespace) -> UpdateReque
         refresh=options.refresh,
         verbose=options.verbose,
         skip_preview=not has_preview,
+        warns_of_order=True,
     )
 
 

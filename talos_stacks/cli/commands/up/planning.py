@@ -35,6 +35,8 @@ class UpdateRequest:
     """Whether to revert drift, including manual edits of machine configs."""
     verbose: bool = False
     skip_preview: bool = False
+    warns_of_order: bool = False
+    """Whether the plan says so if it goes ahead of the stacks in ``rollout.after``."""
 
 
 @dataclass(frozen=True)

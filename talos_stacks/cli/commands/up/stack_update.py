@@ -13,6 +13,7 @@ from pathlib import Path
 
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.commands.up.confirmation import confirm_plan
+from talos_stacks.cli.commands.up.order_gate import with_order_warnings
 from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_update
 from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
@@ -36,7 +37,7 @@ def update_stack(
     """
     try:
         plan = plan_update(request, state)
-        confirm_plan(plan)
+        confirm_plan(with_order_warnings(plan) if request.warns_of_order else plan)
     except KeyboardInterrupt:
         print_result("\nInterrupted before the update began; no node was changed.")
         return INTERRUPTED

@@ -1,0 +1,103 @@
+"""`preview --all`: preview the stacks concurrently, and print each change once."""
+
+import argparse
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict
+from functools import partial
+
+from talos_stacks.cli.commands.preview import markdown
+from talos_stacks.cli.commands.preview.changes import Preview, summarize
+from talos_stacks.cli.commands.preview.json_format import to_json
+from talos_stacks.cli.commands.preview.merged import TITLES, Json, SharedChange, merge_changes, merge_messages
+from talos_stacks.cli.commands.preview.pulumi_preview import run_preview
+from talos_stacks.cli.commands.preview.text import format_nodes
+from talos_stacks.cli.deployed import backend
+from talos_stacks.cli.deployed.each_stack import PREVIEWS_AT_ONCE, Unreadable, read_each
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import reject_with_all, resolve_project
+from talos_stacks.cli.output.terminal import colorize, print_json, print_result
+from talos_stacks.cli.project.stack_order import StackOrder
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.findings import plural
+
+_SUBJECT = "all stacks"
+"""Identifies the pull request comment. No stack can have this name. `pipelines/run` uses it too."""
+_STATES = {"unchanged": "no changes", "pending": "has changes", "failed": "failed"}
+
+Sections = Sequence[tuple[str, Sequence[str]]]
+
+
+def preview_all(options: argparse.Namespace) -> int:
+    """Print the merged preview, and return the exit code."""
+    reject_with_all(options)
+    order = StackOrder.read(resolve_project(options))
+    results = read_each(partial(_preview, refresh=options.refresh), order.folder, order.names, at_once=PREVIEWS_AT_ONCE)
+    previews = [
+        _entry(Preview(name, errors=(result.error,))) if isinstance(result, Unreadable) else result
+        for name, result in results.items()
+    ]
+    changes = merge_changes(previews)
+    pending = sum(preview["state"] == "pending" for preview in previews)
+    messages = Preview(
+        _SUBJECT,
+        errors=(*order.order_errors(), *merge_messages(previews, "refused")),
+        warnings=merge_messages(previews, "warnings"),
+        notes=merge_messages(previews, "notes"),
+    )
+    if options.output == "json":
+        print_json({"changes": [*map(asdict, changes)], "refused": messages.errors, "stacks": previews})
+    elif options.output == "markdown":
+        summary = f"changes to {plural(pending, 'stack')}" if pending else "no changes"
+        print_result("\n".join(markdown.comment_lines(messages, summary, _sections(previews, changes))))
+    else:
+        print_result("\n".join(_text_lines(messages, _sections(previews, changes))))
+    if messages.errors:
+        return 1
+    return 2 if pending else 0
+
+
+def _preview(stack: StackFile, *, refresh: bool) -> Json:
+    try:
+        digest = run_preview(stack, *(["--refresh"] if refresh else []))
+    except CliError:
+        backend.decrypted_resources(stack)  # raises a shorter error for a missing stack or passphrase
+        raise
+    return _entry(summarize(stack, digest, query_nodes=refresh))
+
+
+def _entry(preview: Preview) -> Json:
+    state = "pending" if preview.has_changes else "unchanged"
+    return {**to_json(preview), "state": "failed" if preview.errors else state}
+
+
+def _sections(previews: Sequence[Json], changes: Sequence[SharedChange]) -> Sections:
+    rows = {"Stacks, in the order of `up --all`": [*map(_format_stack, previews)] or ["none"]}
+    for change in changes:
+        rows.setdefault(TITLES[change.kind], []).append(_format_change(change))
+    return [*rows.items()]
+
+
+def _format_stack(preview: Json) -> str:
+    row = f"{preview['stack']}: {_STATES[preview['state']]}"
+    if preview["refused"]:
+        return f"{row}: {preview['refused'][0].splitlines()[0]}"
+    if preview["silent"]:
+        return f"{preview['stack']}: {plural(len(preview['silent']), 'node')} unreachable"
+    return row
+
+
+def _format_change(change: SharedChange) -> str:
+    stacks = []
+    for name, nodes in change.stacks.items():
+        affected = format_nodes(nodes) if change.kind in ("resources", "edited") else plural(len(nodes), "node")
+        stacks.append(f"{name} ({affected})" if nodes else name)
+    return "  ".join([f"{change.change}: {', '.join(stacks)}", *change.causes])
+
+
+def _text_lines(messages: Preview, sections: Sections) -> Iterator[str]:
+    yield from (f"{colorize('error:', 'red')} {error}" for error in messages.errors)
+    yield from (f"{colorize('warning:', 'yellow')} {warning}" for warning in messages.warnings)
+    for title, rows in sections:
+        yield colorize(title, "bold")
+        yield from (f"   {row}" for row in rows)
+    yield from (f"{colorize('note:', 'bold')} {note}" for note in messages.notes)

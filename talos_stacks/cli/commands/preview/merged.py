@@ -1,0 +1,94 @@
+"""Merge the previews of several stacks, so that each change appears once."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from talos_stacks.machineconfig.impact import Impact
+
+Json = Mapping[str, Any]
+
+TITLES = {
+    "resources": "Platform resources",
+    "talos": "Talos, with a reboot",
+    "kubernetes": "Kubernetes",
+    "joining": "Nodes that join",
+    "again": "Nodes that rejoin after being reset or recreated",
+    "configurations": "Machine configs",
+    "manifests": "Manifests",
+    "talosAccess": "Talos API access",
+    "leaving": "Nodes that leave",
+    "plan": "Outages",
+    "held": "Held nodes",
+    "edited": "Edited on the nodes",
+    "silent": "Unreachable nodes",
+    "other": "Other changes",
+}
+"""The heading for each kind of change. A kind is a key in the JSON of one stack's preview."""
+
+
+@dataclass
+class SharedChange:
+    """One change, and the stacks that get it."""
+
+    kind: str
+    change: str
+    stacks: dict[str, list[str]] = field(default_factory=dict)
+    """The nodes that get the change in each stack; none if it is not specific to nodes."""
+    causes: list[str] = field(default_factory=list)
+    """The files and lines that it comes from."""
+
+
+def merge_changes(previews: Iterable[Json]) -> list[SharedChange]:
+    """Return the distinct changes of the previews, by kind."""
+    merged: dict[tuple[str, str], SharedChange] = {}
+    for preview in previews:
+        changes = list(_changes(preview))
+        if preview["state"] == "pending" and not changes:
+            changes = [("other", f"see talos-stacks preview --stack {preview['stack']}", {})]
+        for kind, text, details in changes:
+            shared = merged.setdefault((kind, text), SharedChange(kind, text))
+            shared.stacks.setdefault(preview["stack"], []).extend(details.get("machines", ()))
+            if (cause := details.get("cause")) and cause not in shared.causes:
+                shared.causes.append(cause)
+    return sorted(merged.values(), key=lambda shared: list(TITLES).index(shared.kind))
+
+
+def merge_messages(previews: Sequence[Json], key: str) -> tuple[str, ...]:
+    """Return the distinct errors, warnings or notes, each after the stacks that have it."""
+    stacks: dict[str, list[str]] = {}
+    for preview in previews:
+        for message in preview[key]:
+            stacks.setdefault(message, []).append(preview["stack"])
+    return tuple(f"{', '.join(names)}: {message}" for message, names in stacks.items())
+
+
+def _changes(preview: Json) -> Iterator[tuple[str, str, Json]]:
+    """Yield the kind, text and details of each change. Equal changes have the same text in every stack."""
+    for step in preview["resources"]:
+        reasons = f" ({', '.join(step['because'])})" if step["because"] else ""
+        yield "resources", f"{step['op']} {step['kind']}{reasons}", {"machines": [step["name"]]}
+    for kind in ("talos", "kubernetes"):
+        yield from ((kind, f"{change['from']} -> {change['to']}", change) for change in preview[kind])
+    for kind in ("joining", "again", "leaving"):
+        yield from ((kind, node, {}) for node in preview[kind])
+    for kind in ("configurations", "edited"):
+        yield from ((kind, f"{change['change']}  ({_effect(change)})", change) for change in preview[kind])
+    yield from _node_steps(preview)
+    if preview["manifests"]:
+        yield "manifests", "objects that differ from the manifests are applied", {}
+    for kind in ("talosAccess", "silent"):
+        yield from ((kind, text, {}) for text in preview[kind])
+
+
+def _node_steps(preview: Json) -> Iterator[tuple[str, str, Json]]:
+    for node in preview["plan"]:
+        for key, text in (("reboots", "rebooted"), ("erases", "erased")):
+            if any(step[key] for step in node["steps"]):
+                yield "plan", text, {"machines": [node["node"]]}
+    for node in preview["held"]:
+        yield "held", f"{node['node']} misses {', '.join(node['misses']) or 'nothing'}", {}
+
+
+def _effect(change: Json) -> str:
+    return str(Impact[change["impact"].upper()].value)

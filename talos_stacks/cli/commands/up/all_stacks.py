@@ -1,0 +1,165 @@
+"""`up --all`: show the plans of all stacks, ask once, and update them one after the other."""
+
+import argparse
+import shlex
+import sys
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from talos_stacks.cli.commands.up.confirmation import confirm_plan, require_unchanged, show_plan
+from talos_stacks.cli.commands.up.order_gate import wait_for_predecessors
+from talos_stacks.cli.commands.up.planning import PlannedUpdate, UpdateRequest, plan_update
+from talos_stacks.cli.commands.up.preparation import ask, open_stack
+from talos_stacks.cli.commands.up.stack_update import apply_update
+from talos_stacks.cli.deployed.pulumi import as_cli_error, pulumi_stack
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import reject_with_all, resolve_project
+from talos_stacks.cli.output.html_report import format_seconds
+from talos_stacks.cli.output.terminal import colorize, print_result
+from talos_stacks.cli.project.environment import restore_environment
+from talos_stacks.cli.project.stack_order import StackOrder
+from talos_stacks.cli.project.stackfile import read
+from talos_stacks.findings import join_names
+from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
+from talos_stacks.pulumi_cli.plans import enforcing_options
+
+
+def update_all(options: argparse.Namespace) -> int:
+    """Update the project's stacks in their order, and return the exit code. Raises CliError."""
+    reject_with_all(options, "power_cycle")
+    if options.pulumi_options:
+        raise CliError(f"{options.pulumi_options[0]} cannot be passed on to Pulumi for all stacks; use --stack")
+    if options.plans and options.refresh:
+        raise CliError("--refresh could add changes to the saved plans; remove it or --plans")
+    order = StackOrder.read(resolve_project(options))
+    if errors := order.errors():
+        raise CliError("\n".join([*errors, "no stack was changed"]))
+    if not order.names:
+        raise CliError("the project has only the simulated stack; deploy it with `talos-stacks rehearse`")
+    restore_environment(order.folder)
+    rollout = _ProjectRollout(order, options)
+    try:
+        rollout.plan()
+        rollout.confirm()
+    except KeyboardInterrupt:
+        print_result("\nInterrupted before the first update began; no node was changed.")
+        return INTERRUPTED
+    return rollout.apply()
+
+
+class _ProjectRollout:
+    """One run of `up --all`. It stores nothing: the next run's previews show what is left."""
+
+    def __init__(self, order: StackOrder, options: argparse.Namespace) -> None:
+        self._order, self._options, self._names = order, options, order.names
+        self._plans: dict[str, PlannedUpdate] = {}
+        """A cluster has no entry if it cannot be previewed until its foundation has changed."""
+        self._changing: list[str] = []
+
+    def plan(self) -> None:
+        """Show each stack's plan. Raises CliError with the errors of all stacks."""
+        errors = []
+        for name in self._names:
+            try:
+                self._plan_stack(name)
+            except CliError as error:
+                errors.append(f"{name}: {error}")
+        if errors:
+            hint = "no stack was changed; to update a single one, run `talos-stacks up --stack NAME`"
+            raise CliError("\n".join([*errors, hint]))
+
+    def confirm(self) -> None:
+        """Show the order and ask. Raises CliError unless it is confirmed."""
+        if not self._changing:
+            return
+        print_result(colorize("\nOrder of the stacks", "bold"))
+        for number, name in enumerate(self._changing, 1):
+            earlier = [
+                f"{other} (soak of {format_seconds(soak)})" if soak else other
+                for other, soak in self._order.predecessors(name).items()
+            ]
+            print_result(f"   {number}. {name}" + (f", after {join_names(earlier)}" if earlier else ""))
+        ask(f"Apply this to {join_names(self._changing)}?", "no stack was changed", yes=self._options.yes)
+
+    def apply(self) -> int:
+        """Update the stacks until one fails, and print how far that got. Raises CliError."""
+        done = 0
+        try:
+            for name in self._names:
+                if code := self._apply_stack(name):
+                    return code
+                done += 1
+        except KeyboardInterrupt:
+            return INTERRUPTED
+        finally:
+            print_result("\n".join(self._summarize(done)))
+            sys.stdout.flush()
+        return 0
+
+    def _plan_stack(self, name: str) -> None:
+        request = self._request(name)
+        state = open_stack(request.stack, yes=request.yes, may_create=not self._options.plans)
+        try:
+            plan = self._plans[name] = plan_update(request, state)
+        except CliError as error:
+            if not self._has_changing_foundation(name):
+                raise
+            foundation = self._order.stacks[name].foundation
+            print_result(f"{name} is planned after the update of {foundation}, because its preview fails now:\n{error}")
+        else:
+            show_plan(plan)
+            if not plan.has_steps:
+                return
+        self._changing.append(name)
+        if self._options.plans and not (file := self._saved_plan(name)).is_file():
+            raise CliError(f"it has changes, but {file} does not exist; save the plans again")
+
+    def _apply_stack(self, name: str) -> int:
+        plan = self._replan(name) if self._has_changing_foundation(name) else self._plans[name]
+        if plan.has_steps:
+            wait_for_predecessors(self._order, name)
+        require_unchanged(plan)
+        if plan.has_steps and self._options.plans:
+            with as_cli_error():
+                flags = enforcing_options(pulumi_stack(plan.request.stack), self._saved_plan(name), plan.flags)
+            plan = replace(plan, flags=[*plan.flags, *flags], request=replace(plan.request, flags=flags))
+        return apply_update(plan)
+
+    def _replan(self, name: str) -> PlannedUpdate:
+        """Plan a cluster with its foundation's new outputs, and ask again unless that is what was confirmed."""
+        plan, confirmed = plan_update(self._request(name)), self._plans.get(name)
+        if confirmed is None or plan.lines != confirmed.lines:
+            confirm_plan(plan)
+        return plan
+
+    def _has_changing_foundation(self, name: str) -> bool:
+        return self._order.stacks[name].foundation in self._changing
+
+    def _saved_plan(self, name: str) -> Path:
+        return Path(self._options.plans, f"plan-{name}.json").absolute()
+
+    def _request(self, name: str) -> UpdateRequest:
+        options, stack = self._options, read(name, self._order.folder)
+        return UpdateRequest(stack, self._command, yes=options.yes, refresh=options.refresh, verbose=options.verbose)
+
+    @property
+    def _command(self) -> str:
+        words = ["talos-stacks", "up", "--all"]
+        if self._options.refresh:
+            words.append("--refresh")
+        for flag, path in (("--plans", self._options.plans), ("--project", self._options.project)):
+            if path:
+                words += [flag, str(path)]
+        return shlex.join(words)
+
+    def _summarize(self, done: int) -> Iterator[str]:
+        yield ""
+        if done == len(self._names):
+            yield colorize(f"All stacks are up to date: {', '.join(self._names)}.", "bold")
+            return
+        yield colorize(f"The rollout stopped at {self._names[done]}.", "bold")
+        for title, names in (("updated", self._names[:done]), ("not started", self._names[done + 1 :])):
+            if names:
+                yield f"  {title:14}{', '.join(names)}"
+        yield f"  {'resume with':14}{self._command}"

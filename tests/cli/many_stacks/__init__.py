@@ -1,0 +1,1 @@
+"""The commands with --all, and the order of the stacks."""

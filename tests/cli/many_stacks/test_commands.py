@@ -1,0 +1,135 @@
+"""The commands with --all, with a fake Pulumi. tests/e2e/test_many_clusters.py runs them on clusters."""
+
+import json
+import shutil
+
+import pytest
+
+from talos_stacks.cli.commands.up import order_gate
+from talos_stacks.cli.commands.up.readiness import Readiness
+from talos_stacks.cli.deployed.update import UpdateResult
+from tests.checkout import ROOT
+from tests.cli.many_stacks.support import write_stacks
+from tests.cli.updates import Keyboard, fake_updates
+
+STEP = {"op": "update", "urn": "urn:pulumi:any::talos-stacks::cloud:index:Network::net", "diffReasons": ["mtu"]}
+NO_PASSPHRASE = "error: passphrase must be set with PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE"
+
+
+@pytest.fixture(autouse=True)
+def updates(checkout, fake_pulumi, monkeypatch):
+    """Three empty stacks with one step each. Pulumi fails for a stack that has a file STACK.COMMAND."""
+    write_stacks(checkout, canary=[], west=["canary"], east=["west"])
+    for name, output in {"whoami": {"url": "gs://state"}, "stack": {}, "preview": {"steps": [STEP]}}.items():
+        (fake_pulumi / name).write_text(json.dumps(output))
+    script = fake_pulumi / "pulumi"
+    failing = 'for word; do [ -e "$word.$1" ] && cat "$word.$1" >&2 && exit 1; done\n'
+    script.write_text(script.read_text().replace('cat "$1"', f'{failing}cat "$1"'))
+    return fake_updates(monkeypatch)
+
+
+@pytest.fixture(autouse=True)
+def problems(monkeypatch):
+    """What is wrong with each stack."""
+    found = {}
+
+    def observe(function, folder, names, at_once):
+        return {name: Readiness(found.get(name, ())) for name in names}
+
+    monkeypatch.setattr(order_gate, "read_each", observe)
+    monkeypatch.setattr(order_gate, "_RETRY_SECONDS", 0)
+    return found
+
+
+def updated(updates):
+    return [options[1] for options in updates.options]
+
+
+@pytest.mark.parametrize(("answer", "expected"), [("y\n", ["canary", "west", "east"]), ("n\n", [])])
+def test_all_plans_are_shown_and_confirmed_once(answer, expected, run, updates, monkeypatch):
+    monkeypatch.setattr("sys.stdin", Keyboard(answer))
+    code, out, err = run("up", "--all")
+    assert (code, updated(updates)) == (0 if expected else 1, expected)
+    assert out.count("update Network net") == 3 and err.count("[y/N]") == 1
+
+
+def test_nothing_is_applied_without_a_terminal(run, updates):
+    assert "confirm with --yes" in run("up", "--all")[2] and updates.options == []
+
+
+@pytest.mark.parametrize("code", [1, 130])
+def test_first_failure_stops_even_unrelated_stacks(code, run, updates, checkout):
+    write_stacks(checkout, canary=[], west=[], east=[])
+    updates.results += [UpdateResult(0), UpdateResult(code, "cause")]
+    result, out, _ = run("up", "--all", "--yes")
+    assert (result, updated(updates)) == (code, ["canary", "east"])
+    assert out.endswith(
+        "at east.\n  updated       canary\n  not started   west\n  resume with   talos-stacks up --all\n"
+    )
+
+
+def test_rejected_change_of_the_last_stack_changes_none(run, updates, fake_pulumi):
+    (fake_pulumi / "east.preview").write_text("error: rejected")
+    code, _, err = run("up", "--all", "--yes")
+    assert (code, updates.options) == (1, []) and "east: " in err and "rejected" in err
+
+
+def test_shared_file_that_changes_during_the_question_is_not_applied(run, updates, checkout, monkeypatch):
+    file = checkout / "shared/base.yaml"
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", lambda: file.write_text(f"{file.read_text()}data: {{a: 1}}\n")))
+    assert "has changed since this preview" in run("up", "--all")[2] and updates.options == []
+
+
+def test_unhealthy_stack_gets_its_repair_but_holds_back_the_next(run, updates, problems):
+    problems["west"] = ("west-1 is down",)
+    code, _, err = run("up", "--all", "--yes")
+    assert (code, updated(updates)) == (1, ["canary", "west"]) and "west-1 is down" in err
+
+
+def test_single_stack_may_skip_the_order_with_a_warning(run, updates, problems):
+    assert "rollout.after" not in run("up", "--stack", "east", "--yes")[1]
+    problems["canary"] = ("it has pending changes",)
+    code, out, _ = run("up", "--stack", "east", "--yes")
+    assert (code, updated(updates)) == (0, ["east", "east"])
+    assert "warning: this skips rollout.after: east comes after canary, which is not ready (it has pending" in out
+
+
+def test_each_changing_stack_needs_its_saved_plan(run, updates, checkout):
+    files = [checkout / f"plan-{name}.json" for name in ("canary", "west", "east")]
+    for file in files[:2]:
+        file.write_text("{}")
+    assert "plan-east.json does not exist" in run("up", "--all", "--yes", "--plans", ".")[2]
+    files[2].write_text("{}")
+    assert run("up", "--all", "--yes", "--plans", ".")[0] == 0
+    assert [options[2:] for options in updates.options] == [["--plan", str(file)] for file in files]
+
+
+def test_cluster_of_a_new_foundation_is_planned_and_confirmed_later(run, updates, checkout, fake_pulumi, monkeypatch):
+    for file in checkout.glob("Pulumi.*.yaml"):
+        file.unlink()
+    for name in ("staging", "staging-foundation"):
+        shutil.copy(ROOT / f"Pulumi.{name}.yaml", checkout)
+    (failure := fake_pulumi / "staging.preview").write_text("error: the foundation has no outputs")
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", lambda: failure.unlink(missing_ok=True)))
+    code, _, err = run("up", "--all")
+    assert (code, updated(updates), err.count("[y/N]")) == (0, ["staging-foundation", "staging"], 2)
+
+
+def test_preview_states_a_change_once_beside_a_stack_without_its_passphrase(run, fake_pulumi):
+    for command in ("preview", "stack"):
+        (fake_pulumi / f"west.{command}").write_text(NO_PASSPHRASE)
+    code, out, _ = run("preview", "--all")
+    assert code == 1 and "   west: failed: stack west cannot be read without its passphrase" in out
+    assert out.endswith("Platform resources\n   update Network (mtu): canary (net), east (net)\n")
+    result = json.loads(run("preview", "--all", "--output", "json")[1])
+    assert [entry["state"] for entry in result["stacks"]] == ["pending", "failed", "pending"]
+    assert [change["stacks"] for change in result["changes"]] == [{"canary": ["net"], "east": ["net"]}]
+
+
+def test_status_gives_each_unreadable_stack_a_row_with_its_reason(run, checkout, fake_pulumi):
+    (fake_pulumi / "west.stack").write_text(NO_PASSPHRASE)
+    (checkout / "Pulumi.east.yaml").write_text("config: [")
+    code, out, _ = run("status", "--all")
+    _, canary, east, west = out.splitlines()
+    assert code == 1 and "no machine secrets yet" in canary and "not valid YAML" in east
+    assert west.startswith("west    unreadable: stack west cannot be read without its passphrase")

@@ -1,0 +1,68 @@
+"""Which stacks --all selects, and in which order."""
+
+import json
+import shutil
+
+import pytest
+
+from tests.checkout import ROOT
+from tests.cli.many_stacks.support import write_stacks
+
+
+def test_stacks_follow_their_predecessors_and_inherit_their_soaks(run, checkout):
+    write_stacks(checkout, a=["b"], b=[{"stack": "c", "soak": 60}], c=[], d=[])
+    assert run("stacks") == (0, "c\nd\nb\na\n", "")
+    last = json.loads(run("stacks", "--output", "json")[1])["stacks"][-1]
+    assert last == {"stack": "a", "after": [{"stack": "c", "soak": 60}, {"stack": "b", "soak": 0}], "backup": False}
+
+
+def test_foundation_precedes_its_cluster(run, checkout):
+    for name in ("staging", "staging-foundation"):
+        shutil.copy(ROOT / f"Pulumi.{name}.yaml", checkout)
+    assert run("stacks")[1] == "staging-foundation\nstaging\n"
+
+
+def test_real_cluster_named_lab_is_selected(run, checkout):
+    assert run("stacks")[1] == ""
+    shutil.copy(ROOT / "Pulumi.homelab.yaml", checkout / "Pulumi.lab.yaml")
+    assert run("stacks")[1] == "lab\n"
+
+
+@pytest.mark.parametrize(
+    ("after", "error"),
+    [
+        (["wset"], 'is not a stack of this project (did you mean "west"?)'),
+        (["east"], "is this stack"),
+        (["north"], "forms the cycle east after north after west after east"),
+        (["west", {"stack": "west", "soak": 5}], "twice"),
+        ([{"stack": "west", "soak": "1h"}], "3600"),
+        (["../west"], "valid stack name"),
+        ("west", "list"),
+    ],
+)
+def test_invalid_order_is_located_and_changes_no_stack(after, error, run, checkout):
+    write_stacks(checkout, east=after, north=["west"], west=["east"])
+    code, out, _ = run("check", "--stack", "east")
+    assert code == 2 and error in out and "Pulumi.east.yaml:" in out and "rollout.after" in out
+    code, _, err = run("up", "--all", "--yes")
+    assert code == 1 and error in err and "no stack was changed" in err
+    code, out, _ = run("stacks")
+    assert (code, sorted(out.split())) == (2, ["east", "north", "west"])
+
+
+@pytest.mark.parametrize(
+    ("command", "error"),
+    [
+        ("status --all --stack lab", "--stack is for one stack"),
+        ("status --all --talosconfig file", "--talosconfig is for one stack"),
+        ("status --all --output html", "use text or json"),
+        ("preview --all --stack lab", "--stack is for one stack"),
+        ("up --all --power-cycle node", "--power-cycle is for one stack"),
+        ("up --all --target=urn", "cannot be passed on"),
+        ("up --all --plans . --refresh", "could add changes"),
+        ("up --plans .", "needs --all"),
+    ],
+)
+def test_options_that_do_not_fit_together_are_rejected(command, error, run, checkout):
+    code, _, err = run(*command.split())
+    assert code == 1 and error in err
