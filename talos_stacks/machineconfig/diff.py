@@ -68,6 +68,11 @@ def compare(old: Documents, new: Documents) -> tuple[Change, ...]:
     changes: list[Change] = []
     for title in old.keys() | new.keys():
         changes.extend(_diff_values(title, (), old.get(title, MISSING), new.get(title, MISSING)))
+    return in_display_order(changes)
+
+
+def in_display_order(changes: Sequence[Change]) -> tuple[Change, ...]:
+    """Sort changes as `compare` does."""
     return tuple(sorted(changes, key=_sort_key))
 
 

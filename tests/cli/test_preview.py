@@ -321,3 +321,15 @@ def test_up_names_the_choices_for_a_dead_node_unless_it_is_held(nodes, is_held):
     shown = "\n".join(lines(build_preview(stack, NO_STEPS, nodes.state(stack), query_reapplied=True)))
     assert ("Held: lab-worker-01, which misses a config change" in shown) is is_held
     assert ("lab-worker-01: it is off" in shown and "`hold: true`" in shown) is not is_held
+
+
+def test_new_vlan_id_is_one_row_for_all_nodes(fake_nodes: FakeNodes) -> None:
+    patch = fake_nodes.checkout / "patches/all/80-vlan.yaml"
+    vlan = "{apiVersion: v1alpha1, kind: VLANConfig, name: eth1.110, parent: eth1, vlanID: 110, mtu: 1400}"
+    patch.write_text(vlan)
+    fake_nodes.apply()
+    stack = read("lab", fake_nodes.checkout)
+    state = replace(fake_nodes.state(stack), configurations=dict(fake_nodes.texts))
+    patch.write_text(vlan.replace("110", "111"))
+    (change,) = build_preview(stack, NO_STEPS, state).changed
+    assert change.text == "~ VLANConfig/eth1.111:vlanID: 110 -> 111" and len(change.machines) == len(fake_nodes.texts)

@@ -164,7 +164,7 @@ def test_counter_stays_incremented_only_if_the_rotation_began(
     updates.results.append(UpdateResult(1, "a node is down"))
     code, out, _ = run("rotate-ca", "talos")
     assert (code, file.read_text()) == (1, after if is_confirmed else before)
-    assert ("resume with: talos-stacks rotate-ca talos --stack lab" in out) is is_confirmed
+    assert ("resume with: talos-stacks up --stack lab" in out) is is_confirmed
 
 
 def test_rotation_requires_a_deployed_cluster(

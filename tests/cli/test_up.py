@@ -148,6 +148,14 @@ def test_failure_names_the_progress_the_cause_and_the_next_command(run: Run, upd
     assert cause == "error: w3: is down" and resume.endswith("resume with: talos-stacks up --stack lab --refresh")
 
 
+def test_resume_command_of_a_lab_never_names_the_real_stack(
+    run: Run, updates: Updates, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("talos_stacks.cli.deployed.labs.simulated_stack", lambda: "lab")
+    updates.results.append(UpdateResult(130))
+    assert run("up", "--yes")[1].endswith("run: talos-stacks lab run --stack lab -- talos-stacks up --stack lab\n")
+
+
 def test_only_the_newest_logs_are_kept_where_git_ignores_them(run: Run, checkout: Path) -> None:
     (folder := checkout / ".engine/logs/lab").mkdir(parents=True)
     for year in range(2000, 2025):

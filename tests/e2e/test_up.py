@@ -36,13 +36,15 @@ def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Rehears
 
 
 @contextmanager
-def waiting_for_worker(cluster: Rehearsal) -> Iterator["subprocess.Popen[str]"]:
-    """Start an update in its own process group, and read its output until it waits for the worker."""
-    command = ["env", "--default-signal=INT", sys.executable, "-m", "talos_stacks.cli", "up", "--yes"]
+def waiting_for_worker(
+    cluster: Rehearsal, *arguments: str, until: str = "waiting"
+) -> Iterator["subprocess.Popen[str]"]:
+    """Start an update in its own process group, and read its output until a word of the worker's progress."""
+    command = ["env", "--default-signal=INT", sys.executable, "-m", "talos_stacks.cli", *arguments, "--yes"]
     streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
     with cluster.spawn(*command, "--project", str(cluster.project), **streams, text=True, start_new_session=True) as up:
         try:
-            assert any(line.split()[1:3] == [WORKER, "waiting"] for line in up.stdout)
+            assert any(line.split()[1:3] == [WORKER, until] for line in up.stdout)
             yield up
         finally:
             with suppress(ProcessLookupError):
@@ -60,7 +62,7 @@ def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster:
     cluster.clear(WORKER, "image-missing")
 
     cluster.fault(WORKER, "never-back")
-    with waiting_for_worker(cluster) as up:
+    with waiting_for_worker(cluster, "up") as up:
         assert "an update of lab is still running" in cluster.cli("up", "--yes", fails=True)
         os.killpg(up.pid, signal.SIGINT)
         interrupted = up.stdout.read()
@@ -70,7 +72,7 @@ def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster:
     )
     assert "To resume, run: talos-stacks lab run --stack lab" in interrupted and "error" not in interrupted
 
-    with waiting_for_worker(cluster) as up:
+    with waiting_for_worker(cluster, "up") as up:
         os.killpg(up.pid, signal.SIGKILL)
     eventually(lambda: not orphaned_processes(cluster), what="the exit of the killed update's processes")
     cluster.clear(WORKER, "never-back")
@@ -83,3 +85,18 @@ def test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill(cluster:
     logs = [*(cluster.project / ".engine/logs/lab").glob("*.log")]
     assert len(logs) == 5 and {log.stat().st_mode & 0o777 for log in logs} == {0o600}
     assert not any(key in log.read_text() for log in logs for key in ("PRIVATE KEY", "LS0tLS1CRUdJTi"))
+
+
+@pytest.mark.exhaustive
+def test_killed_replacement_does_not_erase_the_rejoined_node_and_rotation_runs_like_up(cluster: Rehearsal) -> None:
+    cluster.cli("up", "--yes")
+    with waiting_for_worker(cluster, "replace", WORKER, until="configured") as replace:
+        os.killpg(replace.pid, signal.SIGKILL)
+    eventually(lambda: not orphaned_processes(cluster), what="the exit of the killed update's processes")
+    assert f"resuming the replacement of {WORKER}" in cluster.cli("replace", WORKER, "--yes")
+    assert cluster.machines_with("reset") == [WORKER] and cluster.steps() == {}
+
+    assert f"{WORKER}: left the cluster, configured" in cluster.cli("replace", WORKER, "--yes")
+    assert cluster.machines_with("reset") == [WORKER, WORKER]
+    assert "cluster: secrets rotated" in cluster.cli("rotate-token", "--yes")
+    assert cluster.journal("violation") == []

@@ -7,6 +7,7 @@ from functools import partial
 
 from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.deployed.labs import resume_command
 from talos_stacks.cli.deployed.outages import CommandLock, loss_lines
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option
@@ -58,7 +59,7 @@ def run(options: argparse.Namespace) -> int:
             run_async(lambda: reboot.run(names, partial(asyncio.to_thread, check)))
     finally:
         if left := [name for name in names if name not in reboot.rebooted]:
-            print_progress(f"to continue, run: talos-stacks reboot {' '.join(left)} --stack {context.stack.name}")
+            print_progress(f"to continue, run: {resume_command(context.stack, options.project, ['reboot', *left])}")
     print_result(f"rebooted {plural(len(names), 'node')}")
     return 0
 

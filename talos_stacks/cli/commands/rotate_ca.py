@@ -23,7 +23,7 @@ The new CA is saved in the state before any node sees it. All nodes then trust b
 new one, and drop the old one. Each phase is verified on all nodes before the next. Nothing reboots.
 Talosconfigs or kubeconfigs signed by the old CA stop working.
 
-After a failure or an interruption, run the same command again to resume. The counter is only
+After a failure or an interruption, resume with `talos-stacks up`. The counter is only
 incremented once the previous rotation is complete."""
 _EPILOG = """examples:
   talos-stacks rotate-ca talos --stack homelab
@@ -51,7 +51,8 @@ def rotate(options: argparse.Namespace, kind: str) -> int:
     requested = getattr(load_topology(stack).secrets.rotations, kind)
     deployed = open_stack(stack, yes=options.yes, may_create=False)
     completed = state.completed_rotations(stack)[kind]
-    command = resume_command(stack, options.project, ["rotate-ca", kind] if kind in CA_KINDS else ["rotate-token"])
+    # If the update stops after the rotation itself, this command would begin another one.
+    command = resume_command(stack, options.project, ["up"])
     with ExitStack() as unless_confirmed:
         if requested > completed:
             print_progress(f"{stack.path.name} has a rotation that is not complete yet; resuming it")

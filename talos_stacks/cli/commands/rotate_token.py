@@ -12,7 +12,7 @@ file and runs `up`, which shows the plan and asks for confirmation. You can also
 counter yourself.
 
 The new token's Secret is created, all nodes receive the token, and the old Secret is deleted. Kubelets
-restart, and pods keep running. After a failure or an interruption, run the same command again to resume."""
+restart, and pods keep running. After a failure or an interruption, resume with `talos-stacks up`."""
 _EPILOG = """examples:
   talos-stacks rotate-token --stack homelab
   talos-stacks rotate-token --stack homelab --yes"""

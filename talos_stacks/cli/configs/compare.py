@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from talos_stacks.cli.configs.difference import Cause, NodeDifference
 from talos_stacks.cli.configs.rendered_configs import PreparedStack
 from talos_stacks.cli.errors import CliError
-from talos_stacks.machineconfig.diff import Change, compare, normalize_configs, parse_documents
+from talos_stacks.machineconfig.diff import Change, normalize_configs, parse_documents
 from talos_stacks.machineconfig.immutable_fields import immutable_changes
 from talos_stacks.machineconfig.paths import Documents
 from talos_stacks.machineconfig.redaction import (
@@ -17,6 +17,7 @@ from talos_stacks.machineconfig.redaction import (
     secret_paths,
     without_indexes,
 )
+from talos_stacks.machineconfig.renames import compare_for_display
 from talos_stacks.machinery import ConfigError
 from talos_stacks.topology import Node
 
@@ -63,7 +64,7 @@ def running_and_rendered(prepared: PreparedStack, node: Node, text: str) -> tupl
 def diff_node(stack: str, node: str, old: ComparableConfig, new: ComparableConfig, cause: Cause) -> NodeDifference:
     """Compare two machine configs of a node."""
     fields = immutable_changes(old.documents, new.documents)
-    return NodeDifference(stack, node, compare(old.redacted, new.redacted), fields=fields, cause=cause)
+    return NodeDifference(stack, node, compare_for_display(old.redacted, new.redacted), fields=fields, cause=cause)
 
 
 def is_real_change(change: Change, side: ComparableConfig) -> bool:

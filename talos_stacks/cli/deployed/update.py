@@ -13,6 +13,7 @@ from typing import IO
 
 from talos_stacks.cli.output import progress
 from talos_stacks.cli.output.progress.rows import Row
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan
 from talos_stacks.private_keys import redact_keys
 from talos_stacks.pulumi_cli.entrypoint import INTERRUPTED
 from talos_stacks.pulumi_cli.processes import forward_signals_to
@@ -44,18 +45,19 @@ def run_update(
     verbose: bool = False,
     brief: bool = False,
     known_warnings: tuple[str, ...] = (),
+    plan: RolloutPlan | None = None,
 ) -> UpdateResult:
     """Run ``PULUMI up OPTIONS`` without a preview or a prompt, and append its output to ``log``.
 
     After Ctrl-C or SIGTERM the code is INTERRUPTED, even if Pulumi has finished its work. ``progress.View`` and
-    ``progress.follow`` describe the last three arguments.
+    ``progress.follow`` describe the last four arguments.
     """
     log.touch(mode=0o600)
     interrupts: list[int] = []
     with (
         log.open("ab", buffering=0) as log_file,
         _event_file(log.with_suffix(f".{os.getpid()}.events")) as events,
-        progress.follow(events, title, verbose=verbose, brief=brief) as view,
+        progress.follow(events, title, verbose=verbose, brief=brief, plan=plan) as view,
     ):
         view.known_warnings = known_warnings
         log_file.write(f"{title}\n".encode())

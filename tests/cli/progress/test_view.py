@@ -12,10 +12,13 @@ from pathlib import Path
 
 import pytest
 
+from talos_stacks.cli.commands.up import summary
+from talos_stacks.cli.deployed.update import UpdateResult
 from talos_stacks.cli.output.progress import View, follow
 from talos_stacks.cli.output.progress.plain import PlainDisplay
 from talos_stacks.cli.output.progress.rows import Progress
 from talos_stacks.cli.output.wrapping import wrap
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, Step, StepKind
 from talos_stacks.progress import still_waiting
 from talos_stacks.pulumi_state import tokens
 
@@ -162,3 +165,25 @@ def test_only_a_terminal_gets_wrapped_lines_and_commands_stay_whole(monkeypatch:
     text = " \x1b[31merror:\x1b[0m needs a reboot; run `up --stack a`."
     wrapped = " \x1b[31merror:\x1b[0m needs a\n   reboot; run\n   `up --stack a`."
     assert (wrap(text, Terminal(monkeypatch, 20, 24)), wrap(text, io.StringIO())) == (wrapped, text)
+
+
+def test_summary_names_the_queued_nodes_of_the_plan_in_its_order() -> None:
+    names = ["t-controlplane-01", "t-controlplane-03", "t-controlplane-02", "t-worker-02", "t-worker-01"]
+    plan = RolloutPlan(dict.fromkeys(names, (Step(StepKind.UPGRADE),)) | {"old": (Step(StepKind.REMOVAL),)})
+    with follow(io.BytesIO(EVENTS), "==> title", plan=plan) as view:
+        pass
+    assert list(summary.lines("t", UpdateResult(130, rows=view.rows), 1, Path("log"), "up"))[2:-2] == [
+        "  finished      t-controlplane-01: runs Talos v1.13.10",
+        "  not finished  t-controlplane-03: upgrading: reboot into the installed version",
+        "  queued        t-controlplane-02, t-worker-02, t-worker-01: upgrading",
+        "                old: leaving the cluster",
+    ]
+
+
+def test_kubernetes_upgrade_finishes_that_step_of_every_node() -> None:
+    progress = Progress(RolloutPlan({"w1": tuple(map(Step, StepKind))}))
+    step = {"metadata": STEP["metadata"] | {"urn": URN.replace(tokens.RELEASE, tokens.KUBERNETES)}}
+    before = set(progress.rows["w1"].queued)
+    for event in ({"resourcePreEvent": step}, {"resOutputsEvent": step}):
+        list(progress.observe(event, 0))
+    assert before.difference(progress.rows["w1"].queued) == {"upgrading Kubernetes"}

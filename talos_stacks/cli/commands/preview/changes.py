@@ -20,10 +20,10 @@ from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes_images import COMPONENTS
 from talos_stacks.health.reconfigure import reconfigure_hint
 from talos_stacks.lifecycle.rollout.steps import RolloutPlan
-from talos_stacks.machineconfig.diff import compare
 from talos_stacks.machineconfig.impact import FORMAT, Effect, Impact, effects, with_apply_mode
 from talos_stacks.machineconfig.manual_edits import manual_edits
 from talos_stacks.machineconfig.paths import format_config_path
+from talos_stacks.machineconfig.renames import compare_for_display, find_renames
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Node, port_forwards
 
@@ -243,12 +243,18 @@ def _rows(
     """Return the changed values of these effects. Each effect has at least one row."""
     cause = cause_finder(lambda: origins_table(prepared.origins(node)), None)
     # With a new format, nearly every value moves, which would hide those that change.
-    changes = () if any(effect.path == FORMAT for effect in predicted) else compare(old.redacted, new.redacted)
+    changes = (
+        () if any(effect.path == FORMAT for effect in predicted) else compare_for_display(old.redacted, new.redacted)
+    )
     rows, shown = [], set[Effect]()
+    old_titles = dict(zip(old.redacted, old.documents, strict=True))
+    renames = {title: old_titles[before] for title, before in find_renames(old.redacted, new.redacted).items()}
     for change in changes:
         side = old if change.kind == "removed" else new
         title = dict(zip(side.redacted, side.documents, strict=True))[change.document]  # a name can be redacted
         matching = [effect for effect in predicted if effect.overlaps(title, change.path)]
+        if change.document in renames:
+            matching += [effect for effect in predicted if effect.document == renames[change.document]]
         shown.update(matching)
         for impact in dict.fromkeys(effect.impact for effect in matching):  # none for a value that only moves
             rows.append(ValueChange(change.display_path, format_change(change), impact, cause(change)))

@@ -61,6 +61,7 @@ def apply_update(plan: PlannedUpdate) -> int:
         folder=stack.folder,
         verbose=request.verbose or "--diff" in plan.flags,  # that flag asks for Pulumi's own output
         known_warnings=plan.preview.warnings if plan.preview else (),
+        plan=plan.changes.rollout if plan.changes else None,
     )
     if result.code != INTERRUPTED and LOCKED.search(result.cause):
         # Only Pulumi can read this backend's lock, or another update has begun during the preview.

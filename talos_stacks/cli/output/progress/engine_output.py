@@ -15,7 +15,7 @@ from talos_stacks.progress import EventKind, ProgressEvent
 
 Event: TypeAlias = Mapping[str, Any]
 _ERROR_PREFIX = "error: "
-_HOOK = re.compile(r'(?:before|after) hook "[^"]*" failed: ')
+_HOOK = re.compile(r'(?P<when>before|after) hook "[^"]*" failed: ')
 """What Pulumi puts before the error of a hook (pkg/resource/deploy/deployment.go)."""
 _PULUMI_CONSEQUENCES = (
     "update failed",
@@ -57,7 +57,7 @@ class EngineOutput:
     def errors(self) -> tuple[str, ...]:
         """The errors that have caused a failure. If there are none, everything else that may explain it."""
         errors = dict.fromkeys([*self._errors, *self._stderr_errors])
-        causes = tuple(error for error in errors if not _is_consequence(error))
+        causes = tuple(error for error in errors if not is_consequence(error))
         return causes or (*errors, *self._other_lines)
 
     def observe(self, event: Event) -> Notice | None:
@@ -105,5 +105,13 @@ class EngineOutput:
         return notice
 
 
-def _is_consequence(error: str) -> bool:
+def is_from_gate(error: str) -> bool:
+    """Return whether an error has kept a step from starting."""
+    hook = _HOOK.match(error)
+    return hook is not None and hook["when"] == "before"
+
+
+def is_consequence(error: str) -> bool:
+    """Return whether an error only follows from another one."""
+    error = _HOOK.sub("", error, count=1)
     return ProgressEvent.parse(error).kind is EventKind.CONSEQUENCE or error.startswith(_PULUMI_CONSEQUENCES)

@@ -1,4 +1,4 @@
-"""Derive what each node is doing from Pulumi's events: its steps, and the messages of the program and the provider.
+"""Follow each node through the rollout plan, with Pulumi's steps and the progress events of the operations.
 
 The events are those of ``pulumi up --event-log``. Source: Pulumi v3.274.1, sdk/go/common/apitype/events.go.
 """
@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from talos_stacks.cli.output.progress.engine_output import Event, message_of
+from talos_stacks.cli.output.progress.engine_output import Event, is_consequence, is_from_gate, message_of
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan, StepKind
 from talos_stacks.progress import EventKind, ProgressEvent
 from talos_stacks.pulumi_state import tokens, urn_name, urn_type
 
@@ -23,21 +24,30 @@ class Step(NamedTuple):
     is_gated: bool = False
 
 
+_PLANNED_STEPS = {
+    StepKind.REMOVAL: Step("leaving the cluster", "left the cluster"),
+    StepKind.KUBEADM_REMOVAL: Step("leaving the kubeadm cluster", "left the kubeadm cluster"),
+    StepKind.JOIN: Step("configuring", "configured"),
+    StepKind.MACHINE: Step("changing the machine", "machine changed", True),
+    StepKind.UPGRADE: Step("upgrading", "runs Talos {version}", True),
+    StepKind.KUBERNETES: Step("upgrading Kubernetes", "runs Kubernetes {version}"),
+    StepKind.CONFIG: Step("reconfiguring", "reconfigured", True),
+}
 _OPERATIONS = {"create-replacement": "create", "delete-replaced": "delete"}
 _NODE_STEPS = {
     **{(machine, "create"): Step("creating the machine", "machine created") for machine in tokens.MACHINES},
-    **{(machine, "update"): Step("changing the machine", "machine changed", True) for machine in tokens.MACHINES},
+    **{(machine, "update"): _PLANNED_STEPS[StepKind.MACHINE] for machine in tokens.MACHINES},
     **{(machine, "delete"): Step("deleting the machine", "machine deleted") for machine in tokens.MACHINES},
-    (tokens.RELEASE, "update"): Step("upgrading", "runs Talos {version}", True),
-    (tokens.CONFIGURATION_APPLY, "create"): Step("configuring", "configured"),
-    (tokens.CONFIGURATION_APPLY, "update"): Step("reconfiguring", "reconfigured", True),
-    (tokens.MEMBERSHIP, "delete"): Step("leaving the cluster", "left the cluster"),
-    (tokens.DEPARTURE, "create"): Step("leaving the kubeadm cluster", "left the kubeadm cluster"),
+    (tokens.RELEASE, "update"): _PLANNED_STEPS[StepKind.UPGRADE],
+    (tokens.CONFIGURATION_APPLY, "create"): _PLANNED_STEPS[StepKind.JOIN],
+    (tokens.CONFIGURATION_APPLY, "update"): _PLANNED_STEPS[StepKind.CONFIG],
+    (tokens.MEMBERSHIP, "delete"): _PLANNED_STEPS[StepKind.REMOVAL],
+    (tokens.DEPARTURE, "create"): _PLANNED_STEPS[StepKind.KUBEADM_REMOVAL],
 }
 _CLUSTER_STEPS = {
     (tokens.BOOTSTRAP, "create"): Step("bootstrapping etcd", "etcd bootstrapped"),
     (tokens.KUBECONFIG, "create"): Step("waiting until all nodes are healthy", "healthy"),
-    (tokens.KUBERNETES, "update"): Step("checking and upgrading Kubernetes", "runs Kubernetes {version}"),
+    (tokens.KUBERNETES, "update"): _PLANNED_STEPS[StepKind.KUBERNETES],
     (tokens.MANIFESTS, "update"): Step("applying the manifests", "manifests applied"),
     (tokens.ROTATION, "update"): Step("rotating secrets", "secrets rotated"),
 }
@@ -70,16 +80,13 @@ class Row:
     """When the step began, not counting its time in the queue."""
     unfinished: str = ""
     """What was going on when a step ended with an error."""
+    queued: list[str] = field(default_factory=list)
+    """The steps that are planned or begun, and have not succeeded."""
 
     @property
     def current(self) -> str:
         """What is going on, or "" if the row is idle or queued."""
         return self.activity or next((step.running for step in self.running.values() if not step.is_gated), "")
-
-    @property
-    def queued(self) -> list[str]:
-        """The steps that have not ended."""
-        return [step.running for step in self.running.values()]
 
     @property
     def wait(self) -> str:
@@ -88,12 +95,24 @@ class Row:
 
 
 class Progress:
-    """The rows of one update, in the order in which they appeared."""
+    """The rows of one update. Steps outside the plan, such as those of the platform, are added as they begin."""
 
-    def __init__(self) -> None:
-        self.rows: dict[str, Row] = {}
+    def __init__(self, plan: RolloutPlan | None = None) -> None:
+        self._plan = plan = plan or RolloutPlan()
+        self.rows = {
+            name: Row(name, queued=[_PLANNED_STEPS[step.kind].running for step in steps])
+            for name, steps in plan.steps.items()
+        }
+        upgraded = plan.nodes_with(StepKind.UPGRADE, StepKind.KUBERNETES)
+        self._only_new_images = set(upgraded).difference(plan.nodes_with(StepKind.CONFIG))
         self._owners: dict[str, Row] = {}  # by the URN of a step
-        self._errors: set[str] = set()  # URNs
+        self._errors: dict[str, str] = {}  # by URN
+
+    @property
+    def in_order(self) -> tuple[Row, ...]:
+        """The planned nodes in rollout order, and then the other rows by name."""
+        others = sorted(self.rows.keys() - self._plan.steps.keys())
+        return tuple(self.rows[name] for name in (*self._plan.steps, *others))
 
     def observe(self, event: Event, now: float) -> Iterator[tuple[Row, str, float | None]]:
         """Apply an event. Yield the row and text of a new activity, or of a finished step with its duration."""
@@ -104,7 +123,8 @@ class Progress:
         elif diagnostic := event.get("diagnosticEvent"):
             urn = diagnostic.get("urn", "")
             if diagnostic["severity"] == "error":
-                self._errors.add(urn)  # if the gate after a change fails, Pulumi still reports the step as done
+                # If the gate after a change fails, Pulumi still reports the step as done.
+                self._errors[urn] = diagnostic["message"]
             elif diagnostic["severity"] == "info":
                 line = " ".join(message_of(diagnostic).split())
                 yield from self._report(ProgressEvent.parse(line), urn, now)
@@ -123,16 +143,23 @@ class Progress:
             kind, (running, done) = token.rpartition(":")[2].removesuffix("Legacy"), _VERBS[operation]
             step = Step(f"{running} the {kind}", f"{kind} {done}")
         row = self._owners[urn] = self._row(name)
+        if step is _PLANNED_STEPS[StepKind.CONFIG] and name in self._only_new_images:
+            step = Step("recording its images", "", is_gated=True)  # the end of its upgrade, not a step of its own
+        elif step.running not in row.queued:
+            row.queued.append(step.running)
         row.running[urn] = step._replace(done=step.done.format(version=(state.get("inputs") or {}).get("version")))
         row.activity, row.since, row.started = "", now, now
 
     def _end(self, urn: str, now: float, *, has_failed: bool) -> Iterator[tuple[Row, str, float]]:
         if owner := self._owners.pop(urn, None):
-            current, step = owner.current, owner.running.pop(urn)
+            step = owner.running.pop(urn)
             if has_failed or urn in self._errors:
-                owner.unfinished = f"{step.running}: {current}" if owner.activity else current
-            else:
+                owner.unfinished = _describe_failure(owner, step, self._errors.get(urn, ""))
+            elif step.done:
                 owner.done.append(step.done)
+                covered = [*self.rows.values()] if owner.name == CLUSTER else [owner]
+                for row in covered:
+                    row.queued = [queued for queued in row.queued if queued != step.running]
                 yield owner, step.done, now - owner.started
         for row in self.rows.values():  # a gate also waits for nodes that have no step of their own
             if row is owner or row.reporter == urn or (owner and not row.reporter and not row.running):
@@ -153,3 +180,12 @@ class Progress:
         if text != row.activity:
             row.activity, row.since = text, now
             yield row, row.wait, None
+
+
+def _describe_failure(row: Row, step: Step, error: str) -> str:
+    """Return what was going on when a step failed, or "" if it never left the queue."""
+    if is_consequence(error):
+        return ""
+    if row.activity:
+        return f"{step.running}: {row.activity}"
+    return "" if step.is_gated and is_from_gate(error) else step.running

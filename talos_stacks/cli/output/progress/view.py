@@ -17,6 +17,7 @@ from talos_stacks.cli.output.progress.rows import Progress, Row
 from talos_stacks.cli.output.terminal import colorize, printable
 from talos_stacks.cli.output.wrapping import wrap
 from talos_stacks.findings import WARNING_PREFIX
+from talos_stacks.lifecycle.rollout.steps import RolloutPlan
 from talos_stacks.private_keys import redact_keys
 
 _REFRESH_SECONDS = 0.2
@@ -27,11 +28,13 @@ _NAME_WIDTH = 30
 class View:
     """The progress of one update. Its methods may be called from different threads."""
 
-    def __init__(self, events: IO[bytes], stream: IO[str], *, verbose: bool, brief: bool) -> None:
+    def __init__(
+        self, events: IO[bytes], stream: IO[str], *, verbose: bool, brief: bool, plan: RolloutPlan | None = None
+    ) -> None:
         self._events, self._stream, self._verbose, self._brief = events, stream, verbose, brief
         is_live = stream.isatty() and os.environ.get("TERM") != "dumb" and not verbose
         self._display = (LiveDisplay if is_live else PlainDisplay)(stream, brief=brief)
-        self._output, self._progress = EngineOutput(), Progress()
+        self._output, self._progress = EngineOutput(), Progress(plan)
         self._partial_event = b""
         self._started = time.monotonic()
         self._lock = threading.Lock()
@@ -53,7 +56,7 @@ class View:
     @property
     def rows(self) -> tuple[Row, ...]:
         """The progress of each node."""
-        return tuple(sorted(self._progress.rows.values(), key=lambda row: row.name))
+        return self._progress.in_order
 
     def display_line(self, line: str) -> None:
         """Handle a line of Pulumi's standard output, which only repeats the events."""
@@ -104,7 +107,9 @@ class View:
 
 
 @contextlib.contextmanager
-def follow(events: IO[bytes], title: str, *, verbose: bool = False, brief: bool = False) -> Iterator[View]:
+def follow(
+    events: IO[bytes], title: str, *, verbose: bool = False, brief: bool = False, plan: RolloutPlan | None = None
+) -> Iterator[View]:
     """Print a title, and show an update on stdout while the block runs.
 
     Args:
@@ -112,11 +117,12 @@ def follow(events: IO[bytes], title: str, *, verbose: bool = False, brief: bool 
         title: The first line.
         verbose: Print Pulumi's output instead of the view.
         brief: The update is only a preparation, so leave neither its steps nor its warnings in the output.
+        plan: The nodes, their order and their steps. Without it, a node appears when Pulumi begins its step.
     """
     stream, done = sys.stdout, threading.Event()
     stream.write(f"{printable(title, stream)}\n")
     stream.flush()
-    view = View(events, stream, verbose=verbose, brief=brief)
+    view = View(events, stream, verbose=verbose, brief=brief, plan=plan)
 
     def refresh_until_done() -> None:
         with contextlib.suppress(OSError):  # a closed stream also fails the last refresh, in the caller's thread
