@@ -18,7 +18,7 @@ COMMANDS = {
     "engine": ["-m", "talos_stacks.pulumi_cli", "recover", "--help"],
     "lab": ["-m", "talos_stacks.simulator", "--help"],
 }
-IMPORTED_MODULE = {"talos-stacks": "jinja2", "engine": "mmap", "lab": "ruamel"}
+IMPORTED_MODULE = {"talos-stacks": "jinja2", "engine": "mmap", "lab": "grpclib"}
 """For each command, a module that it imports at start-up."""
 
 

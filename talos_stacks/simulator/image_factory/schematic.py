@@ -3,14 +3,13 @@
 import hashlib
 from collections.abc import Mapping
 from functools import cache
-from io import StringIO
 from pathlib import Path
 from typing import Any
 
-from ruamel.yaml import YAML
-from ruamel.yaml.error import YAMLError
-
+from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.key_order import with_sorted_keys
+from talos_stacks.machinery.yaml.load import load
 
 OFFICIAL_EXTENSIONS = frozenset(
     f"siderolabs/{name}"
@@ -43,8 +42,8 @@ def canonicalize(text: str) -> str:
     Raises SchematicError for unknown keys, wrong types and extensions that are not official.
     """
     try:
-        raw = YAML(typ="safe", pure=True).load(text)
-    except YAMLError as error:
+        raw = next(iter(load(text)), None)
+    except ConfigError as error:
         raise SchematicError(f"not YAML: {error}") from error
     value = _normalize(raw if raw is not None else {}, _SCHEMA, "schematic")
     value.setdefault("customization", {})
@@ -52,20 +51,13 @@ def canonicalize(text: str) -> str:
     unknown = [name for name in extensions if name not in OFFICIAL_EXTENSIONS]
     if unknown:
         raise SchematicError(f"official extension {', '.join(unknown)} is not available for the Talos version")
-    out = StringIO()
-    writer = YAML(typ="safe", pure=True)
-    writer.default_flow_style = False
-    writer.sort_base_mapping_type_on_output = False  # type: ignore[assignment]
-    writer.indent(mapping=4, sequence=6, offset=4)
-    writer.width = 1 << 30
-    writer.dump(value, out)
-    return out.getvalue()
+    return dump([value])
 
 
 @cache
 def customization(text: str) -> Mapping[str, Any]:
     """Return the ``customization`` section of a canonical schematic."""
-    section: Mapping[str, Any] = (YAML(typ="safe", pure=True).load(text) or {}).get("customization", {})
+    section: Mapping[str, Any] = (next(iter(load(text)), None) or {}).get("customization", {})
     return section
 
 

@@ -13,14 +13,14 @@ import secrets
 import sys
 import uuid
 from collections.abc import Mapping
+from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
-from ruamel.yaml import YAML
-from ruamel.yaml.error import YAMLError
-from ruamel.yaml.scalarstring import DoubleQuotedScalarString
-
 from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.yaml.emit import dump
+from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project import DATA, PROJECT
 from talos_stacks.pulumi_cli.locks import hold
 from talos_stacks.simulator import control
@@ -37,10 +37,8 @@ from talos_stacks.simulator.stackfile import StackError, StackFile, read, string
 from talos_stacks.simulator.tools.kubernetes import find_programs, version_in
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.platforms import PLATFORMS
-from talos_stacks.topology.stackfile.document import StackDocument
 from talos_stacks.topology.stackfile.merging import has_extends
 from talos_stacks.topology.stackfile.values import is_encrypted, short_key
-from talos_stacks.trees import map_strings
 
 _SECRET_FORMATS = {
     "proxmoxApiToken": "lab@pve!talos={uuid}",
@@ -127,7 +125,7 @@ def _inline_shared_settings(config: dict[str, Any], stack: StackFile) -> None:
             continue
         del config[key]
         cluster = stackfile.read(stack.name, stack.path.parent).config["cluster"]
-        config[stackfile.CLUSTER] = _quoted(cluster)
+        config[stackfile.CLUSTER] = deepcopy(cluster)
 
 
 def replace_secrets_import(config: dict[str, Any]) -> None:
@@ -254,33 +252,18 @@ def add_machines(stack: StackFile, run: Run) -> list[str]:
     return [str(hardware["name"]) for hardware in new]
 
 
-def _yaml() -> YAML:
-    """Return a round-trip parser that keeps quotes, because Pulumi may read an unquoted ``off`` as false."""
-    yaml = YAML(typ="rt")
-    yaml.preserve_quotes = True
-    yaml.width = 1 << 30
-    return yaml
-
-
 def _load(path: Path) -> dict[str, Any]:
+    """Read the values that Pulumi would read: it has the same YAML library as Talos."""
     try:
-        document = _yaml().load(path.read_text())
-    except YAMLError:  # Pulumi accepts more than this parser, such as tabs in JSON
-        try:
-            document = _quoted(StackDocument.parse(str(path), path.read_bytes()).values)
-        except stackfile.StackFileError as error:
-            raise StackError(str(error)) from error
+        document = next(iter(load(path.read_text(encoding="utf-8-sig"))), None)
+    except ConfigError as error:
+        raise StackError(f"{path} is not YAML: {error}") from error
     return document if isinstance(document, dict) else {}
-
-
-def _quoted(value: Any) -> Any:
-    return map_strings(DoubleQuotedScalarString, value, keys=True)
 
 
 def _dump(value: Any, path: Path) -> None:
     temporary = path.with_suffix(".new")
-    with temporary.open("w") as file:
-        _yaml().dump(value, file)
+    temporary.write_text(dump([value]), encoding="utf-8")
     temporary.replace(path)
 
 

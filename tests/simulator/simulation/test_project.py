@@ -131,7 +131,7 @@ def test_copy_omits_real_cluster_credentials_and_restore_by_default(
     config: Any = write_copy(run, checkout)["config"]
     assert "bootstrap" not in config["talos-stacks:cluster"] and key not in config
     copy = run.project / stack.name
-    copy.write_text(f"{copy.read_text()}\n".replace("config:\n", f"config:\n  {key}: {{secure: v1:g:h}}\n"))
+    copy.write_text(f"{copy.read_text()}\n".replace("config:\n", f"config:\n    {key}: {{secure: v1:g:h}}\n"))
     monkeypatch.setenv("LAB_RECOVER", "yes")
     config = write_copy(run, checkout)["config"]
     assert config["talos-stacks:cluster"]["bootstrap"] == {"recoverFrom": "one.db.age"}
@@ -159,11 +159,10 @@ def test_changed_secret_gets_a_new_value_unless_reencrypted(
     assert write_copy(run, checkout)["config"] == second
 
 
-def test_other_content_is_copied_verbatim_and_original_is_unchanged(run: Run, checkout: Path) -> None:
+def test_other_values_are_copied_and_original_is_unchanged(run: Run, checkout: Path) -> None:
     document = write_copy(run, checkout)
     text = (run.project / "Pulumi.trial.yaml").read_text()
     assert 'auto: "off"' in text
-    assert "# a comment" in text
     assert "secretsprovider" not in document
     assert (checkout / "Pulumi.trial.yaml").read_text() == STACK
 
