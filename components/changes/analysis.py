@@ -22,6 +22,7 @@ from . import (
     secrets_encryption,
     talos_upgrade,
     token_issuer,
+    untested_versions,
     waivers,
 )
 from .change import StackChange
@@ -61,6 +62,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(kubernetes_upgrade.check_removed_arguments),
     ChangeRule(talos_upgrade.check_upgrade_path),
     ChangeRule(talos_upgrade.check_kubernetes_support),
+    ChangeRule(untested_versions.check_backup),
     ChangeRule(pinned_images.check_secure_boot_kept),
     ChangeRule(etcd_upgrade.check_version_steps),
     ChangeRule(etcd_upgrade.check_applied_arguments),
@@ -78,6 +80,7 @@ WARNINGS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(cluster_settings.check_endpoint),
     ChangeRule(token_issuer.check_new_issuer),
     ChangeRule(etcd_upgrade.check_patch_release),
+    ChangeRule(untested_versions.check_rollback),
     ChangeRule(waivers.check_leftover_waivers),
     ChangeRule(secrets_encryption.check_leftover_acceptance),
     ChangeRule(secrets_encryption.check_removed_providers),

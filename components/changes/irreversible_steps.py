@@ -10,10 +10,12 @@ from talos_stacks.topology import Node
 
 from ..state.deployed import AppliedConfig, InstalledTalos, kubernetes_images
 from .change import StackChange
+from .untested_versions import untested_upgrades
 
 MIGRATION = "migration"
 TALOS_UPGRADE = "Talos upgrade"
 KUBERNETES_UPGRADE = "Kubernetes upgrade"
+UNTESTED_UPGRADE = "change to an untested version"
 
 
 def irreversible_steps(change: StackChange, replaced: Collection[str]) -> list[str]:
@@ -45,6 +47,8 @@ def _cluster_steps(change: StackChange) -> Iterator[str]:
             yield f"rotation of the {secret}"
     if (contract := read_contract(state.contract)) and contract < topology.versions.contract:
         yield "contract raise"
+    if untested_upgrades(change):
+        yield UNTESTED_UPGRADE
     for node in topology.retiring:
         if node.is_controlplane and node.name in state.memberships:
             yield f"removal of {node.name}"

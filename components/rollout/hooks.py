@@ -113,7 +113,7 @@ class Rollout:
         self._survey = HealthSurvey(self.probe, present)
         members = (*topology.controlplanes, *leaving)
         soak = None
-        if topology.rollout.soak and not pulumi.runtime.is_dry_run():
+        if topology.soak_seconds and not pulumi.runtime.is_dry_run():
             from talos_stacks.lifecycle.rollout.soak import Soak  # not needed in a preview
 
             soak = Soak.of(topology, members, self._credentials, wait_options)

@@ -13,6 +13,8 @@ class Defect:
     problem: str
     issue: int
     """The source: the number of an issue in github.com/siderolabs/talos."""
+    trigger: tuple[str, str] | None = None
+    """The document kind and the field that must be set for the fault to occur. None if that cannot be told."""
 
 
 @dataclass(frozen=True)
@@ -49,16 +51,28 @@ _DEFECTS_1_13 = (
     Defect(2, "crashes kube-scheduler before Kubernetes v1.36 if the scheduler config has plugins", 13350),
     Defect(3, "starts no control plane pod if the scheduler config has an integer", 13445),
 )
+_DEFECTS_1_14 = tuple(
+    Defect(
+        patch,
+        "restarts CRI for minutes at each boot with workload isolation",
+        14374,
+        ("SecurityProfileConfig", "workloadIsolation"),
+    )
+    for patch in (0, 1)
+)
 # Source: Talos's pkg/machinery/compatibility, and pkg/machinery/constants for etcd and Flannel.
 SUPPORT: dict[Contract, Support] = {
     _v1(10): Support(_v1(28), _v1(33), _v1(8), Contract(3, 5), Contract(0, 26), defects=_DEFECTS_1_10),
     _v1(11): Support(_v1(29), _v1(34), _v1(9), Contract(3, 6), Contract(0, 27)),
     _v1(12): Support(_v1(30), _v1(35), _v1(10), Contract(3, 6), Contract(0, 27), Version(1, 12, 4)),
     _v1(13): Support(_v1(31), _v1(36), _v1(11), Contract(3, 6), Contract(0, 28), Version(1, 13, 9), _DEFECTS_1_13),
-    _v1(14): Support(_v1(32), _v1(37), _v1(12), Contract(3, 7), Contract(0, 28), Version(1, 14, 1)),
+    _v1(14): Support(_v1(32), _v1(37), _v1(12), Contract(3, 7), Contract(0, 28), Version(1, 14, 1), _DEFECTS_1_14),
 }
 """One record for each supported Talos minor version, oldest first."""
 OLDEST_TALOS, NEWEST_TALOS = min(SUPPORT), max(SUPPORT)
+NEWEST_KUBERNETES = SUPPORT[NEWEST_TALOS].kubernetes_to
+NEXT_TALOS, NEXT_KUBERNETES = _v1(NEWEST_TALOS.minor + 1), _v1(NEWEST_KUBERNETES.minor + 1)
+"""The versions that ``versions.allowUntested`` permits. Nothing is known about them."""
 ETCD = {talos: support.etcd for talos, support in SUPPORT.items()}
 FLANNEL = {talos: support.flannel for talos, support in SUPPORT.items()}
 LIBRARIES = {talos: support.library for talos, support in SUPPORT.items() if support.library}
@@ -82,8 +96,9 @@ KUBEADM_ETCD: dict[Contract, Contract] = {
 
 
 def defects_of(talos: Version) -> list[Defect]:
-    """Return the published serious faults of a supported Talos release."""
-    return [defect for defect in SUPPORT[talos.contract].defects if defect.patch == talos.patch]
+    """Return the published serious faults of a Talos release, as far as they are known."""
+    support = SUPPORT.get(talos.contract)
+    return [defect for defect in support.defects if defect.patch == talos.patch] if support else []
 
 
 def upgrade_path_error(running: str, target: str) -> str:

@@ -51,6 +51,9 @@ class Versions(Model):
     without_defaults: Annotated[tuple[DefaultName, ...], AfterValidator(distinct)] = ()
     """The contract's defaults that the cluster does without, to behave as it did before a raise. Remove an entry to
     take that default."""
+    allow_untested: Flag = False
+    """Allow the Talos and Kubernetes minor versions that follow the newest supported ones. The upgrade needs `backup`,
+    and the first node of each role soaks."""
 
     @property
     def encryption_in_steps(self) -> bool:
@@ -266,7 +269,7 @@ class Rollout(Model):
     rounded down to at least 1. They are always in one zone. A custom role can set its own."""
     soak: Annotated[Integer, Field(ge=0)] = 0
     """How long to watch the first node of each role after its change, in seconds. If that node reboots, or it or a
-    health check turns unhealthy in this time, the rollout stops."""
+    health check turns unhealthy in this time, the rollout stops. With an untested version, 0 means 300."""
     timeout: Annotated[Integer, Field(ge=1)] = 600
     """How long to wait for one node to come back and be healthy, in seconds."""
     try_timeout: Annotated[Integer, Field(ge=0), AfterValidator(_check_try_timeout)] = 120

@@ -9,6 +9,7 @@ from pydantic import AfterValidator, Field, PrivateAttr, ValidationInfo, field_v
 
 from talos_stacks.findings import Finding, Path
 from talos_stacks.ports import KUBERNETES_API_PORT
+from talos_stacks.releases.compatibility import NEXT_TALOS
 from talos_stacks.releases.versions import Version
 from talos_stacks.sharing import once_per_object
 from talos_stacks.topology.endpoint import Endpoint
@@ -38,6 +39,8 @@ from talos_stacks.topology.settings import (
 from talos_stacks.topology.talos_access import TALOS_ROLES
 from talos_stacks.topology.types import EndpointValue, Flag, Https, Name, Text
 from talos_stacks.topology.zone_network import Site, Zone
+
+_UNTESTED_SOAK = 300  # seconds
 
 DEFAULT_IMAGE = "default"
 
@@ -293,6 +296,13 @@ class Topology(Model):
     def talos_in(self, image: Image) -> Version:
         """Return an image's Talos version, which defaults to the cluster's."""
         return image.talos or self.versions.talos
+
+    @property
+    def soak_seconds(self) -> int:
+        """``rollout.soak``. With an untested Talos, which an untested Kubernetes needs too, there is always a soak."""
+        if self.rollout.soak or not self.versions.allow_untested:
+            return self.rollout.soak
+        return _UNTESTED_SOAK if any(self.talos_of(node).contract == NEXT_TALOS for node in self.nodes) else 0
 
     def place_of_talos(self, node: Node) -> Path:
         """Return the stack file path that sets a node's Talos version."""

@@ -305,6 +305,7 @@ elsewhere:
   platform.rootVolume.type: as above
   nodes.*.volumes.*.adopt: as above
   versions.contractProof: only the command writes it; see changes/test_contract.py
+  versions.allowUntested: it only permits other values; see changes/test_untested_versions.py
   versions.withoutDefaults: see tests/cli/raise_contract
   network.vip: a cluster across three sites has no VIP; see changes/test_analysis.py
   nodes.*.role: no zone has room for a fourth control plane; see changes/test_analysis.py

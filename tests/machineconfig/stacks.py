@@ -66,7 +66,7 @@ def stack(**changes: Any) -> Topology:
 
 
 OLD = {"talos": "v1.11.6", "kubernetes": "v1.33.1", "contract": "v1.11"}
-IN_DOCUMENTS = {"talos": "v1.14.1", "kubernetes": "v1.36.2", "contract": "v1.14"}
+IN_DOCUMENTS = {"talos": "v1.14.2", "kubernetes": "v1.36.2", "contract": "v1.14"}
 TALOS_NETWORK: dict[str, Any] = {"network__cni": "flannel", "network__kubeProxy": True}
 """Makes Talos run Flannel and kube-proxy."""
 BARE_METAL: dict[str, Any] = {

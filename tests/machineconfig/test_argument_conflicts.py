@@ -7,7 +7,7 @@ from tests.machineconfig.stacks import TALOS_NETWORK
 
 V1_10 = {"talos": "v1.10.9", "kubernetes": "v1.31.9", "contract": "v1.10"}
 V1_13 = {"talos": "v1.13.9", "kubernetes": "v1.33.4", "contract": "v1.13"}
-V1_14 = V1_13 | {"talos": "v1.14.1"}
+V1_14 = V1_13 | {"talos": "v1.14.2"}
 DOCUMENTS = V1_14 | {"contract": "v1.14"}
 MASK = "node-cidr-mask-size: '23'"
 CIPHERS = "cipher-suites: TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"
@@ -30,7 +30,7 @@ def kubelet(config: str) -> str:
         (
             V1_14,
             arguments("controllerManager", MASK),
-            "which Talos v1.14.1 sets; rename it to node-cidr-mask-size-ipv4",
+            "which Talos v1.14.2 sets; rename it to node-cidr-mask-size-ipv4",
         ),
         (DOCUMENTS, document("KubeControllerManagerConfig", f"extraArgs: {{{MASK}}}"), "j2:4 (cp1): kube-controller"),
         (V1_13, arguments("controllerManager", "cluster-signing-kubelet-serving-cert-file: /usr/a"), "signing-cert"),

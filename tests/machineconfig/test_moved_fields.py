@@ -157,7 +157,7 @@ REWRITTEN: list[tuple[str, Any, list[dict[str, Any]], dict[str, Any]]] = [
     ("machine.install.disk", "/dev/disk/by-id/a", [], {"nodes": [{**NODE, "installDisk": "/dev/disk/by-id/a"}]}),
     ("machine.install.diskSelector", {"serial": "S2"}, [], {"nodes": [{**NODE, "installDisk": {"serial": "S2"}}]}),
     ("machine.install.extensions", [{"image": "a"}], [], {"images": {"default": {"extensions": ["siderolabs/zfs"]}}}),
-    ("machine.install.image", "example.net/a:v1.14.1", [], {"images": {"default": {"installer": "example.net/a"}}}),
+    ("machine.install.image", "example.net/a:v1.14.2", [], {"images": {"default": {"installer": "example.net/a"}}}),
     (
         "machine.install.wipe",
         True,

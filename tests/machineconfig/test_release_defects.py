@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.releases.compatibility import DEFAULT_TALOS, LIBRARIES, SUPPORT, defects_of
+from talos_stacks.releases.compatibility import DEFAULT_TALOS, SUPPORT, defects_of
 from tests.machineconfig.queries import findings_of
 
 
@@ -26,6 +26,15 @@ def test_faulty_release_is_reported_where_it_is_set(tmp_path, changes, start, is
     assert warning.endswith(f"/issues/{issue}); use the latest v1.13 release [release-defect]")
 
 
+@pytest.mark.parametrize(
+    ("talos", "contract", "warns"),
+    [("v1.14.1", "v1.14", True), ("v1.14.1", "v1.13", False), ("v1.14.2", "v1.14", False)],
+)
+def test_defect_of_workload_isolation_is_reported_only_where_that_is_on(tmp_path, talos, contract, warns):
+    findings = findings_of(tmp_path, "", versions__talos=talos, versions__contract=contract)
+    assert ["/issues/14374" in line for line in findings] == [True] * warns
+
+
 def test_manual_lists_every_defect():
     page = (Path(__file__).parents[2] / "docs/reference/versions.md").read_text()
     rows = re.findall(r"^\| (v[\d.]+) \|.*/issues/(\d+)", page, re.MULTILINE)
@@ -33,5 +42,5 @@ def test_manual_lists_every_defect():
     assert rows == table
 
 
-def test_recommended_releases_have_no_defect():
-    assert not any(map(defects_of, (DEFAULT_TALOS, *LIBRARIES.values())))
+def test_recommended_release_has_no_defect():
+    assert not defects_of(DEFAULT_TALOS)

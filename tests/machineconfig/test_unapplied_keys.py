@@ -38,6 +38,7 @@ NOT_IN_MACHINE_CONFIG = (
         "rollout.*",
         "secrets.*",
         "versions.contractProof",
+        "versions.allowUntested",
         "waivers.*",
         "zones.*.storage",
     ),

@@ -129,7 +129,7 @@ DISK = {"serial": "A", "rotational": True, "symlinks": ("/dev/disk/by-id/a",), "
         ('disk.serial == "A" && disk.size > 1u', None),
         ('disk.serial.startsWith("B")', False),
         ('glob("A*", disk.serial)', True),
-        ("disk.rotational ? true : false", None),
+        ("disk.rotational ? true : false", True),
         ("system_disk", False),
         ("disk.serial ==", None),
         ("disk.serial < 5", None),

@@ -122,7 +122,7 @@ UNCHECKED = (
     Effect("BMC", "nodes.bmc.*", "They apply only when a server is booted or removed. `doctor` checks the BMC."),
     Effect(
         "program settings",
-        "name versions.{contract,contractProof,withoutDefaults} rollout.* backup.* waivers.* data"
+        "name versions.{contract,contractProof,withoutDefaults,allowUntested} rollout.* backup.* waivers.* data"
         " nodes.{count,from,data} roles.{nodes,workersAtOnce} zones.{data,nodes,storage}",
         "They control talos-stacks or its templates.",
     ),

@@ -56,7 +56,7 @@ class RolloutOrder:
 
         workers = (Group(roles, limit(pool), zone) for zone, parts in zones.items() for pool, roles in parts.items())
         control_planes = Group({node.name: node.role for node in topology.controlplanes})
-        return cls((control_planes, *workers), topology.rollout.soak)
+        return cls((control_planes, *workers), topology.soak_seconds)
 
     @cached_property
     def positions(self) -> Mapping[str, int]:

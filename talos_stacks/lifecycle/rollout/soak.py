@@ -57,7 +57,7 @@ class Soak:
         wait_options: WaitOptions,
     ) -> "Soak | None":
         """Return the soaks of a stack, or None if it has no ``rollout.soak``."""
-        seconds = topology.rollout.soak
+        seconds = topology.soak_seconds
         return cls(seconds, control_planes, credentials, wait_options, health_checks_of(topology)) if seconds else None
 
     async def find_unfinished(self, machines: Iterable[Addressable]) -> set[str]:

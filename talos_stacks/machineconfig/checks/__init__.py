@@ -324,7 +324,7 @@ def final_findings(
         elif name not in invalid_nodes:
             yield finding_with_markers(replace(final, check=_MERGE_FAILED))
     findings = [
-        finding
+        releases.as_warning_if_untested(final, finding)
         for check in FINAL_CHECKS
         for final in finals
         for finding in check.findings(final)

@@ -10,7 +10,7 @@ from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS, managed_arguments, required_etcd_arguments
 from talos_stacks.machinery.contract import release_of
-from talos_stacks.releases.compatibility import ETCD, FLANNEL
+from talos_stacks.releases.compatibility import ETCD, FLANNEL, NEXT_TALOS
 from talos_stacks.releases.versions import Contract, Version, image_version
 
 _SECTIONS = {
@@ -39,7 +39,7 @@ class _Use:
     title: str
     path: Path
     version: Version | Contract | None
-    """None if the image's tag is not a version."""
+    """None if the image's tag is not a version, or if an untested Talos version chooses the image."""
 
     @property
     def table(self) -> Table:
@@ -61,7 +61,9 @@ def check_unverified_arguments(final: FinalConfig) -> Iterator[Finding]:
     """Warn about a suspicious flag, feature gate or admission plugin if the component's release is not known."""
     for use, minor, problem, hint in _problems(final):
         if not _is_certain(use):
-            subject = f"{use.setting.component} {use.version or 'with this image'}"
+            component, talos = use.setting.component, final.topology.talos_of(final.node)
+            unknown = "with this image" if _known_minor(final, component) else f"of Talos {talos}"
+            subject = f"{component} {use.version or unknown}"
             message = f"{subject} may not start: {problem} in {use.table.releases[minor]}, the closest known release"
             yield _finding(final, use, message, f"if this release agrees, {hint}")
 
@@ -72,7 +74,7 @@ def check_etcd_image(final: FinalConfig) -> Iterator[Finding]:
     version = image_version(final.find(*path) or "")
     if version and final.topology.installs(final.node) and (missing := missing_etcd_flags(talos, version.contract)):
         message = f"etcd {version} will not start: it lacks the flag {missing[0]}, which Talos {talos} passes"
-        yield final.finding(message, f"remove the image, or use etcd {ETCD.get(talos.contract)}", path=path)
+        yield final.finding(message, f"remove the image, or use etcd {_default_minor(final, 'etcd')}", path=path)
 
 
 def missing_etcd_flags(talos: Version, etcd: Contract) -> list[str]:
@@ -127,12 +129,18 @@ def _default_minor(final: FinalConfig, component: str) -> Contract:
     return by_talos.get(final.topology.talos_of(final.node).contract, max(by_talos.values()))
 
 
+def _known_minor(final: FinalConfig, component: str) -> Contract | None:
+    """Return the default version, or None if it comes with an untested Talos version."""
+    is_untested = component in ("etcd", "flannel") and final.topology.talos_of(final.node).contract == NEXT_TALOS
+    return None if is_untested else _default_minor(final, component)
+
+
 def _component_uses(final: FinalConfig) -> Iterator[_Use]:
     for component, section in _SECTIONS.items():
         if not is_enabled(final, component):
             continue
         image = final.find(*section, "image")
-        version = image_version(image) if image else _default_minor(final, component)
+        version = image_version(image) if image else _known_minor(final, component)
         title, config_path, config = _config_file(final, component)
         for setting in settings_of(component, _unreported_arguments(final, section), config):
             if setting.flag:
@@ -174,4 +182,4 @@ def _flannel_uses(final: FinalConfig) -> Iterator[_Use]:
     for kind, steps in _FLANNEL if final.node.is_controlplane else ():
         for title, path, word in final.all_at(*steps, "*", kinds=(kind,)):
             if flag := _FLANNEL_FLAG.match(str(word)):
-                yield _Use(Setting("flannel", FLAG, flag[1]), title, path, _default_minor(final, "flannel"))
+                yield _Use(Setting("flannel", FLAG, flag[1]), title, path, _known_minor(final, "flannel"))

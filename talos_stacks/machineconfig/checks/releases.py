@@ -1,10 +1,15 @@
-"""Check the Talos release of a node against the published faults in its release record."""
+"""Check the Talos release of a node against its release record."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.releases.compatibility import defects_of
+from talos_stacks.releases.compatibility import NEWEST_TALOS, NEXT_TALOS, defects_of
+
+_FROM_RELEASE_TABLES = ("argument-conflict", "etcd-image", "own-argument")
+"""The checks that depend on the arguments which a Talos release passes to a component."""
 
 
 def check_release_defects(final: FinalConfig) -> Iterator[Finding]:
@@ -12,5 +17,20 @@ def check_release_defects(final: FinalConfig) -> Iterator[Finding]:
     talos, image = final.topology.talos_of(final.node), final.node.image
     path = ("images", image, "talos") if final.topology.image_of(final.node).talos else ("versions", "talos")
     for defect in defects_of(talos):
+        if defect.trigger and not _is_set(final, *defect.trigger):
+            continue
         message = f"{defect.problem} (https://github.com/siderolabs/talos/issues/{defect.issue})"
         yield Finding.at(path, talos, message, f"use the latest {talos.contract} release")
+
+
+def as_warning_if_untested(final: FinalConfig, finding: Finding) -> Finding:
+    """Turn an error into a warning if it rests on a table that does not cover the node's Talos version."""
+    is_assumed = finding.check in _FROM_RELEASE_TABLES and final.topology.talos_of(final.node).contract == NEXT_TALOS
+    if not is_assumed or is_waived(final.topology, finding):
+        return finding
+    message = f"{finding.message} (if Talos {NEXT_TALOS} behaves like {NEWEST_TALOS})"
+    return replace(finding, message=message, check="unverified-argument")
+
+
+def _is_set(final: FinalConfig, kind: str, field: str) -> bool:
+    return any(document.values.get(field) for document in final.configuration.of_kind(kind))

@@ -21,6 +21,7 @@ from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.machinery.patches import read_patch
 from talos_stacks.machinery.problems import ConfigProblem
 from talos_stacks.machinery.structure import DOCUMENTS, ListOf, MapOf, Release, Scalar, Struct, Type
+from talos_stacks.releases.compatibility import NEXT_TALOS
 
 _KIND_SUFFIX = "Config"
 _LINK_KINDS = ("BridgeConfig", "DummyLinkConfig", "WireguardConfig", "DHCPv4Config", "DHCPv6Config")
@@ -38,6 +39,7 @@ def check_document_kinds(node_patches: NodePatches) -> Iterator[Finding]:
         if struct is None:
             suggestion = _nearest_kind(kind.text)
             hint = f'did you mean "{suggestion}"?' if suggestion else "see the Talos configuration reference"
+            hint += _untested_note(node_patches)
             yield node_patches.finding(part, kind, f"unknown document kind {part.format_value(kind)}", hint)
         elif version.text != "v1alpha1":
             message = f"unsupported apiVersion {part.format_value(version)} for {part.title}"
@@ -47,6 +49,12 @@ def check_document_kinds(node_patches: NodePatches) -> Iterator[Finding]:
             message = f"{kind.text} requires Talos {since}, but the node runs {running}"
             instead = f"use {' or '.join(fields)}" if (fields := _equivalent_fields(part)) else "remove it"
             yield node_patches.finding(part, kind, message, f"{instead}, or upgrade to Talos v{since}.0 or later")
+
+
+def _untested_note(node_patches: NodePatches) -> str:
+    """Explain that a field of an untested release is an error, because patches are merged by the schema."""
+    is_untested = node_patches.topology.talos_of(node_patches.node).contract == NEXT_TALOS
+    return f" (what Talos {NEXT_TALOS} adds needs a newer talos-stacks)" if is_untested else ""
 
 
 def _equivalent_fields(part: PatchPart) -> tuple[str, ...]:
@@ -64,7 +72,7 @@ def check_unknown_keys(node_patches: NodePatches) -> Iterator[Finding]:
     for part, problem, is_unknown in _decode_problems(node_patches):
         if is_unknown:
             hint = _nesting_hint(part, problem.path) or _spelling_hint(struct_of(part.document), problem.path)
-            yield _finding(node_patches, part, problem, hint or "remove it")
+            yield _finding(node_patches, part, problem, (hint or "remove it") + _untested_note(node_patches))
 
 
 def check_patch_directives(node_patches: NodePatches) -> Iterator[Finding]:

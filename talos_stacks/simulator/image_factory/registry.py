@@ -4,13 +4,13 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from talos_stacks.releases.compatibility import NEWEST_TALOS, OLDEST_TALOS, SUPPORT
+from talos_stacks.releases.compatibility import NEXT_TALOS, OLDEST_TALOS, SUPPORT
 from talos_stacks.releases.versions import ImageRef
 from talos_stacks.simulator.image_factory.images import PLATFORMS
 from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
 
-SERVED = tuple((1, minor) for minor in range(SUPPORT[OLDEST_TALOS].upgrade_from.minor, NEWEST_TALOS.minor + 1))
-"""The Talos minor versions that the factory serves: the supported ones, and those that can be upgraded to them."""
+SERVED = tuple((1, minor) for minor in range(SUPPORT[OLDEST_TALOS].upgrade_from.minor, NEXT_TALOS.minor + 1))
+"""The Talos minor versions that are served: the supported ones, those that can be upgraded to them, and the next."""
 VERSION = re.compile(r"v?(\d+)\.(\d+)\.(\d+)(-(?:alpha|beta|rc)\.\d+)?")
 _LAST_OFFICIAL = (1, 13)  # later versions publish installers only through the Image Factory
 _OFFICIAL = re.compile(r"[^/]+/siderolabs/installer")

@@ -33,6 +33,8 @@ def flag_error(component: str, version: str, flags: tuple[tuple[str, str], ...])
     for flag, value in flags:
         name = flag.replace("_", "-")
         kind = table.entry(name, minor)
+        if kind is None and minor > max(table.releases) and name not in table.histories:
+            continue  # an untested version may have added it
         if kind is None:
             return f"unknown flag: --{flag}"
         if kind in _VALUES and not re.fullmatch(_VALUES[kind][0], value):

@@ -29,7 +29,8 @@ _LINKS = (("network", "interface"), ("platform", "link"), ("nodes", "*", "link")
 _SUBNETS = (("network", "podSubnets", "*"), ("network", "serviceSubnets", "*"))
 
 RULES: tuple[Rule[Topology], ...] = (
-    Rule(versions.check_talos_version, reads=_TALOS),
+    Rule(versions.check_talos_version, reads=(*_TALOS, ("versions", "allowUntested"))),
+    Rule(versions.check_untested_versions, warning=True, reads=(*_TALOS, ("versions", "kubernetes"))),
     Rule(versions.check_kubernetes_version, reads=(*_TALOS, ("versions", "kubernetes"))),
     Rule(versions.check_image_versions, reads=_TALOS),
     Rule(versions.check_contract, reads=(*_TALOS, ("versions", "contract"))),
@@ -82,6 +83,7 @@ RULES: tuple[Rule[Topology], ...] = (
     Rule(images.check_images_declared, reads=(("images", "*"),)),
     Rule(images.check_unused_images, warning=True, reads=(("nodes", "*", "image"),)),
     Rule(images.check_extensions, reads=_TALOS),
+    Rule(images.check_untested_extensions, warning=True, reads=_TALOS),
     Rule(images.check_overlays, warning=True, reads=_TALOS),
     Rule(images.check_image_source),
     Rule(images.check_official_installer, reads=_TALOS),

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, did_you_mean
-from talos_stacks.releases.compatibility import SUPPORT
+from talos_stacks.releases.compatibility import NEXT_TALOS, SUPPORT
 from talos_stacks.releases.talos_features import lacks_official_installer
 from talos_stacks.releases.versions import parse_tag
 from talos_stacks.topology.extensions import ALIASES, EXTENSIONS
@@ -89,11 +89,22 @@ def check_extensions(topology: Topology) -> Iterator[Finding]:
                 yield Finding.at(("images", image, "extensions"), name, f"is not available for Talos {talos}", hint)
 
 
+def check_untested_extensions(topology: Topology) -> Iterator[Finding]:
+    """Warn about an unknown extension of an untested Talos version, which may have added it."""
+    for image, settings in topology.images.items():
+        if topology.talos_in(settings).contract != NEXT_TALOS:
+            continue
+        for name in settings.extensions:
+            if ALIASES.get(name, name) not in EXTENSIONS:
+                hint = f"check the name{did_you_mean(name, EXTENSIONS)}, unless Talos {NEXT_TALOS} has added it"
+                yield Finding.at(("images", image, "extensions"), name, "is not a known system extension", hint)
+
+
 def check_overlays(topology: Topology) -> Iterator[Finding]:
     """Warn about an overlay or board that is not official for this Talos version. A private factory may have it."""
     for image, settings in topology.images.items():
         talos, overlay, path = topology.talos_in(settings), settings.overlay, ("images", image, "overlay")
-        if overlay is None or talos.contract not in SUPPORT:
+        if overlay is None or talos.contract not in (*SUPPORT, NEXT_TALOS):
             continue
         boards = OVERLAYS.get(overlay.image, {})
         since = boards.get(overlay.name)

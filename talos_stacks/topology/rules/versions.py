@@ -3,31 +3,64 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, Path
-from talos_stacks.releases.compatibility import NEWEST_TALOS, OLDEST_CONTRACT, OLDEST_TALOS, SUPPORT
+from talos_stacks.releases.compatibility import (
+    NEWEST_TALOS,
+    NEXT_KUBERNETES,
+    NEXT_TALOS,
+    OLDEST_CONTRACT,
+    OLDEST_TALOS,
+    SUPPORT,
+)
 from talos_stacks.releases.talos_features import encrypts_in_steps
 from talos_stacks.releases.versions import Version
 from talos_stacks.topology.contract_raise import declinable_defaults
 from talos_stacks.topology.topology import Topology
 
+_KUBERNETES = ("versions", "kubernetes")
+_SETTING = "versions.allowUntested: true"
+_MANUAL = "docs/how-to/upgrade.md#run-an-untested-version"
+
 
 def check_talos_version(topology: Topology) -> Iterator[Finding]:
-    """Require every Talos version to be in the compatibility table."""
+    """Require a supported Talos version, or the next one with `versions.allowUntested`."""
+    message = f"is not a supported Talos version ({OLDEST_TALOS} to {NEWEST_TALOS})"
     for path, talos in _releases(topology):
-        if talos.contract not in SUPPORT:
-            message = f"is not a supported Talos version ({OLDEST_TALOS} to {NEWEST_TALOS})"
+        if talos.contract not in (*SUPPORT, NEXT_TALOS):
             yield Finding.at(path, talos, message, "use one of those, or upgrade talos-stacks for a newer Talos")
+        elif talos.contract == NEXT_TALOS and not topology.versions.allow_untested:
+            yield Finding.at(path, talos, message, f"upgrade talos-stacks, or set {_SETTING} ({_MANUAL})")
 
 
 def check_kubernetes_version(topology: Topology) -> Iterator[Finding]:
     """Require every Talos version to support the Kubernetes version."""
-    kubernetes = topology.versions.kubernetes
+    kubernetes, oldest = topology.versions.kubernetes, SUPPORT[NEWEST_TALOS].kubernetes_from
     for talos in sorted({talos for _, talos in _releases(topology)}):
         support = SUPPORT.get(talos.contract)
         if support and not support.can_run(kubernetes):
-            message = f"is not supported by Talos {talos}"
-            yield Finding.at(
-                ("versions", "kubernetes"), kubernetes, message, f"use a version from {support.kubernetes_range}"
-            )
+            hint = f"use a version from {support.kubernetes_range}"
+            if kubernetes.contract == NEXT_KUBERNETES:  # a known Talos rejects it itself
+                hint += f", or upgrade to Talos {NEXT_TALOS} first, with {_SETTING} ({_MANUAL})"
+            yield Finding.at(_KUBERNETES, kubernetes, f"is not supported by Talos {talos}", hint)
+        elif talos.contract == NEXT_TALOS and not oldest <= kubernetes.contract <= NEXT_KUBERNETES:
+            message = f"is outside the versions that versions.allowUntested permits with Talos {talos}"
+            yield Finding.at(_KUBERNETES, kubernetes, message, f"use a version from {oldest} to {NEXT_KUBERNETES}")
+
+
+def check_untested_versions(topology: Topology) -> Iterator[Finding]:
+    """Warn about each version that only `versions.allowUntested` permits, and about that setting if there is none."""
+    if not topology.versions.allow_untested:
+        return
+    kubernetes, hint = topology.versions.kubernetes, f"read its release notes ({_MANUAL})"
+    untested = [(path, talos) for path, talos in _releases(topology) if talos.contract == NEXT_TALOS]
+    for path, talos in untested:
+        message = f"is untested: its etcd version and its support for Kubernetes {kubernetes.contract} are not checked"
+        yield Finding.at(path, talos, message, hint)
+    if kubernetes.contract == NEXT_KUBERNETES:
+        message = "is untested: the flags, feature gates and stored resources that it removes are not checked"
+        yield Finding.at(_KUBERNETES, kubernetes, message, hint)
+    if not untested:
+        message = f"has no effect, because no image has Talos {NEXT_TALOS}"
+        yield Finding.at(("versions", "allowUntested"), True, message, "remove it")
 
 
 def check_image_versions(topology: Topology) -> Iterator[Finding]:
@@ -50,7 +83,10 @@ def _releases(topology: Topology) -> Iterator[tuple[Path, Version]]:
 def check_contract(topology: Topology) -> Iterator[Finding]:
     """Require a supported contract that is not newer than the Talos version that reads the config."""
     talos, contract = topology.versions.talos, topology.versions.contract
-    if contract > talos.contract:
+    if contract > NEWEST_TALOS and talos.contract == NEXT_TALOS:
+        hint = f"use {NEWEST_TALOS} or an older contract; a newer Talos reads those too"
+        yield Finding.at(("versions", "contract"), contract, "is unknown to talos-stacks", hint)
+    elif contract > talos.contract:
         message = f"is newer than Talos {talos}, which supports contracts {OLDEST_CONTRACT} to {talos.contract}"
         hint = f"use {talos.contract}, or the older contract that the cluster was created with"
         yield Finding.at(("versions", "contract"), contract, message, hint)
