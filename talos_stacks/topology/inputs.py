@@ -936,7 +936,7 @@ class RolloutArgs:
     rounded down to at least 1. They are always in one zone. A custom role can set its own."""
     soak: int | None = None
     """How long to watch the first node of each role after its change, in seconds. If that node reboots, or it or a
-    health check turns unhealthy in this time, the rollout stops."""
+    health check turns unhealthy in this time, the rollout stops. With an untested version, 0 means 300."""
     timeout: int | None = None
     """How long to wait for one node to come back and be healthy, in seconds."""
     try_timeout: int | None = field(default=None, metadata={"key": "tryTimeout"})
@@ -1242,6 +1242,9 @@ class VersionsArgs:
     ) = field(default=None, metadata={"key": "withoutDefaults"})
     """The contract's defaults that the cluster does without, to behave as it did before a raise. Remove an entry to
     take that default."""
+    allow_untested: bool | None = field(default=None, metadata={"key": "allowUntested"})
+    """Allow the Talos and Kubernetes minor versions that follow the newest supported ones. The upgrade needs
+    `backup`, and the first node of each role soaks."""
 
 
 @dataclass(frozen=True, kw_only=True)
