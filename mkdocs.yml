@@ -43,6 +43,7 @@ nav:
       - how-to/deploy.md
       - how-to/networking.md
       - how-to/network-changes.md
+      - how-to/change-address.md
       - how-to/patches.md
       - how-to/patch-recipes.md
       - how-to/manifests.md

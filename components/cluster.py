@@ -12,6 +12,7 @@ import pulumi
 import pulumiverse_talos as talos
 
 from talos_stacks.internal_variables import CHECK_DELETION, ONLY_STATE
+from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
@@ -33,6 +34,7 @@ from .health import when_healthy
 from .images import BootImages, BootImagesArgs
 from .machine_config import MachineConfigArgs, config_text
 from .machine_secrets import MachineSecrets, MachineSecretsArgs, check_importable
+from .moving_nodes import MovingNodes, check_invocation
 from .nodes import PLATFORMS
 from .nodes.base import FoundationNetwork, NodeArgs, PlatformArgs, PlatformModule, ProvisionedNode
 from .nodes.disks import check_disk_sizes
@@ -53,10 +55,10 @@ from .rollout.hooks import Rollout
 from .rollout.machine_change import PowerBehavior
 from .rollout.migration_order import MigrationOrder
 from .sdk_patches import run_blocking
-from .secrets_rotation import SecretsRotation, is_rotation_due
+from .secrets_rotation import SecretsRotation
 from .state.address_mapping import AddressMapping
 from .state.cert_renewal import CertRenewal
-from .state.deployed import DeployedState
+from .state.deployed import DeployedState, is_rotation_due
 from .state.failed_creates import replace_failed_creates
 from .state.failed_updates import require_refresh_after_failure
 from .state.previous import PreviousState, StateReader, renamed_cluster_error
@@ -139,7 +141,8 @@ class Cluster(pulumi.ComponentResource):
         change = await check_changes(self, plan, module, previous)
         await protect_steps(change.irreversible_steps, plan.topology, previous.deployed)
         shared = await create_shared(self, change, readers.bring_up, self._network)
-        machines = await create_machines(self, change, shared)
+        moved = await move_nodes(change, shared)
+        machines = await create_machines(self, change, shared, moved)
         self._set_outputs(shared, bring_up(readers.bring_up, change, shared, machines))
 
     async def unplannable_changes(self) -> list[str]:
@@ -220,6 +223,7 @@ class CheckedChange:
     """The retiring nodes whose machines only lose their protection in this update."""
     replacements: ReplacementGuard
     irreversible_steps: Sequence[str]
+    moves: Sequence[Move] = ()
 
     @property
     def schematic_ids(self) -> dict[str, str]:
@@ -275,8 +279,9 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
         await recovery.check()
     # A protection that comes from the user's own options stays, and so blocks the retirement.
     unprotected = [] if cluster._protect else protected_retiring_nodes(topology, resources)
+    check_invocation(stack_change.moves, guard.rejoining)
     steps = irreversible_steps(stack_change, guard.rejoining)
-    return CheckedChange(plan, module, previous, recovery, unprotected, guard, steps)
+    return CheckedChange(plan, module, previous, recovery, unprotected, guard, steps, stack_change.moves)
 
 
 @dataclass(frozen=True)
@@ -343,6 +348,21 @@ async def create_shared(
     return SharedResources(provider, secrets, lifecycle, images, platform, importer, guard, obstacles)
 
 
+async def move_nodes(change: CheckedChange, shared: SharedResources) -> Mapping[str, ProvisionedNode]:
+    """Give nodes their new addresses, and return their machines. A preview leaves those to `create_machines`."""
+    if not change.moves or pulumi.runtime.is_dry_run():
+        return {}
+    topology = change.plan.topology
+
+    def provision(node: Node, hooks: pulumi.ResourceHookBinding) -> ProvisionedNode:
+        args = replace(_node_args(node, topology, shared, hooks), is_moving=True)
+        return change.module.provision(node.name, args, pulumi.ResourceOptions(parent=shared.platform))
+
+    configs = {node.name: _config_of(node, change.plan, shared) for node in topology.nodes}
+    moving = MovingNodes(topology, change.previous.deployed, provision, _power_behavior(change.module, shared))
+    return await moving.run(change.moves, configs, shared.secrets.credentials)
+
+
 @dataclass(frozen=True)
 class Machines:
     """The machine and the machine config of each node, and the rollout that decides when they may change."""
@@ -355,7 +375,9 @@ class Machines:
     """The empty components that nodes from earlier releases keep."""
 
 
-async def create_machines(cluster: Cluster, change: CheckedChange, shared: SharedResources) -> Machines:
+async def create_machines(
+    cluster: Cluster, change: CheckedChange, shared: SharedResources, moved: Mapping[str, ProvisionedNode] | None = None
+) -> Machines:
     """Register each node's machine behind the rollout's gates, and generate its machine config."""
     plan, topology, module, previous = change.plan, change.plan.topology, change.module, change.previous
     deployed, rollout = previous.deployed, _create_rollout(change, shared)
@@ -370,6 +392,7 @@ async def create_machines(cluster: Cluster, change: CheckedChange, shared: Share
         _unprotect(node, change, shared)
     retained = retain_components(previous.resources, topology, cluster=cluster, platform=shared.platform)
     machines, configs = {}, {}
+    old_addresses = {move.node.name: move.old_address for move in change.moves}
     for node in topology.nodes:
         name, is_member = node.name, node.name in deployed.memberships
         if node.hold:
@@ -383,12 +406,15 @@ async def create_machines(cluster: Cluster, change: CheckedChange, shared: Share
             protected=node.is_controlplane and name not in blank and not is_member,
             kubeadm_removals=migration.machine_dependencies(node) if migration else (),
             blank_machine=previous.machines.get(name) if name in blank else None,
+            is_moving=name in old_addresses,
         )
         options = pulumi.ResourceOptions(parent=shared.platform, depends_on=machine_order.machine_dependencies(node))
-        machine = module.provision(name, args, options)
+        machine = (moved or {}).get(name) or module.provision(name, args, options)
         has_no_vm = bool(machine.resources) and name not in previous.machines and not getattr(node, "adopt", None)
-        machines[name] = replace(machine, succeeds_lost_machine=has_no_vm and is_member)
-        configs[name] = config_text(MachineConfigArgs(topology, node, shared.secrets.bundle, plan.filled_patches(node)))
+        machines[name] = replace(
+            machine, succeeds_lost_machine=has_no_vm and is_member, moved_from=old_addresses.get(name, "")
+        )
+        configs[name] = _config_of(node, plan, shared)
         await _yield_in_preview()
     resources = [resource for machine in machines.values() for resource in machine.resources]
     shared.importer.fail_preview_on_changes(resources)
@@ -440,12 +466,7 @@ def bring_up(parent: BringUpParent, change: CheckedChange, shared: SharedResourc
 
 def _create_rollout(change: CheckedChange, shared: SharedResources) -> Rollout:
     module, credentials, deployed = change.module, shared.secrets.credentials, change.previous.deployed
-    power = PowerBehavior(
-        lambda update: bool(reboot_causes(update.old_inputs, update.new_inputs, module.reboots, update.old_outputs)),
-        module.starts_stopped_machines,
-        shared.obstacles.is_running,
-        shared.obstacles.check_update,
-    )
+    power = _power_behavior(module, shared)
     topology, causes = change.plan.topology, SourceLookup(change.plan, pulumi.get_stack(), current_program().origins)
     return Rollout(
         topology,
@@ -457,6 +478,19 @@ def _create_rollout(change: CheckedChange, shared: SharedResources) -> Rollout:
         causes=causes,
         replaced=change.replaced,
     )
+
+
+def _power_behavior(module: PlatformModule, shared: SharedResources) -> PowerBehavior:
+    return PowerBehavior(
+        lambda update: bool(reboot_causes(update.old_inputs, update.new_inputs, module.reboots, update.old_outputs)),
+        module.starts_stopped_machines,
+        shared.obstacles.is_running,
+        shared.obstacles.check_update,
+    )
+
+
+def _config_of(node: Node, plan: Plan, shared: SharedResources) -> pulumi.Output[str]:
+    return config_text(MachineConfigArgs(plan.topology, node, shared.secrets.bundle, plan.filled_patches(node)))
 
 
 def _node_args(node: Node, topology: Topology, shared: SharedResources, hooks: pulumi.ResourceHookBinding) -> NodeArgs:

@@ -105,11 +105,6 @@ class Rotation(pulumi.CustomResource):
         super().__init__(tokens.ROTATION, name, properties, opts)
 
 
-def is_rotation_due(topology: Topology, state: DeployedState) -> bool:
-    """Return whether the stack file asks for a rotation that has not reached all nodes."""
-    return any(getattr(topology.secrets.rotations, kind) != state.completed_rotations.get(kind, 0) for kind in KINDS)
-
-
 def _node_inputs(topology: Topology, state: DeployedState) -> dict[str, Any]:
     """List only the nodes in the state, zone by zone. A new node gets the newest secrets with its first config."""
     remaining = {node.name for node in topology.nodes}

@@ -8,6 +8,7 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.waivers import is_waived
 
 from . import (
+    address_changes,
     cluster_settings,
     contract,
     create_only,
@@ -50,7 +51,8 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(node_changes.check_missing_nodes),
     ChangeRule(node_changes.check_retiring_nodes),
     ChangeRule(node_changes.check_roles),
-    ChangeRule(node_changes.check_addresses),
+    ChangeRule(address_changes.check_addresses),
+    ChangeRule(address_changes.check_vacated_addresses),
     ChangeRule(node_changes.check_reused_addresses),
     ChangeRule(contract.check_contract),
     ChangeRule(contract.check_supported_by_nodes),
@@ -71,6 +73,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
 
 WARNINGS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(cluster_settings.check_name),
+    ChangeRule(address_changes.check_untried_moves),
     ChangeRule(node_changes.check_renamed_workers),
     ChangeRule(talos_upgrade.check_unknown_versions),
     ChangeRule(pinned_images.check_pinned_installers),
@@ -94,6 +97,7 @@ WARNINGS: tuple[ChangeRule[Finding], ...] = (
 NOTES: tuple[ChangeRule[str], ...] = (
     ChangeRule(migration.describe_order, before_bootstrap=True),
     ChangeRule(migration.describe_point_of_no_return, before_bootstrap=True),
+    ChangeRule(address_changes.describe_moves),
     ChangeRule(rotation.describe_rotations),
     ChangeRule(secrets_encryption.describe_next_step),
     ChangeRule(contract.describe_raise),

@@ -49,7 +49,9 @@ class ConfigImpactReporter:
         for effect in with_apply_mode(node_effects, self._topology.rollout.apply_mode, minor):
             if not self._is_rotated(effect.path):
                 self._nodes_by_effect[effect].append(args.name)
-        if subjects := dict.fromkeys(map(subject_of, network_changes(*parsed))):
+        subjects = dict.fromkeys(map(subject_of, network_changes(*parsed)))
+        is_move = (args.old_inputs or {}).get("node") != (args.new_inputs or {}).get("node")  # which has its own trial
+        if subjects and not is_move:
             reason = reason_not_to_try(self._topology.rollout, node_effects)
             is_control_plane = self._topology.node(args.name).is_controlplane
             seconds = trial_seconds(self._topology.rollout, node_effects, is_control_plane=is_control_plane)

@@ -49,6 +49,7 @@ def _cluster_steps(change: StackChange) -> Iterator[str]:
         yield "contract raise"
     if untested_upgrades(change):
         yield UNTESTED_UPGRADE
+    yield from (f"move of {move.node.name}" for move in change.moves if move.node.is_controlplane)
     for node in topology.retiring:
         if node.is_controlplane and node.name in state.memberships:
             yield f"removal of {node.name}"

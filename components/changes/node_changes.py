@@ -1,4 +1,4 @@
-"""Rules for nodes that are removed, renamed, or given another role or address."""
+"""Rules for nodes that are removed, renamed, or given another role."""
 
 from collections.abc import Iterator, Sequence
 
@@ -58,19 +58,6 @@ def check_roles(change: StackChange) -> Iterator[Finding]:
                 node.role,
                 f"is not the role that {node.name} was installed with ({role}); {_ROLE_IS_FIXED}",
                 f"restore the role; to change it, retire the node and add it as a new one ({_MANUAL})",
-            )
-
-
-def check_addresses(change: StackChange) -> Iterator[Finding]:
-    """Reject a new address for a node, unless the platform assigns the addresses."""
-    for old, node in change.existing_nodes:
-        if not change.platform.assigns_addresses and old.address != str(node.address):
-            yield Finding.at(
-                (*change.topology.place_of(node), "address"),
-                str(node.address),
-                f"is not the current address of {node.name} ({old.address}); a node is identified by its address, and"
-                f" {change.platform.messages.address_change}",
-                f"restore {old.address}; to change the address, retire the node and then add a new one ({_MANUAL})",
             )
 
 

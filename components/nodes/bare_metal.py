@@ -47,11 +47,9 @@ class BareMetal(PlatformModule):
     """The bare-metal platform."""
 
     Platform, Node = Platform, Node
-    messages = PlatformMessages(
-        after_removal="; you can then reuse the machine or power it off",
-        address_change="nothing assigns the new address to the machine",
-    )
+    messages = PlatformMessages(after_removal="; you can then reuse the machine or power it off")
     creates_machines = uses_cluster_name = False
+    moves_addresses = True
 
     def provision(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions) -> ProvisionedNode:
         """Return a node's machine without registering a resource."""

@@ -89,6 +89,8 @@ class NodeArgs:
     """The removals of kubeadm nodes that must finish to free the machine's address."""
     blank_machine: StateResource | None = None
     """The machine's entry in the state, if the stack has created it and never configured it. It holds no data."""
+    is_moving: bool = False
+    """Whether this update gives the node another address."""
 
 
 @dataclass(frozen=True)
@@ -104,6 +106,8 @@ class ProvisionedNode:
     """The ``Node`` component, if the platform creates the machine."""
     succeeds_lost_machine: bool = False
     """Whether the node is in the cluster, but its previous machine was deleted outside the stack."""
+    moved_from: str = ""
+    """The address that the node leaves in this update."""
 
     @property
     def dependencies(self) -> list[pulumi.Resource]:
@@ -167,6 +171,8 @@ class PlatformModule(ABC):
     """Whether each node gets a new machine, which is deleted with the node."""
     assigns_addresses: ClassVar[bool] = False
     """Whether the platform chooses the nodes' addresses, so that those in the stack file may change."""
+    moves_addresses: ClassVar[bool] = False
+    """Whether a running node can take another address by a change of its config."""
     uses_cluster_name: ClassVar[bool] = True
     """Whether resources on the platform are named after the cluster."""
     starts_stopped_machines: ClassVar[bool] = False

@@ -26,8 +26,10 @@ class NodeTrust:
         self._state = state
         self.replaced = set(state.replaced_nodes)
         """The nodes whose Membership is replaced: the old machine has left the cluster. It grows during an update."""
-        # By address, because a renamed node keeps its machine.
+        # By address, because a renamed node keeps its machine. So does a node that moves.
         self._configured = {applied.address for applied in state.nodes.values() if applied.resource.exists}
+        members = (node for node in topology.nodes if state.is_bootstrapped and node.name in state.nodes)
+        self._configured.update(str(node.address) for node in members if state.nodes[node.name].resource.exists)
         is_first_update = state.kubeconfig is None
         self._is_recovering = is_first_update and topology.bootstrap_given is not None
         self._is_importing = is_importing(topology, state)

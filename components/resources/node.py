@@ -118,6 +118,7 @@ class Membership(pulumi.CustomResource):
             labels=tuple(reset.system_labels_to_wipe),
             reboot=reset.reboot and not _powers_off(node),
             is_new_machine=machine.succeeds_lost_machine,
+            moved_from=machine.moved_from,
             retiring=tuple(by_zone(topology, topology.retiring)) if node.is_controlplane else (),
             powered_off=tuple(old.name for old in topology.retiring if node.is_controlplane and _powers_off(old)),
         )

@@ -1,16 +1,18 @@
 """Apply a part of a node's next config early, because a step before its ConfigurationApply needs that part."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from talos_stacks import progress
 from talos_stacks.clients.talos import ApplyMode, Credentials, TalosError
 from talos_stacks.clients.talos.errors import NO_RESPONSE
 from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.health.conditions import Unmet
+from talos_stacks.health.conditions import API_RESPONDS, Unmet
 from talos_stacks.health.polling import WaitOptions, poll_until
 from talos_stacks.health.try_mode import settled_configs
 from talos_stacks.machinery import Configuration, parse_configuration
+
+_TIMEOUT = 30.0  # seconds for a node that has just responded
 
 
 @dataclass(frozen=True)
@@ -48,6 +50,17 @@ class Amendment:
 
         async with wait_options.client_pool(credentials) as client_pool:
             await poll_until(machine, attempt, wait_options)
+
+    async def apply_if_reachable(
+        self, machine: Addressable, credentials: Credentials, wait_options: WaitOptions
+    ) -> bool:
+        """Extend the node's config, or return False if the node does not respond now."""
+        wait_options = replace(wait_options, timeout=min(wait_options.timeout, _TIMEOUT))
+        async with wait_options.client_pool(credentials) as client_pool:
+            if await API_RESPONDS.unmet(client_pool, machine):
+                return False
+        await self.apply(machine, credentials, wait_options)
+        return True
 
     def _plan(self, version: str, configs: Mapping[str, str]) -> dict[ApplyMode, str]:
         active = parse_configuration(configs["v1alpha1"], version)

@@ -5,23 +5,21 @@ joining node's vote. It may only be staged. And a retiring node gets no config, 
 """
 
 import asyncio
-from dataclasses import replace
+from collections.abc import Sequence
 from functools import partial
 
 import pulumi
 
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.findings import join_names
-from talos_stacks.health.conditions import API_RESPONDS
 from talos_stacks.health.polling import all_of
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
 from talos_stacks.machinery import parse_configuration
+from talos_stacks.topology import Node, Topology
 
 from ..state.deployed import AppliedConfig
 from .amendment import Amendment
 from .context import RolloutContext, RolloutPart
-
-_TIMEOUT = 30.0  # seconds for a node that has just responded
 
 
 class FirewallAccess(RolloutPart):
@@ -31,10 +29,10 @@ class FirewallAccess(RolloutPart):
         super().__init__(context)
         deployed = self._state.nodes.values()
         known = {node.address for node in deployed}
+        known.update(str(move.node.address) for move in self._state.moves(self._topology))  # admitted by now
         self._joining = [node for node in self._topology.nodes if str(node.address) not in known]
         firewalled = (node for node in deployed if RULE_KIND in node.text and node.name not in context.held)
         self._pending = list(firewalled) if self._joining else []
-        self._wait_options = replace(context.wait_options, timeout=min(context.wait_options.timeout, _TIMEOUT))
 
     async def open_all(self) -> None:
         """Extend the rules of all nodes that respond. No node may hold a rollout slot yet.
@@ -55,21 +53,22 @@ class FirewallAccess(RolloutPart):
         await all_of(self._open(member) for member in self._pending if member.is_controlplane)
 
     async def _open(self, member: AppliedConfig) -> None:
-        desired, credentials = await self._desired_config(member), await self._credentials()
+        desired = await self._registry.config_of(rules_source(self._topology, member)) or member.text
         if desired == member.text and member.mode != "staged":
             return
-        async with self._wait_options.client_pool(credentials) as client_pool:
-            if await API_RESPONDS.unmet(client_pool, member):
-                return
-        addresses = [address for node in self._joining for address in node.addresses]
-        extend = partial(with_sources, desired=RuleSet.of(parse_configuration(desired)), addresses=addresses)
-        names = join_names((node.name for node in self._joining), limit=3)
-        amendment = Amendment(f"the firewall rules for {names}", extend, extend)
-        await amendment.apply(member, credentials, self._wait_options)
-        self._pending.remove(member)
+        amendment = admission(self._joining, desired)
+        if await amendment.apply_if_reachable(member, await self._credentials(), self._wait_options):
+            self._pending.remove(member)
 
-    async def _desired_config(self, member: AppliedConfig) -> str:
-        """Return the node's next config. For a retiring node, return that of another node with its role."""
-        peers = (node.name for node in self._topology.nodes if node.is_controlplane == member.is_controlplane)
-        name = member.name if member.name in self._registry.configs else next(peers, None)
-        return (name and await self._registry.configs[name].future()) or member.text
+
+def admission(nodes: Sequence[Node], desired: str) -> Amendment:
+    """Return the amendment that lets these nodes through a firewall, as far as the ``desired`` config does."""
+    addresses = [address for node in nodes for address in node.addresses]
+    extend = partial(with_sources, desired=RuleSet.of(parse_configuration(desired)), addresses=addresses)
+    return Amendment(f"the firewall rules for {join_names((node.name for node in nodes), limit=3)}", extend, extend)
+
+
+def rules_source(topology: Topology, member: AppliedConfig) -> str:
+    """Return the node whose next config has the rules for this one: itself, or if it retires, another with its role."""
+    peers = [node.name for node in topology.nodes if node.is_controlplane == member.is_controlplane]
+    return member.name if member.name in peers else next(iter(peers), "")

@@ -4,13 +4,13 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.clients.talos.kubernetes_images import images
+from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.health.polling import WaitOptions, label
 from talos_stacks.machineconfig.manual_edits import edited_paths
-from talos_stacks.topology import Node
 
 
 async def check_image_drift(
-    node: Node,
+    node: Addressable,
     applied: str,
     desired: str,
     credentials: Credentials,
@@ -37,7 +37,7 @@ async def check_image_drift(
         pulumi.log.warn(f"{label(node)}: this config reverts changes that were made outside Pulumi: {', '.join(paths)}")
 
 
-def _check_images(node: Node, applied: str, running: str, desired: str) -> None:
+def _check_images(node: Addressable, applied: str, running: str, desired: str) -> None:
     old, new = images(applied), images(desired)
     drifted = [name for name, image in images(running).items() if image not in (old.get(name), new.get(name, image))]
     if drifted:

@@ -63,7 +63,7 @@ class Planner:
             kubernetes=state.kubernetes_images_of(name),
             has_data=name not in state.reset_nodes and name not in state.replaced_nodes,
         )
-        return replace(node, address=applied.address, config=applied.text) if applied else node
+        return replace(node, address=state.addresses[name], config=applied.text) if applied else node
 
     async def desired(self, node: Node) -> NodeState:
         """Return what a node is to have."""

@@ -8,6 +8,7 @@ from typing import Any
 
 import pulumi
 
+from talos_stacks.lifecycle.address_move.spec import Move, find_moves
 from talos_stacks.lifecycle.kubeadm_removal.spec import BACK
 from talos_stacks.lifecycle.rotation.spec import KINDS
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
@@ -20,7 +21,7 @@ from talos_stacks.machinery import Configuration, KeyPair, parse_configuration
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.pulumi_state import MIGRATED as MIGRATED
 from talos_stacks.pulumi_state import DeployedCluster, StateIndex, StateResource, tokens, urn_name
-from talos_stacks.topology import Node
+from talos_stacks.topology import Node, Topology
 
 _NO_RESOURCE = StateResource.of({})
 _CONTROL_PLANE = re.compile(r"^machine:\n    type: controlplane$", re.MULTILINE)
@@ -125,6 +126,8 @@ class DeployedState(DeployedCluster):
     rotated_talos_cas: Sequence[KeyPair] = field(default=(), repr=False)
     """Every Talos CA that the cluster has had, the newest last. Empty before the first rotation of any secret."""
     kubernetes_resource: StateResource | None = field(default=None, repr=False)
+    member_addresses: Mapping[str, str] = field(default_factory=dict)
+    """The address in each Membership, which is the first resource to record a move."""
 
     @classmethod
     def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedState":
@@ -153,6 +156,9 @@ class DeployedState(DeployedCluster):
             kubeconfig=(kubeconfig.urn, _server_url(kubeconfig)) if kubeconfig else None,
             kubeconfig_resource=kubeconfig,
             kubernetes_resource=state.only(tokens.KUBERNETES),
+            member_addresses={
+                name: _string(item.input("address")) for name, item in state.recorded(tokens.MEMBERSHIP).items()
+            },
             started_rotations=_rotation_counts(rotated.inputs if rotated else {}),
             completed_rotations=_rotation_counts(state.outputs(tokens.ROTATION)),
             rotated_talos_cas=[KeyPair(**pair) for pair in (rotated or _NO_RESOURCE).output("talosPairs") or ()],
@@ -191,11 +197,25 @@ class DeployedState(DeployedCluster):
         """The nodes whose current machine has got a config."""
         return frozenset(self.nodes.keys() - self.replaced_nodes)
 
+    @cached_property
+    def addresses(self) -> Mapping[str, str]:
+        """The address of each node that has a config."""
+        return {name: self.member_addresses.get(name) or node.address for name, node in self.nodes.items()}
+
+    def moves(self, topology: Topology) -> list[Move]:
+        """Return the nodes that the topology gives another address. Before the bootstrap, that is another machine."""
+        return find_moves(topology, self.addresses) if self.is_bootstrapped else []
+
     def kubernetes_images_of(self, name: str) -> dict[str, str]:
         """Return the image of each Kubernetes component on a node. It is empty for a new node."""
         if name not in self.nodes:
             return {}
         return self.kubernetes.get(name) or kubernetes_images(self.nodes[name].text)
+
+
+def is_rotation_due(topology: Topology, state: DeployedState) -> bool:
+    """Return whether the stack file asks for a rotation that has not reached all nodes."""
+    return any(getattr(topology.secrets.rotations, kind) != state.completed_rotations.get(kind, 0) for kind in KINDS)
 
 
 def _rotation_counts(properties: Mapping[str, Any]) -> dict[str, int]:

@@ -175,8 +175,8 @@ def describe_unknown_member(state: MemberState, etcd: EtcdCluster) -> Reason:
 def _keep_hint(state: MemberState, view: NodeView, etcd: EtcdCluster) -> str:
     if any(node.name == state.info.hostname for node in etcd.control_planes):
         return (
-            f"a node is identified by its address: put {view.address} back into the stack file; to change the"
-            " address, remove the node from the cluster and add it as a new one"
+            f"a node is identified by its address: put {view.address} back into the stack file, or run"
+            " `talos-stacks up` to move the node to its new one"
         )
     return (
         "the node is running: put it back into the stack file; to retire it, make it leave etcd with"

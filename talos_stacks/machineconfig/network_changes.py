@@ -1,6 +1,6 @@
 """Find the config changes that can cut a node off, and whether try mode can protect them. Covers Talos 1.10 to 1.14."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig.diff import Change, compare
@@ -18,6 +18,8 @@ NETWORK_KINDS = frozenset(
     )
 )
 """The documents for links, addresses, routes and the firewall. Host names, DNS and time do not affect the Talos API."""
+NETWORK_FIELDS: Mapping[str, object] = {"interfaces": [], "kubespan": {}}
+"""The keys of ``machine.network`` for the same settings, each with its empty value."""
 _PATH_DEPTH = 3
 
 
@@ -55,6 +57,6 @@ def trial_seconds(rollout: Rollout, effects: Iterable[Effect], *, is_control_pla
 
 def _network_of(side: Documents) -> Documents:
     network = get(side.get(MAIN), "machine", "network")
-    fields = {"interfaces": get(network, "interfaces") or [], "kubespan": get(network, "kubespan") or {}}
+    fields = {name: get(network, name) or empty for name, empty in NETWORK_FIELDS.items()}
     documents = {title: values for title, values in side.items() if title.partition("/")[0] in NETWORK_KINDS}
     return {MAIN: {"machine": {"network": fields}}, **documents}

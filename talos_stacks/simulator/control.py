@@ -74,6 +74,11 @@ def set_disks(name: str, disks: list[dict[str, Any]], *, at: Path | str | None =
     call("disks", machine=name, disks=disks, at=at)
 
 
+def set_address(name: str, address: str, *, at: Path | str | None = None) -> None:
+    """Change the address that a machine, if it exists, gets from its platform or from DHCP."""
+    call("address", machine=name, address=address, at=at)
+
+
 def start_bmcs(*, at: Path | str | None = None) -> dict[str, str]:
     """Start the Redfish emulator, unless it runs. Return its url, fingerprint, username and password."""
     result: dict[str, str] = call("bmcs", at=at)

@@ -61,6 +61,7 @@ class JournalEvent(StrEnum):
     LEFT_OUT = "left-out"
     LOCKED = "locked"
     MAINTENANCE = "maintenance"
+    MOVED = "moved"
     NODE_CORDONED = "node-cordoned"
     NODE_UNCORDONED = "node-uncordoned"
     NOTHING_TO_BOOT = "nothing-to-boot"

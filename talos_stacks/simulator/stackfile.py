@@ -230,7 +230,11 @@ class StackFile:
         talos = str(mapping(self.cluster.get("versions")).get("talos", ""))
         platform = mapping(self.cluster.get("platform"))
         later = {node["address"]: node for node in (upcoming.nodes if upcoming else ())}
-        nodes = (bare_metal.with_disks_of(node, later.get(node["address"], {})) for node in self.nodes)
+        later |= {node["name"]: node for node in later.values()}  # a node keeps its name or its address
+        nodes = (
+            bare_metal.with_disks_of(node, later.get(node["name"]) or later.get(node["address"], {}))
+            for node in self.nodes
+        )
         described = (bare_metal.hardware_for_node(node, platform, talos, self._architecture(node)) for node in nodes)
         known = {**self._inventory(), **(upcoming._inventory() if upcoming else {})}
         return [

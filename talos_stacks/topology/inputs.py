@@ -837,7 +837,7 @@ class ProxmoxNodeArgs(_NodeArgs):
     disk_size: int | None = field(default=None, metadata={"key": "diskSize"})
     """The system disk size in GiB. Talos needs at least 10, and the disk can only grow."""
     vm_id: int | None = field(default=None, metadata={"key": "vmId"})
-    """The VM ID, at least 100. Defaults to the last octet of the node's address."""
+    """The VM ID, at least 100. Defaults to the last octet of the address that the node was created with."""
     host: str | None = None
     """The Proxmox host to create the VM on. Defaults to `platform.host`; changing it does not move an existing
     VM."""

@@ -2,8 +2,8 @@
 
 import re
 from collections.abc import Mapping
-from ipaddress import IPv4Address, IPv6Address
-from typing import ClassVar, Literal, cast
+from ipaddress import IPv4Address, IPv6Address, ip_address
+from typing import ClassVar, Literal, Self, cast
 
 from pydantic import Field, PrivateAttr
 
@@ -58,6 +58,10 @@ class Node(Model):
     def address(self) -> IPv4Address | IPv6Address:
         """The primary address, at which talos-stacks and other nodes reach the node."""
         return self.addresses[0]
+
+    def at_address(self, address: str) -> Self:
+        """Return this node with another primary address, such as the one that it has before a move."""
+        return self.model_copy(update={"addresses": (ip_address(address), *self.addresses[1:])})
 
     @property
     def every_address(self) -> tuple[IPv4Address | IPv6Address, ...]:

@@ -8,7 +8,7 @@ workloads also has incidents: each one at the start, and later at random.
 
 import math
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from random import Random
 
@@ -17,7 +17,7 @@ import pytest
 from talos_stacks.simulator import control
 from tests.chaos.cluster import Cluster
 from tests.chaos.incidents import INCIDENTS
-from tests.chaos.operations import COMMANDS, EDITS, Action, delete_retired_entries, names_with_role
+from tests.chaos.operations import COMMANDS, EDITS, Action, delete_retired_entries, move_node, names_with_role
 from tests.e2e.support.rehearsal import Json
 from tests.waiting import eventually
 
@@ -43,6 +43,8 @@ class Campaign:
         self._cluster = cluster
         self._random = Random(seed)
         self._incident_random = Random(f"incidents {seed}")
+        self._move_random = Random(f"moves {seed}")
+        self._has_moved = False
         self._report = report
         self._expected_violations = 0
         self._incidents = list(INCIDENTS) if cluster.has_workloads else []
@@ -87,9 +89,16 @@ class Campaign:
             return self._run_incident(self._incidents.pop())
         if self._cluster.has_workloads and self._incident_random.random() < 0.1:
             return self._run_incident(self._incident_random.choice(INCIDENTS))
+        if not self._has_moved or self._move_random.random() < 0.1:  # Even a short campaign has one.
+            self._has_moved = True
+            return self._update([move_node(self._cluster, self._move_random)])
         if self._random.random() < 0.15:
             return self._run_command()
         steps = [description for _ in range(self._random.randint(1, 6)) if (description := self._perform(EDITS))]
+        return self._update(steps)
+
+    def _update(self, steps: Sequence[str]) -> int:
+        """Roll out these edits, with a fault and kills."""
         fault = self._inject_fault() if self._random.random() < 0.5 else ""
         self._set_timeout(self._cluster.short_timeout if fault else self._cluster.long_timeout)
         kills, plan, since = 0, self._cluster.plan(), len(self._cluster.journal())

@@ -13,7 +13,10 @@ from tests.chaos.workload import change_daemon_set
 def cut_off_workers(cluster: Cluster, random: Random) -> str:
     """Route the VIP and the control planes via a gateway that does not exist. The update must stop at one worker."""
     folder = random.choice(["worker", f"node/{random.choice(names_with_role(cluster, 'worker'))}"])
-    routes = [{"network": network, "gateway": "127.0.10.99"} for network in ("127.0.10.0/28", "127.0.10.16/30")]
+    servers = [cluster.node(name)["address"] for name in names_with_role(cluster, "controlplane")]
+    routes = [
+        {"network": f"{ip}/32", "gateway": "127.0.10.99"} for ip in (cluster.topology["network"]["vip"], *servers)
+    ]
     patch, since = f"{folder}/92-chaos.yaml", len(cluster.journal())
     cluster.patch(
         patch, yaml.safe_dump({"machine": {"network": {"interfaces": [{"interface": "eth0", "routes": routes}]}}})

@@ -111,6 +111,14 @@ EDITS: Mapping[Action, int] = {
 """The edits and their weights. One that changes every node takes as long as ten other steps."""
 
 
+def move_node(cluster: Cluster, random: Random) -> str:
+    """Move a node to its second address, or back. This needs a round of its own, because it excludes an upgrade."""
+    node = random.choice(cluster.topology["nodes"])
+    network, _, octet = node["address"].rpartition(".")
+    node["address"] = f"{network}.{(int(octet) + 100) % 200}"
+    return f"{node['name']} moves to {node['address']}"
+
+
 def delete_retired_entries(cluster: Cluster) -> None:
     """Delete the entries and patches of retired nodes."""
     entries: list[Json] = cluster.topology["nodes"]

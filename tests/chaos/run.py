@@ -15,6 +15,7 @@ from typing import Any
 
 import pulumi
 from talos_stacks.components.resources.node import talos_installation
+from talos_stacks.components.rollout.address_moves import AddressMoves
 from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.state.deployed import AppliedConfig, DeployedState, InstalledTalos
 
@@ -96,7 +97,7 @@ class Update:
         credentials = pulumi.Output.from_input(self._credentials)
         self._rollout = Rollout(topology, schematics, credentials, leaving, deployed, replaced=[replaced])
         self._rollout.registry.configs |= {name: pulumi.Output.from_input(text) for name, text in self._configs.items()}
-        self._replaced = replaced
+        self._replaced, self._deployed = replaced, deployed
 
     async def write_plan(self, path: Path) -> None:
         path.write_text(json.dumps(plan_json(await self._rollout.planner.plan())))
@@ -109,6 +110,11 @@ class Update:
 
     async def run(self) -> None:
         """Update every node. The node ``replaced`` is removed first, and then rejoins."""
+        if moves := self._deployed.moves(self._topology):
+            await AddressMoves(self._topology, self._deployed, self._configs, self._credentials).run(moves)
+            for move in moves:
+                self._state[move.node.name]["address"] = move.new.address
+            self._save_state()
         await self._rollout.remove_leftover_cordons(is_early=True)
         if self._replaced:
             await self._remove_node(self._replaced)

@@ -7,8 +7,7 @@ from typing import Any
 
 import pytest
 import yaml
-from talos_stacks.components.secrets_rotation import is_rotation_due
-from talos_stacks.components.state.deployed import DeployedState
+from talos_stacks.components.state.deployed import DeployedState, is_rotation_due
 
 from talos_stacks.topology import load
 from tests.components.mocked import Inputs, Request, plain, registered, requests

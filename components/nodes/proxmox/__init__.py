@@ -19,14 +19,13 @@ class Proxmox(PlatformModule):
     Platform, Node = Platform, Node
     messages = PlatformMessages(
         after_removal=", and its VM is deleted",
-        address_change="its cloud-init drive keeps the old address",
         address_reuse="two VMs would have the address until the old one is deleted",
         cluster_rename=(
             "the VMs get a tag with the new name, and move to a pool with that name unless platform.pool is set"
         ),
     )
     reboots = PLATFORM.reboots
-    starts_stopped_machines = True
+    starts_stopped_machines = moves_addresses = True
     disks = staticmethod(disks)
     environment = staticmethod(environment)
     check_changes = staticmethod(check_changes)

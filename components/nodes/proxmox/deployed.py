@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from talos_stacks.machinery.values import get
 from talos_stacks.pulumi_state import Resource, StateIndex
 from talos_stacks.topology import ProxmoxNode, Topology
 
@@ -39,6 +40,14 @@ class DeployedVm:
         """Whether the VM existed before the stack. Its system disk then has no source image."""
         return not (self.inputs.get("disks") or [{}])[0].get("importFrom")
 
+    @property
+    def has_cloud_init_address(self) -> bool:
+        """Whether the cloud-init drive configures only the first network device, with a static address."""
+        configs = (self.outputs.get("initialization") or {}).get("ipConfigs") or ()
+        if len(configs) != 1:
+            return False
+        return any("/" in (get(configs[0], family, "address") or "") for family in ("ipv4", "ipv6"))
+
     def must_move_to(self, datastore: str) -> bool:
         """Return whether the system disk must move, to be on a datastore."""
         return self.devices("disks")[0].get("datastoreId") != datastore
@@ -50,7 +59,7 @@ class DeployedVm:
     def is_replaced_by(self, node: ProxmoxNode) -> bool:
         """Return whether the stack file asks for a new VM."""
         bios = self.requested_bios or self.outputs.get("bios")
-        return not node.adopt and (self.vm_id, bios) != (node.vm_id, node.bios)
+        return not node.adopt and (self.vm_id, bios) != (node.desired_vm_id(self.vm_id), node.bios)
 
 
 def deployed_vms(state: Sequence[Resource]) -> dict[str, DeployedVm]:

@@ -38,13 +38,14 @@ def ignored_inputs(
     *,
     has_agent: bool,
     has_unread_tpm: bool,
+    is_moving: bool = False,
 ) -> Iterator[str]:
     """Yield the paths to ignore. Pulumi warns about a path whose parent only the old or the new inputs have."""
     yield from (*UNMANAGED_INPUTS, *TIMEOUT_INPUTS)
     if deployed:
         yield "stopOnDestroy"  # not worth an update of every older VM
     yield from _device_options(node, disks, deployed)
-    yield from _small_disks(node, settings, deployed)
+    yield from _small_disks(node, settings, deployed, is_moving=is_moving)
     # The provider powers the VM off for any change in ``agent``.
     if (deployed.has_agent == has_agent) if deployed else (node.adopt and not has_agent):
         yield "agent"
@@ -84,7 +85,9 @@ def _device_options(
         yield from (f"networkDevices[{index}].{name}" for name in _NIC_OPTIONS)
 
 
-def _small_disks(node: ProxmoxNode, settings: ProxmoxSettings, deployed: DeployedVm | None) -> Iterator[str]:
+def _small_disks(
+    node: ProxmoxNode, settings: ProxmoxSettings, deployed: DeployedVm | None, *, is_moving: bool
+) -> Iterator[str]:
     """The EFI disk and the cloud-init drive change their datastore only with the system disk, as that stops the VM."""
     outputs = deployed.outputs if deployed else {}
     moves = deployed and deployed.must_move_to(settings.datastore)
@@ -94,7 +97,9 @@ def _small_disks(node: ProxmoxNode, settings: ProxmoxSettings, deployed: Deploye
         yield "efiDisk"  # an import does not read one that has only default settings
     # A refresh reads the format of a drive on LVM as "", which is no valid input, so the next update must drop it.
     has_format = deployed and "fileFormat" in (deployed.inputs.get("initialization") or {})
-    if (moves or has_format) and outputs.get("initialization") and not settings.dhcp:
-        yield from (f"initialization.{name}" for name in (*_CLOUD_INIT_CONTENT, *(() if moves else ["datastoreId"])))
+    gets_address = is_moving and deployed and deployed.has_cloud_init_address
+    if (moves or has_format or gets_address) and outputs.get("initialization") and not settings.dhcp:
+        content = [name for name in _CLOUD_INIT_CONTENT if not (gets_address and name == "ipConfigs")]
+        yield from (f"initialization.{name}" for name in (*content, *(() if moves else ["datastoreId"])))
     else:
         yield "initialization"

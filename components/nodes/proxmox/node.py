@@ -40,6 +40,8 @@ _HARMLESS_INPUTS = frozenset({"name", "onBoot", "poolId", "stopOnDestroy", "tags
 class Node(NodeComponent):
     """A VM. Its host, boot image and cloud-init drive apply only at creation, so changing them never replaces it.
 
+    Only a move updates the drive's address, which Talos would otherwise keep beside that of its config.
+
     A VM with ``adopt`` is imported by its ID, and any change to it is rejected (ADR 57).
 
     A replacement, such as for another VM ID, removes the node from the cluster and deletes the old VM first, because
@@ -62,13 +64,21 @@ class Node(NodeComponent):
         disks = [devices.system_disk(node, settings, platform), *devices.data_disks(node, settings, deployed)]
         has_unread_tpm = name in platform.unread_tpms
         ignored = list(
-            ignored_inputs(node, settings, disks, deployed, has_agent=has_agent, has_unread_tpm=has_unread_tpm)
+            ignored_inputs(
+                node,
+                settings,
+                disks,
+                deployed,
+                has_agent=has_agent,
+                has_unread_tpm=has_unread_tpm,
+                is_moving=args.is_moving,
+            )
         )
         vm = proxmoxve.VmLegacy(
             name,
             name=name,
             node_name=settings.host_of(node),
-            vm_id=node.vm_id,
+            vm_id=node.desired_vm_id(deployed.vm_id if deployed else None),
             pool_id=platform.pool.pool_id,
             tags=sorted({"talos", args.topology.name, node.role}),
             machine="q35",

@@ -92,7 +92,7 @@ class Preflight:
         errors = []
         for node in nodes:
             deployed, owner = self._vms.get(node.name), owners.get(node.vm_id)
-            if owner and not (deployed and deployed.vm_id == node.vm_id):
+            if owner and not (deployed and deployed.vm_id == node.desired_vm_id(deployed.vm_id)):
                 hint = "set a free vmId; an ID that this stack gives up is free in the next update"
                 if owner.name == node.name:
                     hint = (

@@ -12,7 +12,8 @@ from .provider import vm_of
 def disks(topology: Topology, node: Node, known: OutputsLookup) -> Iterator[ResizableDisk]:
     """Yield the system disk and the data disks."""
     vm, outputs = vm_of(node), known("VmLegacy", node.name)
-    if (outputs.get("vmId"), outputs.get("bios")) != (vm.vm_id, vm.bios):  # the VM is new or will be replaced
+    vm_id = outputs.get("vmId")
+    if (vm_id, outputs.get("bios")) != (vm.desired_vm_id(vm_id), vm.bios):  # the VM is new or will be replaced
         return
     sizes = {disk.get("interface"): disk.get("size") for disk in outputs["disks"] if disk}
     location = topology.place_of(node)

@@ -3,8 +3,8 @@
 import asyncio
 import base64
 import binascii
-from collections.abc import Sequence
-from dataclasses import dataclass, field
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from talos_stacks.cli.errors import CliError
@@ -36,6 +36,17 @@ def fetch_configs(nodes: Sequence[Node], credentials: Credentials) -> tuple[Runn
         return asyncio.run(_fetch_all(nodes, credentials))
     except CredentialsError as error:
         raise CliError(f"the credentials cannot be used: {error}") from None
+
+
+def fetch_at_either_address(
+    nodes: Sequence[Node], old_addresses: Mapping[str, str], credentials: Credentials
+) -> list[RunningConfig]:
+    """Fetch the machine configs. A node that moves is queried at its old address, and then at its new one."""
+    before = [node.at_address(old_addresses[node.name]) if node.name in old_addresses else node for node in nodes]
+    answers = {answer.node.name: answer for answer in fetch_configs(before, credentials)}
+    if gone := [node for node in nodes if node.name in old_addresses and answers[node.name].error]:
+        answers |= {answer.node.name: answer for answer in fetch_configs(gone, credentials) if not answer.error}
+    return [replace(answers[node.name], node=node) for node in nodes]
 
 
 async def _fetch_all(nodes: Sequence[Node], credentials: Credentials) -> tuple[RunningConfig, ...]:

@@ -49,10 +49,10 @@ class ConfigTrial:
         self._deadline = 0.0
         self._lost = ""  # the error of the last connection that failed
 
-    async def run(self, gate: Gate | None) -> None:
-        """Try the config and keep it, unless Talos only accepts it with a reboot. Raises TrialError and TalosError."""
+    async def run(self, gate: Gate | None) -> bool:
+        """Try the config and keep it, or return False if it needs a reboot. Raises TrialError and TalosError."""
         if not await self._start():
-            return
+            return False
         await asyncio.sleep(SETTLE)
         try:
             failure = await self._prove(gate)
@@ -63,6 +63,7 @@ class ConfigTrial:
         if failure:
             raise TrialError(failure)
         self._wait_options.report(progress.activity(self._machine, "the network change works, and is kept"))
+        return True
 
     async def _start(self) -> bool:
         """Return whether the trial has started. A request is repeated only if it is known not to have arrived."""
@@ -141,10 +142,15 @@ class ConfigTrial:
         return await poll_until(self._machine, probe, replace(self._wait_options, timeout=timeout))
 
     async def _connect(self, query: Callable[[Client], Awaitable[bool | Unmet]]) -> bool | Unmet | None:
+        return await self._connect_to(self._machine, query)
+
+    async def _connect_to(
+        self, machine: Addressable, query: Callable[[Client], Awaitable[bool | Unmet]]
+    ) -> bool | Unmet | None:
         """Run a query on a new connection. Return None if the node is not reached."""
         try:
             async with self._wait_options.client_pool(self._credentials) as client_pool:
-                return await query(await client_pool.client(self._machine))
+                return await query(await client_pool.client(machine))
         except TalosError as error:
             # With a wrong VLAN or address, another machine may answer, and the node's certificate may lag.
             if error.code not in {*INTERRUPTED, Code.UNAUTHENTICATED}:

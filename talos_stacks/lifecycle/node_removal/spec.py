@@ -13,6 +13,7 @@ REMOVED = "removed"
 KUBEADM = "kubeadm"
 """The ``stage`` output of a node whose address belongs to the kubeadm machine that it is to replace."""
 _NEW_MACHINE = "newMachine"
+_MOVED_FROM = "movedFrom"
 
 
 @dataclass(frozen=True)
@@ -23,7 +24,7 @@ class Membership(Task):
     machine reboots after the reset, and otherwise it powers off. ``is_new_machine`` is true only in the update that
     creates a machine in place of one that was deleted. ``retiring`` names the nodes that leave permanently, in order.
     ``powered_off`` names those that do not reboot. The provider learns both from the control planes that stay, because
-    the state of a retiring node is older.
+    the state of a retiring node is older. ``moved_from`` is set only in the update that gives the node another address.
     """
 
     labels: tuple[str, ...] = field(metadata=wire("systemLabelsToWipe", list, decode=tuple, encode=list))
@@ -35,6 +36,7 @@ class Membership(Task):
     powered_off: tuple[str, ...] = field(
         default=(), metadata=wire("poweredOff", list, decode=tuple, encode=list, optional=True)
     )
+    moved_from: str = field(default="", metadata=wire(_MOVED_FROM, str, optional=True))
 
 
 _IDENTITY = ("address", "machineType")
@@ -53,4 +55,10 @@ def replacement_reasons(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> 
     """Return the properties that force a replacement: a refresh found the membership ended, or the machine changed."""
     refreshed = [name for name in ("stage", "etcd") if state.get(name)]
     lost = [_NEW_MACHINE] if inputs.get(_NEW_MACHINE) else []
-    return [*refreshed, *lost, *(name for name in _IDENTITY if inputs.get(name) not in (state.get(name), UNKNOWN))]
+    identity = [name for name in _IDENTITY if not (name == "address" and has_moved(state, inputs))]
+    return [*refreshed, *lost, *(name for name in identity if inputs.get(name) not in (state.get(name), UNKNOWN))]
+
+
+def has_moved(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> bool:
+    """Return whether the new address belongs to the same machine. The program moves it before this update."""
+    return bool(inputs.get(_MOVED_FROM)) and inputs.get("address") != state.get("address")

@@ -8,6 +8,7 @@ A node that stays takes these steps, as far as it needs them:
 4. Its config is applied.
 
 The steps that take it down share one drain, so a config that needs a reboot moves ahead of the Kubernetes upgrade.
+Nodes with a new address move before all that, one at a time. A move includes the changes of machine and config.
 A replaced node is removed and joins again. Retiring nodes are removed last.
 
 Control planes go one at a time, then the workers zone by zone and in batches. What only the running cluster knows can
@@ -98,6 +99,10 @@ def _steps_of(name: str, old: NodeState | None, desired: Desired) -> Iterator[St
 
 def _changes(name: str, old: NodeState, new: NodeState, desired: Desired) -> Iterator[Step]:
     topology = desired.topology
+    if old.address and new.address and old.address != new.address:
+        yield Step(StepKind.MOVE, drains=True, reboots=True, is_tried=bool(topology and topology.rollout.try_timeout))
+        yield Step(StepKind.CONFIG)  # records the config, and closes the firewall to the old addresses
+        return
     can_share = not (topology and topology.migration)  # A migration has its own order.
     is_drained = powers_off = desired.machines.get(name, False)
     if name in desired.machines:

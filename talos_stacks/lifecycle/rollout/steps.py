@@ -16,6 +16,7 @@ class StepKind(StrEnum):
     REMOVAL = "removal"
     KUBEADM_REMOVAL = "kubeadm-removal"
     JOIN = "join"
+    MOVE = "move"
     MACHINE = "machine"
     UPGRADE = "upgrade"
     KUBERNETES = "kubernetes"

@@ -12,8 +12,8 @@ from talos_stacks.releases.versions import ImageRef, parse_tag, release_of
 
 UNFINISHED = "unfinished"
 """The output that a refresh sets if it finds the marker of an interrupted upgrade. The next update finishes it."""
-_COMPARED = ("address", "version", "schematic")
-"""The properties that identify the machine and its target. All others only configure the upgrade."""
+_COMPARED = ("version", "schematic")
+"""The target. A new address is no upgrade: for another machine, the Release is replaced with its Membership."""
 
 
 @dataclass(frozen=True)

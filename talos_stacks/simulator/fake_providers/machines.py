@@ -27,6 +27,10 @@ class SimulatorClient:
         """Replace the disks of a machine, if it exists. The first is the system disk."""
         await _send(control.set_disks, uuid, disks)
 
+    async def set_address(self, uuid: str, address: str) -> None:
+        """Change the address that a machine, if it exists, gets from its platform."""
+        await _send(control.set_address, uuid, address)
+
     async def is_on(self, uuid: str) -> bool:
         """Return whether a machine has power. Talos may have shut it down."""
         return any(item["uuid"] == uuid and item["stage"] != "off" for item in await _send(control.list_machines))

@@ -242,7 +242,7 @@ def add_machines(stack: StackFile, run: Run) -> list[str]:
     # Match by address, because a renamed node is still the same machine.
     machines = control.list_machines(at=run.socket)
     addresses = {machine["address"] for machine in machines}
-    # A machine that may be configured does not move to another address. The program rejects that change.
+    # A machine that may be configured stays where it is, until the program moves it.
     in_use = {it["name"] for it in machines if it["role"] or (it["stage"] == "off" and it.get("installed", True))}
     wanted = [entry for cluster in (stack, *guests_of(run, stack)) for entry in cluster.hardware()]
     new = [entry for entry in wanted if entry["address"] not in addresses and entry["name"] not in in_use]

@@ -129,6 +129,11 @@ class Simulator:
         if isinstance(target := self._simulation.find(machine), Machine):
             target.set_disks([*map(read_disk, disks)])
 
+    async def set_address(self, machine: str, address: str) -> None:
+        """Change the address in the cloud-init drive of a VM, if it has a machine."""
+        if isinstance(target := self._simulation.find(machine), Machine):
+            target.set_address(address)
+
     async def join(self, machine: str) -> dict[str, Any]:
         """Rejoin a kubeadm machine as a new node. It replaces a Talos machine at its address that has been reset."""
         target = self._find(machine)
@@ -229,6 +234,7 @@ async def listen(simulator: Simulator, path: Path) -> asyncio.Server:
         "delete": simulator.delete,
         "power": simulator.power,
         "disks": simulator.set_disks,
+        "address": simulator.set_address,
         "bmcs": simulator.start_bmcs,
         "join": simulator.join,
         "fault": simulator.fault,

@@ -63,6 +63,7 @@ class BootSession:
         self.found_installation = bool(machine.partitions.system_disk)  # Talos looks for META once, whatever booted it
         self.text = machine.disk.configuration
         self.settings = parse_config(self.text) if self.text else Settings(())
+        self._platform_addresses = [self.hardware.address] if self.hardware.preinstalled else []
         self.stage = status.BOOTING
         self.running = False  # the configuration is in effect, and the machine is visible to its peers
         self.ended_with: asyncio.Future[str] = asyncio.get_running_loop().create_future()
@@ -119,8 +120,13 @@ class BootSession:
 
     @property
     def addresses(self) -> tuple[str, ...]:
-        """The primary address, followed by the static addresses of the other IP family."""
-        return (self.address, *(ip for ip in self.settings.addresses if (":" in ip) != (":" in self.address)))
+        """The primary address, followed by the static addresses of the other IP family, and that of the platform.
+
+        A configuration adds to the platform's addresses (Talos's controllers/network/address_merge.go).
+        """
+        primary = self.address
+        others = [ip for ip in self.settings.addresses if (":" in ip) != (":" in primary)]
+        return tuple(dict.fromkeys((primary, *others, *self._platform_addresses)))
 
     @property
     def containers(self) -> list[Container]:
@@ -316,6 +322,9 @@ class BootSession:
             self._service_accounts.reconcile()
         if self.kubeapi and before.accepted_kubernetes_cas != after.accepted_kubernetes_cas:
             self._check_kubelets_are_accepted()
+        if self.kubeapi and (previous := primary_address(self.hardware, before)) != self.address:
+            self.kubeapi.release(previous)  # the real one listens on all addresses
+            await self.kubeapi.hold(self.address)
         if self.kubeapi and before.vips != after.vips:
             for vip in self.vips:
                 await vip.resign()

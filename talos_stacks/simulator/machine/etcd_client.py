@@ -69,6 +69,10 @@ class EtcdClient:
         """Promote a learner to a voting member. Fails until it has caught up."""
         await self.call("/v3/cluster/member/promote", {"ID": str(member)})
 
+    async def set_peer_url(self, member: int, peer_url: str) -> None:
+        """Replace the peer URLs of a member."""
+        await self.call("/v3/cluster/member/update", {"ID": str(member), "peerURLs": [peer_url]})
+
     async def remove(self, member: int) -> None:
         """Remove a member from the cluster."""
         await self.call("/v3/cluster/member/remove", {"ID": str(member)}, _MEMBERSHIP_TIMEOUT)

@@ -47,6 +47,7 @@ class Invariants:
         self._enabled = True
         self._handlers: dict[str, Callable[[str, _Cluster, Entry], None]] = {
             JournalEvent.REGISTERED: self._on_registered,
+            JournalEvent.MOVED: self._on_registered,
             JournalEvent.DELETED: self._on_deleted,
             JournalEvent.CALL: self._on_call,
             JournalEvent.CONFIGURATION: self._on_configuration,

@@ -64,6 +64,12 @@ class Machine(MachineState):
         if self.session:
             self.session.volumes.reconcile()
 
+    def set_address(self, address: str) -> None:
+        """Change the address that the machine gets from its platform or from DHCP."""
+        if address != self.hardware.address:
+            self.hardware = replace(self.hardware, address=address)
+            self.record(JournalEvent.MOVED, address=address)
+
     def describe(self) -> dict[str, Any]:
         """Return the machine's status as plain data without secrets."""
         return describe(self, self.session)
@@ -116,6 +122,8 @@ class Machine(MachineState):
 
     async def _run_session(self) -> str:
         session = self.session = BootSession(self, partial(serve, implementations=HANDLERS))
+        if not self.hardware.preinstalled:  # The site's DHCP reservation is assumed to follow, for a later reset.
+            self.set_address(session.address)
         power_loss = True
         try:
             outcome = await session.run(boot.boot)

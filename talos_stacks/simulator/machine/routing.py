@@ -29,7 +29,7 @@ class Routing:
         """Take the routes from the current configuration."""
         session = self._session
         self._wiring, self._results = Wiring(session.hardware, session.settings), {}
-        if not (session.machine.first_wiring and session.simulation.has_fixed_wiring):
+        if not (self._wiring.in_same_subnet(session.machine.first_wiring) and session.simulation.has_fixed_wiring):
             session.machine.first_wiring = self._wiring
 
     async def follow_network(self) -> None:

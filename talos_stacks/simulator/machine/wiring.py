@@ -7,7 +7,7 @@ operator. Source for leases: operator_config.go and RunDefaultDHCPOperators in T
 
 from collections.abc import Iterator
 from functools import cached_property
-from ipaddress import ip_address, ip_interface, ip_network
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_interface, ip_network
 
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.simulator.machine import firewall, links
@@ -23,13 +23,28 @@ _ON_LINK, _LEASED, _BLACKHOLE = "on-link", "leased", "blackhole"
 
 
 def primary_address(hardware: Hardware, settings: Settings) -> str:
-    """Return the hardware's address, unless the configuration has only other static addresses in its subnet."""
+    """Return the hardware's address, unless the configuration replaces it.
+
+    A static address does that if it is in the same subnet, or on the uplink of a machine without a DHCP client.
+    """
     own = hardware.address
     if own in settings.addresses:
         return own
-    static = (address for link in links.declared(settings.documents) for address in link.addresses)
-    near = (bare_address(address) for address in static if ip_address(own) in ip_interface(address).network)
-    return next((address for address in near if address in settings.addresses), own)
+    declared = [*links.declared(settings.documents)]
+    static = [(link, ip_interface(address)) for link in declared for address in link.addresses]
+    candidates = [address for _, address in static if ip_address(own) in address.network]
+    if hardware.platform in ("metal", "nocloud") and not any(link.dhcp for link in declared):
+        same_family = [(link, address) for link, address in static if address.version == ip_address(own).version]
+        candidates += [address for link, address in same_family if _is_uplink(link, address.network, hardware)]
+    return next((str(address.ip) for address in candidates if str(address.ip) in settings.addresses), own)
+
+
+def _is_uplink(link: links.Link, subnet: IPv4Network | IPv6Network, hardware: Hardware) -> bool:
+    """Return whether a link has a default gateway in this subnet, or else is the first port and has none."""
+    gateways = [ip_address(hop) for to, hop in link.routes if hop and to in ("", "0.0.0.0/0", "::/0")]
+    if not gateways:
+        return link.name == hardware.ports[0].name
+    return any(gateway in subnet or gateway.is_link_local for gateway in gateways)
 
 
 class Wiring:
@@ -40,6 +55,10 @@ class Wiring:
         self._address = ip_address(primary_address(hardware, settings))
         self._kernel = KernelNetwork(settings.documents, hardware.ports)
         self._declared = [*links.declared(settings.documents)]
+
+    def in_same_subnet(self, earlier: "Wiring | None") -> "Wiring | None":
+        """Return an earlier wiring, unless the machine has left its subnet. The lab knows nothing about a new one."""
+        return earlier if earlier and self._address in earlier._subnet else None
 
     def outage(self, working: "Wiring | None") -> str:
         """Return why no packet gets from the operator to the machine and back, or an empty string."""
@@ -142,9 +161,12 @@ class Wiring:
     @cached_property
     def _sources(self) -> list[str]:
         """An address of each network outside the machine's subnet that a rule for the Talos API names."""
-        subnet = next(a for _, a in self._kernel.addresses(str(self._address)) if a.ip == self._address).network
-        named = firewall.subnets(self._settings, TALOS_API_PORT)
+        subnet, named = self._subnet, firewall.subnets(self._settings, TALOS_API_PORT)
         return [str(net[-1]) for net in named if net.version == subnet.version and net[-1] not in subnet]
+
+    @cached_property
+    def _subnet(self) -> IPv4Network | IPv6Network:
+        return next(own for _, own in self._kernel.addresses(str(self._address)) if own.ip == self._address).network
 
     def _admitted(self, addresses: list[str]) -> list[str]:
         return [address for address in addresses if firewall.accepts(self._settings, address, TALOS_API_PORT)]

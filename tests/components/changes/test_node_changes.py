@@ -1,4 +1,4 @@
-"""Removing and renaming nodes, and changing their role or address."""
+"""Removing and renaming nodes, and changing their role."""
 
 from dataclasses import replace
 
@@ -53,14 +53,6 @@ from tests.components.changes.support import (
         (
             edit_node(3, role="controlplane"),
             "nodes[3].role: controlplane is not the role that lab-worker-01 was installed with (worker)",
-        ),
-        (
-            edit_node(1, address="127.0.10.19"),
-            "nodes[1].address: 127.0.10.19 is not the current address of lab-controlplane-02 (127.0.10.12)",
-        ),
-        (
-            edit_node(4, address="127.0.10.29"),
-            "nodes[4].address: 127.0.10.29 is not the current address of lab-worker-02 (127.0.10.22)",
         ),
     ],
 )
@@ -122,8 +114,8 @@ def test_node_without_a_membership_cannot_retire():
 
 
 def test_node_index_in_a_path_counts_retiring_nodes():
-    (error,) = errors_for(combined(edit_node(1, retire=True), edit_node(3, address="127.0.10.29")))
-    assert error.startswith("nodes[3].address: 127.0.10.29 is not the current address of lab-worker-01")
+    (error,) = errors_for(combined(edit_node(1, retire=True), edit_node(3, role="controlplane")))
+    assert error.startswith("nodes[3].role: controlplane is not the role that lab-worker-01")
 
 
 def test_renamed_worker_keeps_its_machine_with_a_warning():

@@ -40,11 +40,11 @@ def test_invalid_inputs_are_reported_by_property(changes: dict[str, Any], proper
         ({"version": "v1.13.9"}, ["version"]),
         ({"schematic": ""}, ["schematic"]),
         ({"version": "v1.13.9", "schematic": "a"}, ["version", "schematic"]),
-        ({"address": "127.0.10.29"}, ["address"]),
+        ({"address": "127.0.10.29"}, []),
         ({"timeout": 600, "controlPlanes": [], "drainTimeout": 0, "staged": True}, []),
     ],
 )
-def test_only_address_version_and_schematic_are_compared(state: dict[str, Any], names: list[str]) -> None:
+def test_only_version_and_schematic_are_compared(state: dict[str, Any], names: list[str]) -> None:
     assert changed(inputs(**state), inputs()) == names
 
 

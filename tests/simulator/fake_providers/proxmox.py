@@ -38,6 +38,9 @@ class FakeMachines:
     async def set_disks(self, uuid, disks):
         self.hardware["disks"] = disks
 
+    async def set_address(self, uuid, address):
+        self.hardware["address"] = address
+
     async def is_on(self, uuid):
         return uuid not in self.off
 

@@ -57,6 +57,7 @@ def wiring(documents):
         ([], [field(addresses=["10.7.0.11/24"])], "no link that is up has 10.0.0.11 or a DHCP client"),
         ([], [DUMMY, {"kind": "DHCPv4Config", "name": "eth0"}], ""),
         ([], [field()], ""),
+        ([], [field(addresses=["10.7.0.11/24"], gateway="10.7.0.1")], ""),
     ],
 )
 def test_link_and_route_changes(before, after, reason):

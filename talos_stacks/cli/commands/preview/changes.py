@@ -86,6 +86,8 @@ class Preview:
     """Whether ``manifests`` has another cause than the new versions, after which they are always synced."""
     reapplied: frozenset[str] = frozenset()
     """The existing nodes that get a config, which overwrites their manual edits."""
+    moving: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    """The old and the new address of each node that moves."""
 
     @classmethod
     def of(cls, stack: str, digest: PulumiPreview) -> Self:
@@ -117,6 +119,11 @@ class Preview:
                 row for step in digest.steps if step.kind == _TALOS_ACCESS for row in _access_rows(step)
             ),
             rollout=plan_of(digest.steps),
+            moving={
+                step.name: (step.old["address"], step.new["address"])
+                for step in digest.steps
+                if step.kind == _MEMBERSHIP and step.op == "update"
+            },
         )
 
     def edits(self, *, overwritten: bool) -> list[ValueChange]:
@@ -136,6 +143,7 @@ class Preview:
             self.joining,
             self.rejoining,
             self.leaving,
+            self.moving,
             self.changed,
             self.edited,
         )
@@ -180,7 +188,8 @@ def build_preview(
     changes_nodes = reapplied or summary.rollout.steps or any(step.is_machine_update for step in digest.steps)
     if query_nodes or (query_reapplied and can_query and changes_nodes):
         address_map.use(port_forwards.forwarded_addresses(topology))
-        answers = running_configs.fetch_configs(nodes, accepted_credentials(nodes, state))
+        old_addresses = {name: old for name, (old, _) in summary.moving.items()}
+        answers = running_configs.fetch_at_either_address(nodes, old_addresses, accepted_credentials(nodes, state))
         compared = [answer for answer in answers if query_nodes or answer.error or answer.node.name in reapplied]
         summary = _with_manual_edits(summary, prepared, state, compared)
         current |= {

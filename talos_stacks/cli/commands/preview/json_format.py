@@ -26,6 +26,7 @@ def to_json(summary: Preview) -> dict[str, Any]:
         ],
         "talos": [_version_json(change) for change in summary.talos],
         "kubernetes": [_version_json(change) for change in summary.kubernetes],
+        "moving": [{"node": name, "from": old, "to": new} for name, (old, new) in summary.moving.items()],
         "joining": list(summary.joining),
         "again": list(summary.rejoining),
         "configurations": [_config_json(change) for change in summary.changed],

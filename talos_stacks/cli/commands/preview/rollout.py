@@ -33,8 +33,8 @@ def plan_of(
             causes = PLATFORMS[topology.platform.kind].reboots
             machines[step.name] = bool(reboot_causes(step.old_inputs, step.new, causes, step.old))
         if step.op == "update":
-            _read_versions(deployed, step, step.old)
-            _read_versions(desired, step, step.new)
+            _read_update(deployed, step, step.old)
+            _read_update(desired, step, step.new)
     replaced = _read_arrivals_and_departures(steps, deployed, desired)
     return plan_rollout(deployed, Desired(desired, topology, replaced, machines))
 
@@ -44,9 +44,11 @@ def _according_to(config: str) -> NodeState:
     return NodeState(talos=(installer.tag, installer.name), kubernetes=kubernetes_images(config), config=config)
 
 
-def _read_versions(nodes: Nodes, step: Step, values: Mapping[str, Any]) -> None:
+def _read_update(nodes: Nodes, step: Step, values: Mapping[str, Any]) -> None:
     if step.kind == "Release":
         _set(nodes, step.name, talos=(values["version"], values["schematic"]))
+    elif step.kind == "Membership":
+        _set(nodes, step.name, address=values["address"])
     elif step.kind == "Kubernetes":
         staying = set.intersection(*({entry["node"] for entry in side["nodes"]} for side in (step.old, step.new)))
         for entry in values["nodes"]:

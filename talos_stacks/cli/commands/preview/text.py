@@ -78,6 +78,10 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
     choices = [describe_choices("NODE")] if preview.unreachable else []
     candidates: tuple[tuple[str, Sequence[str | ValueChange]], ...] = (
         (
+            "Nodes that move to another address, one at a time",
+            [f"{name}: {' -> '.join(preview.moving[name])}" for name in plan.nodes_with(StepKind.MOVE)],
+        ),
+        (
             "Platform resources",
             [f"{step.op} {step.kind} {step.name}{_format_reasons(step.diff_reasons)}" for step in preview.resources]
             + batches[StepKind.MACHINE],

@@ -35,7 +35,10 @@ class MembershipResource(Resource):
         self._remember(inputs)
         if inputs.get(HOLD):
             return difference([])
-        result = difference(spec.replacement_reasons(state, inputs), PropertyDiffKind.UPDATE_REPLACE)
+        reasons = spec.replacement_reasons(state, inputs)
+        if not reasons and spec.has_moved(state, inputs):
+            return difference(["address"])
+        result = difference(reasons, PropertyDiffKind.UPDATE_REPLACE)
         result.delete_before_replace = True
         return result
 
@@ -81,5 +84,6 @@ class MembershipResource(Resource):
         """
         if not self._control_planes:
             return recorded
-        earlier = (node for node in recorded if not node.get("kubeadm"))
+        names = {node["node"] for node in self._control_planes}  # one of them may have moved
+        earlier = (node for node in recorded if not node.get("kubeadm") and node["node"] not in names)
         return [*{node["address"]: node for node in (*earlier, *self._control_planes)}.values()]

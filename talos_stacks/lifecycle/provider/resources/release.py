@@ -58,7 +58,7 @@ class ReleaseResource(Resource):
             )
         nodes = await asyncio.shield(self._nodes)
         if nodes is None:  # without the Nodes, assume that a changed or interrupted upgrade is unfinished
-            is_unfinished = bool(spec.changed(state, {"address": state["address"], **live}))
+            is_unfinished = bool(spec.changed(state, live))
             return {spec.UNFINISHED: is_unfinished or None, **live}
         node = nodes.get(state["address"])
         # A cordon without the marker may come from a config change, whose fix must not wait for this resource.

@@ -22,7 +22,7 @@ def hardware(uuid: str, planned: Properties, image: Mapping[str, Any]) -> dict[s
     return {
         "uuid": uuid,
         "name": planned["name"],
-        "address": _address(planned),
+        "address": static_address(planned),
         "platform": image["platform"],
         "disks": describe_disks(get(planned, "disks", default=[])),
         "mac": get(planned, "networkDevices", 0, "macAddress", default=""),
@@ -32,7 +32,7 @@ def hardware(uuid: str, planned: Properties, image: Mapping[str, Any]) -> dict[s
     }
 
 
-def _address(planned: Properties) -> str:
+def static_address(planned: Properties) -> str:
     """Return the static IPv4 address in the cloud-init drive, or "" for DHCP."""
     address = get(planned, "initialization", "ipConfigs", 0, "ipv4", "address")
     return "" if address in (None, "dhcp") else str(ipaddress.ip_interface(address).ip)

@@ -6,7 +6,12 @@ from typing import Any
 from talos_stacks.simulator.fake_providers.difference import changed_properties
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import vm_changes, vm_defaults, vm_disks, vm_rules, vm_state
-from talos_stacks.simulator.fake_providers.proxmoxve.machines import describe_disks, hardware, is_running
+from talos_stacks.simulator.fake_providers.proxmoxve.machines import (
+    describe_disks,
+    hardware,
+    is_running,
+    static_address,
+)
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
 from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, Resource, get, warn
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
@@ -157,6 +162,8 @@ class Vm(Resource):
             store["vms"][resource_id] = {**stored, **entry, **fixed, "unused": unused}
         if attached and "disks" in sent:
             await self._machines.set_disks(stored["uuid"], describe_disks(attached))
+        if static_address(vm) not in ("", static_address(state)):
+            await self._machines.set_address(stored["uuid"], static_address(vm))
         await self._apply_power_state(state, vm, stored)
         return vm
 

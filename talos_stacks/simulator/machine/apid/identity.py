@@ -56,7 +56,7 @@ def _trust_each_other(settings: Settings, signer: Settings) -> bool:
 
 
 def _sign(session: BootContext, signer: NodeView) -> CertKeyPair:
-    hosts = (session.hostname, session.address, "127.0.0.1", "localhost", *session.settings.cert_sans)
+    hosts = (session.hostname, *session.addresses, "127.0.0.1", "localhost", *session.settings.cert_sans)
     skew = session.fault_value("clock-skew", "seconds")
     return signer.settings.os_ca.issue(session.hostname, [SERVER_AUTH], hosts=tuple(dict.fromkeys(hosts)), skew=skew)
 

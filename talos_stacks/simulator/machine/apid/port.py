@@ -84,7 +84,7 @@ class ApiPort:
         """Update and return `lockout`."""
         session, machine = self._session, self._session.machine
         wiring = Wiring(session.hardware, session.settings)
-        working = machine.wiring if session.simulation.has_fixed_wiring else None
+        working = wiring.in_same_subnet(machine.wiring) if session.simulation.has_fixed_wiring else None
         reason = wiring.outage(working) or (_FIREWALL if wiring.blocks_operator(working) else "")
         if reason and reason != self.lockout:
             session.record(JournalEvent.ADDRESS_LOST, why=reason)

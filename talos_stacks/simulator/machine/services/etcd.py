@@ -48,6 +48,8 @@ class Etcd:
         self._leaving = asyncio.Lock()
         self._http: Client | None = None
         self._learner = 0
+        self._address = session.address  # etcd listens only on the address that the machine had at its start
+        self._advertised = ""
         self._membership = MembershipRecorder(self._machine, self._simulation.members, session.settings.etcd_ca)
 
     @property
@@ -62,12 +64,12 @@ class Etcd:
 
     def local(self) -> EtcdClient:
         """Return a client for this member. Raises EtcdError if the service has not started."""
-        return self._client_for([self._session.address])
+        return self._client_for([self._address])
 
     def cluster(self) -> EtcdClient:
         """Return a client for the running members on all control plane nodes, this one first."""
         others = [host for host in self._peer_hosts() if host != self._session.address]
-        return self._client_for([self._session.address, *others] if self.process.alive else others)
+        return self._client_for([self._address, *others] if self.process.alive else others)
 
     def at(self, hosts: Sequence[str]) -> EtcdClient:
         """Return a client that tries these hosts in order."""
@@ -94,13 +96,11 @@ class Etcd:
             self.message = "Waiting for time sync"
             await self._session.clock.sleep(_JOIN_INTERVAL, at_least=_POLL)
         self.state, self.message = "Preparing", "Running pre state"
-        pair = self.process.write_certificates(
-            self._session.settings.etcd_ca, self._session.hostname, self._session.address
-        )
+        pair = self.process.write_certificates(self._session.settings.etcd_ca, self._session.hostname, self._address)
         self._http = Client(client_context(self._session.settings.etcd_ca.crt, pair))
         initial = {} if self.process.has_data else await self._join_or_bootstrap()
         while True:
-            await self.process.start(self._session.hostname, self._session.address, initial)
+            await self.process.start(self._session.hostname, self._address, initial)
             self.state, self.message = "Running", _STARTED
             stall = self.process.stall(lambda: self._machine.fault_value("etcd-slow", "stalls"))
             watch = asyncio.gather(self._watch_health(), self._promote(), stall)
@@ -264,9 +264,20 @@ class Etcd:
                 self.healthy = await self._membership.check_health(self.local())
                 failure = _LEARNER if status.get("isLearner") else _NO_QUORUM
                 self.message = "Health check successful" if self.healthy else failure
+                if self.healthy:
+                    await self._advertise()
             await self._session.clock.sleep(
                 _HEALTH_INTERVAL if self.healthy else 1.0, at_least=1.0 if self.healthy else _POLL
             )
+
+    async def _advertise(self) -> None:
+        """Keep the peer URL at the machine's address, which needs quorum (controllers/etcd/advertised_peer.go)."""
+        url = peer_url(self._session.address)
+        if url != self._advertised:
+            members = await self.local().members()
+            if any(member.id == self.member and member.peer_urls != (url,) for member in members):
+                await self.local().set_peer_url(self.member, url)
+            self._advertised = url
 
     def _mark_down(self, reason: str) -> None:
         self._membership.record_down(reason)

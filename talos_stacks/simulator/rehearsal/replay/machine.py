@@ -16,6 +16,7 @@ _STEPS: dict[str, str] = {
     JournalEvent.ETCD_VOTING: "joined etcd",
     JournalEvent.ETCD_LEFT: "left etcd",
     JournalEvent.INSTALLED: "installed {version}",
+    JournalEvent.MOVED: "moved to {address}",
     JournalEvent.RESET: "reset",
     JournalEvent.DELETED: "deleted",
 }

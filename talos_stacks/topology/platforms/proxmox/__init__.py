@@ -46,6 +46,7 @@ PLATFORM = PlatformKind(
         "disks": "volumes",
         "disks.0.datastoreId": "platform.datastore",
         "hostpcis": "pci",
+        "initialization.ipConfigs": "address",
         "memory": "memory",
         "tpmState": "tpm",
     },

@@ -141,7 +141,7 @@ class ProxmoxNode(Node):
     disk_size: Annotated[Integer, Field(ge=10)] = 32
     """The system disk size in GiB. Talos needs at least 10, and the disk can only grow."""
     vm_id: Annotated[Integer, Field(ge=100, le=999_999_999)] = Field(default_factory=_last_octet)
-    """The VM ID, at least 100. Defaults to the last octet of the node's address."""
+    """The VM ID, at least 100. Defaults to the last octet of the address that the node was created with."""
     host: Text | None = None
     """The Proxmox host to create the VM on. Defaults to `platform.host`; changing it does not move an existing VM."""
     bios: Literal["ovmf", "seabios"] = "ovmf"
@@ -161,6 +161,10 @@ class ProxmoxNode(Node):
     """Import the existing VM with this `vmId` into the stack unchanged. Remove this key after the import."""
     tpm: Flag = False
     """Add a TPM 2.0, which can seal a disk encryption key. Set this before the VM is created."""
+
+    def desired_vm_id(self, current: float | None) -> int:
+        """Return the ID that the VM is to have. Without `vmId`, an existing one keeps its ``current`` ID."""
+        return int(current) if current and "vm_id" not in self.model_fields_set else self.vm_id
 
     @property
     def interfaces(self) -> tuple[str, ...]:

@@ -163,7 +163,8 @@ class _Site:
 
     async def check_ids(self, pool: str) -> AsyncIterator[PlatformProblem]:
         """Check that new VMs and the pool do not exist yet, and that VMs to import do."""
-        nodes = [node for node in self.nodes if self._vms.get(node.name, {}).get("vmId") != node.vm_id]
+        ids = {name: outputs.get("vmId") for name, outputs in self._vms.items()}
+        nodes = [node for node in self.nodes if ids.get(node.name) != node.desired_vm_id(ids.get(node.name))]
         taken = await asyncio.gather(*(self._is_taken(node.vm_id) for node in nodes))
         for node, is_taken in zip(nodes, taken, strict=True):
             if is_taken and not node.adopt:

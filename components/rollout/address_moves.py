@@ -1,0 +1,197 @@
+"""Move nodes to their new addresses, one at a time. Only then can an update rely on the stack file's addresses."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from ipaddress import ip_address
+
+from talos_stacks.clients.kubernetes import KubernetesError
+from talos_stacks.clients.talos import Credentials, NotReady, TalosError
+from talos_stacks.findings import join_names
+from talos_stacks.health.cluster import wait_for_other_control_planes
+from talos_stacks.health.lease import renewal_timeout
+from talos_stacks.health.polling import WaitOptions, warn
+from talos_stacks.lifecycle.address_move.locate import Location, locate, require_vacant
+from talos_stacks.lifecycle.address_move.run import NodeMove
+from talos_stacks.lifecycle.address_move.spec import Move
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node.lease_reader import LeaseReader
+from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
+from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.machineconfig.address_move import with_endpoint
+from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
+from talos_stacks.machinery import parse_configuration
+from talos_stacks.topology import Node, Topology
+
+from ..state.deployed import DeployedState
+from .amendment import Amendment
+from .context import log_progress
+from .dead_member import remove_dead_member
+from .firewall_access import admission, rules_source
+from .image_drift import check_image_drift
+
+Step = Callable[[], Awaitable[None]]
+
+
+@dataclass(frozen=True)
+class MachineControl:
+    """What a platform with VMs contributes to a move."""
+
+    is_running: Callable[[str], Awaitable[bool | None]]
+    """Returns whether the platform reports a node's machine as running, or None if that is unknown."""
+    update: Callable[[Node, Step], Awaitable[None]]
+    """Updates a node's machine. If that powers it off, the step runs first."""
+
+
+class AddressMoves:
+    """The moves of one update. ``configs`` has the desired config of each node."""
+
+    def __init__(
+        self,
+        topology: Topology,
+        state: DeployedState,
+        configs: Mapping[str, str],
+        credentials: Credentials,
+        machines: MachineControl | None = None,
+    ) -> None:
+        self._topology, self._state, self._configs = topology, state, configs
+        self._credentials, self._machines = credentials, machines
+        self._wait_options = WaitOptions(timeout=topology.rollout.timeout, report=log_progress)
+        self._addresses = dict(state.addresses)
+        """The address at which each node was last seen."""
+
+    async def run(self, moves: Sequence[Move]) -> None:
+        """Find all the nodes, open the firewalls, and move each node. Raises OperationError."""
+        try:
+            for move in moves:
+                await self._locate(move)
+            await self._clear_obstacles(moves)
+            await self._open_firewalls(moves)
+            for move in sorted(moves, key=lambda move: not self._has_started(move)):
+                await self._move(move, [other for other in moves if other != move and not self._has_started(other)])
+        except (OperationError, NotReady, TalosError, KubernetesError) as error:
+            lines = [str(error)]
+            if started := [move.node.name for move in moves if self._has_started(move)]:
+                lines.append(f"keep the new address of {join_names(started)} in the stack file: it is already in use")
+            raise OperationError("\n".join(lines)) from None
+
+    async def _move(self, move: Move, pending: Sequence[Move]) -> None:
+        name = move.node.name
+        peers = [peer for peer in self._control_planes if peer.name != name]
+        config = self._config_for(move, pending)
+        steps = NodeMove(self._topology, move, config, peers, self._credentials, self._wait_options)
+        if machines := self._machines:
+
+            async def shut_down() -> None:
+                if location := await self._locate(move):
+                    await self._prepare(move, location)
+                    await steps.take_down(location, partial(machines.is_running, name))
+
+            await machines.update(move.node, shut_down)
+        location = await self._locate(move)
+        if location is None:
+            raise OperationError(f"{name}: cannot move, because its machine is off; start it, and run `up` again")
+        if not steps.has_arrived(location):
+            await self._prepare(move, location)
+            await steps.take_down(location)
+            self._addresses[name] = move.new.address
+        await steps.verify()
+        if move.node.is_controlplane and (not peers or self._topology.endpoint.address == move.node.address):
+            await self._redirect_workers(parse_configuration(config).endpoint)
+        await steps.restore()
+
+    async def _locate(self, move: Move) -> Location | None:
+        """Return None for a VM that is off, as it is after a move that was interrupted between shutdown and start."""
+        name, rollout = move.node.name, self._topology.rollout
+        if self._machines and await self._machines.is_running(name) is False:
+            await require_vacant(move, self._credentials, self._wait_options)
+            self._addresses[name] = move.new.address
+            return None
+        hostname = parse_configuration(self._configs[name]).hostname
+        until_revert = replace(self._wait_options, timeout=rollout.timeout + rollout.try_timeout)
+        location = await locate(move, hostname, self._credentials, until_revert)
+        self._addresses[name] = location.machine.address
+        return location
+
+    async def _prepare(self, move: Move, location: Location) -> None:
+        """Run the gates of any config change. A move that has started skips them, because finishing is its repair."""
+        if location.machine == move.new:
+            return
+        applied, desired = self._state.nodes[move.node.name], self._configs[move.node.name]
+        await check_image_drift(
+            move.old, applied.text, desired, self._credentials, self._wait_options, is_staged=applied.mode == "staged"
+        )
+        exempt = [node for node in self._control_planes if node.retire or self._topology.node(node.name).hold]
+        checked = [node for node in self._control_planes if node not in exempt]
+        await wait_for_other_control_planes(
+            move.old, checked, self._credentials, wait_options=self._wait_options, leaving=exempt
+        )
+
+    async def _clear_obstacles(self, moves: Sequence[Move]) -> None:
+        """Remove dead retiring nodes and leftover cordons, as any update does first. A drain would wait for them."""
+        topology, addresses = self._topology, self._addresses
+        nodes = tuple(node.at_address(addresses[node.name]) for node in topology.nodes if node.name in addresses)
+        for node in topology.retiring:
+            if node.name in addresses:
+                await remove_dead_member(topology.model_copy(update={"nodes": nodes}), node, self._credentials)
+        moving = {move.node.name for move in moves}
+        if staying := {str(node.address) for node in nodes if node.name not in moving and not node.hold}:
+            await remove_leftover_cordons(
+                staying, self._control_planes, self._credentials, log_progress, Occasion.BEFORE_UPDATE
+            )
+
+    async def _open_firewalls(self, moves: Sequence[Move]) -> None:
+        """A node that has started to move needs nothing: its new config admits the new addresses."""
+        started = {move.node.name for move in moves if self._has_started(move)}
+
+        async def admit(name: str) -> None:
+            source = rules_source(self._topology, self._state.nodes[name])
+            if source and name not in started:
+                amendment = admission([move.node for move in moves], self._configs[source])
+                await self._amend(name, amendment)
+
+        await asyncio.gather(*(admit(name) for name, node in self._state.nodes.items() if RULE_KIND in node.text))
+
+    def _config_for(self, move: Move, pending: Sequence[Move]) -> str:
+        """Return the desired config, whose firewall still admits the nodes that have yet to move or to leave."""
+        desired = self._configs[move.node.name]
+        leaving = [address for name, address in self._addresses.items() if name not in self._configs]
+        addresses = [ip_address(address) for address in (*leaving, *(other.old_address for other in pending))]
+        if not addresses or RULE_KIND not in desired:
+            return desired
+        before = RuleSet.of(self._state.nodes[move.node.name].configuration)
+        return with_sources(parse_configuration(desired), before, addresses).text
+
+    async def _redirect_workers(self, endpoint: str) -> None:
+        """Give all workers the new endpoint at once. They are cut off until then, and could not be drained."""
+        extend = partial(with_endpoint, endpoint=endpoint)
+
+        async def redirect(name: str) -> None:
+            applied = self._state.nodes[name]
+            if applied.is_controlplane or applied.configuration.endpoint == endpoint:
+                return
+            if await self._amend(name, Amendment(f"the endpoint {endpoint}", extend, extend)):
+                await leases.is_renewed_within(NodeRef(name, self._addresses[name]), 3 * renewal_timeout(applied.text))
+
+        async with self._wait_options.client_pool(self._credentials) as client_pool:
+            leases = LeaseReader(self._control_planes, client_pool, self._wait_options)
+            await asyncio.gather(*map(redirect, self._state.nodes))
+
+    async def _amend(self, name: str, amendment: Amendment) -> bool:
+        """Amend a node's config, and return whether that worked. A dead node must not stop the move of another."""
+        machine = NodeRef(name, self._addresses[name])
+        if any(node.name == name for node in self._topology.held):
+            return False
+        if await amendment.apply_if_reachable(machine, self._credentials, self._wait_options):
+            return True
+        warn(log_progress, f"{name}: does not respond, so it lacks {amendment.description} until its config changes")
+        return False
+
+    def _has_started(self, move: Move) -> bool:
+        return self._addresses[move.node.name] == move.new.address
+
+    @property
+    def _control_planes(self) -> list[NodeRef]:
+        names = sorted(name for name, node in self._state.nodes.items() if node.is_controlplane)
+        return [NodeRef(name, self._addresses[name], retire=name not in self._configs) for name in names]

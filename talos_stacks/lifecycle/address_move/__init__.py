@@ -1,0 +1,1 @@
+"""Give a running node another address, and keep its data."""

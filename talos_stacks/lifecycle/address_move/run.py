@@ -1,0 +1,149 @@
+"""Move one node: drain it, try the new address, reboot it into its new config, and verify that the cluster follows.
+
+Talos renews its certificates and updates the etcd peer URL by itself (controllers/etcd/advertised_peer.go). But etcd
+binds its addresses only when it starts, and pods on the host network keep the node's old IP, so the node must reboot.
+"""
+
+import math
+from collections.abc import Sequence
+from dataclasses import replace
+from urllib.parse import urlsplit
+
+from talos_stacks import progress
+from talos_stacks.clients.talos import ApplyMode, Credentials
+from talos_stacks.clients.talos.hardware import read_addresses
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
+from talos_stacks.health.conditions import WORKER, Condition, Unmet, control_plane
+from talos_stacks.health.lease import renewal_timeout
+from talos_stacks.health.polling import WaitOptions, label, wait, warn
+from talos_stacks.health.try_mode import trial_end
+from talos_stacks.lifecycle.address_move.locate import Location
+from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
+from talos_stacks.lifecycle.address_move.trial import AddressTrial
+from talos_stacks.lifecycle.errors import OperationError
+from talos_stacks.lifecycle.node import config_trial
+from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
+from talos_stacks.lifecycle.node.lease_reader import LeaseReader
+from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
+from talos_stacks.lifecycle.node.reboot import NodeReboot, PowerProbe
+from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
+from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.machineconfig.address_move import has_static_address, is_same_except_for_rules, with_network_of
+from talos_stacks.machinery import parse_configuration
+from talos_stacks.topology import Topology
+
+
+class NodeMove:
+    """The steps of one move. Each can be repeated. They raise OperationError and NotReady."""
+
+    def __init__(
+        self,
+        topology: Topology,
+        move: Move,
+        config: str,
+        peers: Sequence[NodeRef],
+        credentials: Credentials,
+        wait_options: WaitOptions,
+    ) -> None:
+        """``config`` is the one to boot. ``peers`` are the other control planes, at their current addresses."""
+        self._topology, self._move, self._config, self._peers = topology, move, config, peers
+        self._credentials, self._wait_options, self._report = credentials, wait_options, wait_options.report
+        self._prior = PriorState()
+
+    def has_arrived(self, location: Location) -> bool:
+        """Return whether the node has booted its new config."""
+        if location.machine != self._move.new or trial_end(location.configs["v1alpha1"]):
+            return False
+        return is_same_except_for_rules(location.active, parse_configuration(self._config, location.version))
+
+    async def take_down(self, location: Location, is_running: PowerProbe | None = None) -> None:
+        """Reboot the node into its new config. With ``is_running``, shut it down, for its platform to start it."""
+        move, task = self._move, self._task_at(location.machine)
+        is_at_old = location.machine == move.old
+        if is_at_old and not has_static_address(parse_configuration(self._config), move.new.address):
+            raise OperationError(
+                f"{label(move.old)}: its config does not set its address, so it cannot move itself; give it"
+                f" {move.new.address} in your DHCP server, reboot it, and run `up` again ({MANUAL}#dhcp)"
+            )
+        is_tried = is_at_old and bool(self._topology.rollout.try_timeout)
+        self._report(progress.step(location.machine, f"drain, move to {move.new.address} and reboot"))
+        async with operation_context(task.timeout, self._credentials, self._report) as context:
+            outage = NodeOutage(task, *context)
+            here, there = (NodeReboot(at, outage.node, *context) for at in (task, self._task_at(move.new)))
+            await here.call_until_accepted(lambda client: client.apply(self._config, mode=ApplyMode.AUTO, dry_run=True))
+
+            async def switch() -> None:
+                if is_tried:
+                    await self._try_address(location, needs_lease=outage.prior.was_serving and bool(self._peers))
+                else:
+                    await here.stage_config(self._config)
+
+            async def restart() -> None:
+                reachable = there if is_tried else here
+                if is_running:
+                    await reachable.shut_down(is_running)
+                else:
+                    await reachable.reboot(location.boot)
+                    await there.wait_for_reboot(location.boot)
+
+            await outage.take_down(Disruption.SHUTDOWN if is_running else Disruption.REBOOT, switch, restart)
+        self._prior = outage.prior
+
+    async def verify(self) -> None:
+        """Wait until the node is healthy, and etcd and Kubernetes know it by its new address."""
+        health = control_plane() if self._move.node.is_controlplane else WORKER
+        follows = Condition("etcd and Kubernetes to use the new address", self._find_old_address)
+        await wait([(self._move.new, [*health, follows])], self._credentials, wait_options=self._wait_options)
+        await self._wait_for_lease()
+
+    async def restore(self) -> None:
+        """Uncordon the node, and wait for the workload."""
+        task = self._task_at(self._move.new)
+        async with operation_context(task.timeout, self._credentials, self._report) as context:
+            await NodeOutage(task, *context).restore(self._prior)
+        self._report(progress.notice(self._move.new, f"has moved from {self._move.old_address}"))
+
+    async def _try_address(self, location: Location, *, needs_lease: bool) -> None:
+        """Try only the network of the new config: Talos rejects a trial of a setting that needs a reboot."""
+        move, seconds = self._move, self._topology.rollout.try_timeout
+        tried = with_network_of(location.active, parse_configuration(self._config, location.version)).text
+        if needs_lease:
+            seconds = max(seconds, math.ceil(config_trial.SETTLE + renewal_timeout(tried)))
+        trial = AddressTrial(move, tried, self._config, seconds, self._credentials, self._wait_options)
+        try:
+            if not await trial.run(self._wait_for_lease if needs_lease else None):
+                raise config_trial.TrialError("Talos accepts this change only with a reboot, so it cannot be tried")
+        except config_trial.TrialError as error:
+            raise OperationError(
+                f"{label(move.old)}: the move to {move.new.address} was not kept: {error}. Correct the address, the"
+                f" gateway or your route to it, and run `up` again ({MANUAL}#if-a-move-fails)"
+            ) from None
+
+    async def _wait_for_lease(self, seconds: float | None = None) -> None:
+        control_planes = self._task_at(self._move.new).control_planes
+        async with self._wait_options.client_pool(self._credentials) as client_pool:
+            await LeaseReader(control_planes, client_pool, self._wait_options).wait_for_renewal(self._move.new, seconds)
+
+    async def _find_old_address(self, client_pool: ClientPool, machine: Addressable) -> Unmet | None:
+        old, client = self._move.old_address, await client_pool.client(machine)
+        if any(address.startswith(f"{old}/") for _, address in await read_addresses(client)):
+            warn(
+                self._report,
+                f"{label(machine)}: also still has {old}, which etcd and the kubelet may go on using; remove it from"
+                " the patch, the `ip=` kernel argument or the cloud-init data that sets it, and reboot the node",
+            )
+            return None
+        if self._move.node.is_controlplane:
+            urls = [url for member in await client.etcd_members() for url in member.peer_urls]
+            if any(urlsplit(url).hostname == old for url in urls):
+                hint = f"see `talosctl -n {machine.address} logs controller-runtime`"
+                return Unmet(f"etcd still has a peer URL with {old}", hint)
+        node = await MachineNode(self._task_at(self._move.new), client_pool, self._wait_options).read()
+        if node and old in node.addresses:
+            return Unmet(f"its Node still has {old}", f"see `talosctl -n {machine.address} logs kubelet`")
+        return None
+
+    def _task_at(self, machine: NodeRef) -> Outage:
+        node = self._move.node
+        control_planes = [*self._peers, machine] if node.is_controlplane else self._peers
+        return replace(Outage(**outage_fields(self._topology, node, control_planes)), machine=machine)

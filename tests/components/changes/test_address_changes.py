@@ -1,0 +1,124 @@
+"""Which nodes may move to another address, and what the plan and the state make of a move."""
+
+from dataclasses import replace
+
+import pulumi
+import pytest
+from talos_stacks.components.changes.irreversible_steps import irreversible_steps
+from talos_stacks.components.moving_nodes import check_invocation
+from talos_stacks.components.relay.trust import NodeTrust
+
+from talos_stacks.lifecycle.provider.resources.membership import MembershipResource
+from talos_stacks.machineconfig.address_move import has_static_address, with_endpoint, with_network_of
+from tests.components.changes.support import (
+    ExamplePlatform,
+    change_of,
+    combined,
+    edit_node,
+    errors,
+    errors_for,
+    lab_plan,
+    network,
+    notes_for,
+    versions,
+    warnings_for,
+)
+
+WORKER, CONTROL_PLANE = edit_node(3, address="127.0.10.29"), edit_node(1, address="127.0.10.19")
+
+
+def settings(**values):
+    return lambda cluster: cluster.update(values)
+
+
+def test_control_planes_move_first_and_after_a_snapshot():
+    first, second = notes_for(combined(WORKER, CONTROL_PLANE))
+    assert "lab-controlplane-02 moves from 127.0.10.12 to 127.0.10.19" in first and "lab-worker-01 moves" in second
+    assert irreversible_steps(change_of(combined(WORKER, CONTROL_PLANE)), ()) == ["move of lab-controlplane-02"]
+
+
+@pytest.mark.parametrize(
+    ("edit", "problem"),
+    [
+        (versions(talos="v1.13.10"), "with the node's Talos upgrade"),
+        (versions(kubernetes="v1.36.3"), "with a Kubernetes upgrade"),
+        (settings(secrets={"generate": True, "rotations": {"token": 1}}), "with a rotation"),
+        (settings(rollout={"applyMode": "staged"}), "rollout.applyMode staged forbids"),
+        (network(vip="127.0.10.6"), "this change of the endpoint"),
+        (
+            combined(edit_node(3, address="127.0.10.22"), edit_node(4, address="127.0.10.30")),
+            "belongs to lab-worker-02",
+        ),
+    ],
+)
+def test_unsafe_move_is_rejected(edit, problem):
+    assert any(it.startswith("nodes[3].address: ") and problem in it for it in errors_for(combined(WORKER, edit)))
+
+
+def test_cloud_keeps_the_rejection_with_advice_that_loses_no_data():
+    class Cloud(ExamplePlatform):
+        moves_addresses = False
+
+    (error,) = errors(replace(change_of(WORKER), platform=Cloud()))
+    assert "it keeps the old one; restore 127.0.10.21; instead, add a node at the new address, move the" in error
+
+
+def test_new_node_cannot_take_the_address_in_the_same_update():
+    def add(cluster):
+        cluster["nodes"].append(cluster["nodes"][3] | {"name": "added"})
+
+    (error,) = errors_for(combined(add, WORKER))
+    assert error.startswith("nodes[5].address: 127.0.10.21 of added still belongs to lab-worker-01")
+
+
+def test_hold_blocks_only_a_move_that_its_firewall_would_cut_off():
+    firewall = settings(firewall={"talosApi": ["127.0.0.0/8"], "kubernetesApi": ["127.0.0.0/8"]})
+    held, deployed = combined(firewall, edit_node(0, hold=True)), lab_plan(firewall)
+    assert errors_for(combined(held, WORKER), deployed=deployed) == []
+    assert (
+        "the firewall change for lab-controlplane-02" in errors_for(combined(held, CONTROL_PLANE), deployed=deployed)[0]
+    )
+
+
+def test_move_without_a_trial_is_a_warning():
+    (warning,) = warnings_for(combined(WORKER, settings(rollout={"tryTimeout": 0})))
+    assert "could lock you out of lab-worker-01" in warning
+
+
+def test_replacement_and_partial_update_are_rejected(monkeypatch):
+    moves = change_of(WORKER).moves
+    with pytest.raises(pulumi.RunError, match="lab-worker-01: cannot move and be replaced"):
+        check_invocation(moves, {"lab-worker-01"})
+    monkeypatch.setenv("PULUMI_OPTION_TARGET", "urn")
+    with pytest.raises(pulumi.RunError, match="--target or --exclude"):
+        check_invocation(moves, ())
+
+
+def test_move_ends_with_its_membership_and_can_then_be_undone():
+    state = replace(change_of().state, member_addresses={"lab-worker-01": "127.0.10.29"})
+    assert state.moves(lab_plan(WORKER).topology) == []
+    assert [move.old_address for move in state.moves(lab_plan().topology)] == ["127.0.10.29"]
+
+
+def test_blank_machine_at_the_new_address_gets_no_config():
+    change = change_of(WORKER)
+    assert not NodeTrust(change.topology, change.state).is_unconfigured(change.moves[0].node)
+
+
+def test_membership_is_replaced_for_a_new_address_unless_the_node_has_moved():
+    old, new = ({"node": "a", "address": address, "machineType": "worker"} for address in ("192.0.2.1", "192.0.2.2"))
+    moved = MembershipResource().diff(old, new | {"movedFrom": "192.0.2.1"})
+    assert moved.changes and not moved.replaces
+    assert MembershipResource().diff(old, new).replaces == ["address"]
+
+
+@pytest.mark.parametrize("contract", ["v1.13", "v1.14"])
+def test_trial_and_redirection_change_nothing_else(contract):
+    release = versions(talos="v1.14.2", contract=contract)
+    change = change_of(combined(release, WORKER, network(vip="127.0.10.6")), deployed=lab_plan(release))
+    running, desired = change.state.nodes["lab-worker-01"].configuration, change.render(change.moves[0].node)
+    tried = with_network_of(running, desired.configuration)
+    assert has_static_address(tried, "127.0.10.29") and not has_static_address(tried, "127.0.10.21")
+    assert tried.endpoint == running.endpoint and has_static_address(running, "127.0.10.21")
+    redirected = with_endpoint(running, "https://192.0.2.1:6443")
+    assert redirected.text == running.text.replace(running.endpoint, "https://192.0.2.1:6443")

@@ -1,0 +1,62 @@
+"""Whole stacks whose nodes get other addresses."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.support.killing import kill_and_recover
+from tests.e2e.support.rehearsal import Rehearsal
+from tests.e2e.support.small import small_cluster
+
+pytestmark = pytest.mark.stack
+
+NODE = "small-controlplane"
+
+
+def single_node(folder: Path, platform: str) -> Rehearsal:
+    stack = Rehearsal(folder)
+    stack.topology = small_cluster(platform) | {"rollout": {"timeout": 90}}
+    stack.topology["network"]["interface"] = "eth0"
+    del stack.topology["nodes"][1:]
+    stack.save()
+    return stack
+
+
+def move_to_another_subnet(stack: Rehearsal) -> None:
+    stack.topology["network"] |= {"nodes": "10.31.0.0/24", "gateway": "10.31.0.2"}
+    stack.node(NODE)["address"] = "10.31.0.150"
+    arguments = dict.fromkeys(("service-account-issuer", "api-audiences"), "https://10.30.0.111:6443")
+    stack.patch("controlplane/90-issuer.yaml", json.dumps({"cluster": {"apiServer": {"extraArgs": arguments}}}))
+    stack.save()
+
+
+def assert_moved_with_one_boot(stack: Rehearsal, since: int) -> None:
+    assert stack.machines_with("boot", since) == stack.machines_with("moved", since) == [NODE]
+    assert stack.journal("wiped") == stack.journal("deleted") == stack.journal("violation") == []
+    outputs = stack.outputs(secrets=True)
+    for name in ("endpoint", "nodes", "talosconfig"):
+        assert ("10.31.0.150" in str(outputs[name]), "10.30.0.111" in str(outputs[name])) == (True, False), name
+
+
+def test_only_vm_moves_to_another_subnet_and_keeps_its_id(tmp_path: Path) -> None:
+    with single_node(tmp_path, "proxmox").deployed() as stack:
+        since = len(stack.journal())
+        move_to_another_subnet(stack)
+        shown = stack.cli("up", "--yes")
+        assert f"Drained and rebooted: {NODE}" in shown and f"{NODE}: 10.30.0.111 -> 10.31.0.150" in shown
+        assert "Unreachable" not in shown and "also still has" not in shown and "lock you out" not in shown
+        assert [it["id"] for it in stack.state() if it["type"].endswith(":VmLegacy")] == ["111"]
+        assert stack.steps() == {}
+        assert_moved_with_one_boot(stack, since)
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize(("platform", "event"), [("bare-metal", "reboot"), ("proxmox", "power-off")])
+def test_killed_move_resumes(tmp_path: Path, platform: str, event: str) -> None:
+    with single_node(tmp_path, platform).deployed() as stack:
+        since = len(stack.journal())
+        move_to_another_subnet(stack)
+        kill_and_recover(stack, event)
+        stack.cli("up", "--yes")
+        assert_moved_with_one_boot(stack, since)
