@@ -138,7 +138,8 @@ def prepare(
     if rendered is None or errors:
         raise validation_error(errors)
     orphans = find_orphaned_patches(rendered.topology, project_folder())
-    for warning in (*validation.warnings, *orphans, *check_firewall_lockout(rendered.topology)):
+    warnings: list[Finding | str] = [*validation.warnings, *orphans, *check_firewall_lockout(rendered.topology)]
+    for warning in warnings:
         pulumi.log.warn(str(_with_line(warning)))
     if note := describe_differences(rendered.topology, project_folder()):
         pulumi.log.info(note)

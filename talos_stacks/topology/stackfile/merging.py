@@ -45,7 +45,7 @@ def merge_cluster(own: Layer, read: FileReader) -> MergedCluster:
     if not has_extends(own.values):
         return MergedCluster(own.values, ValueOrigins(own.file, own.lines))
     shared = read_layers(own, read)
-    merged = reduce(_merge, (layer.values for layer in (*shared, own)), {})
+    merged: dict[str, Any] = reduce(_merge, (layer.values for layer in (*shared, own)), {})
     del merged[EXTENDS]
     last = {path: layer for layer in (*shared, own) for path, _ in walk(layer.values)}
     sources = {path: last[path] for path, _ in walk(merged)}
