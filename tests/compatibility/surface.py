@@ -69,7 +69,8 @@ def stack_keys():
         for value in (*part.get("anyOf", ()), *part.get("allOf", ()), *filter(None, [part.get("then")])):
             yield from keys(value, path)
 
-    return [key for name in ("cluster", "foundation") for key in keys(schema["$defs"][name], name)]
+    yield from (key for name in ("cluster", "foundation") for key in keys(schema["$defs"][name], name))
+    yield from (f"cluster.{key}" for key in schema["definitions"]["cluster"]["properties"])
 
 
 def urns():
