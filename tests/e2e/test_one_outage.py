@@ -78,16 +78,14 @@ def test_config_that_breaks_a_node_in_its_upgrade_can_be_reverted(rehearsal: Reh
     rehearsal.up()
     rehearsal.topology["versions"]["talos"] = "v1.13.10"
     rehearsal.save()
-    route = "{network: 127.0.10.0/28, gateway: 127.0.10.99}"
-    rehearsal.patch(
-        "worker/70-test.yaml",
-        f"machine: {{env: {{A: b}}, network: {{interfaces: [{{interface: eth0, routes: [{route}]}}]}}}}",
-    )
+    routes = ", ".join(f"{{network: 127.0.10.{host}/32, gateway: 127.0.10.99}}" for host in (5, 11))
+    link = f"{{interface: eth0, addresses: [127.0.10.21/24], routes: [{routes}]}}"
+    rehearsal.patch(f"node/{DEAD}/70-test.yaml", f"machine: {{env: {{A: b}}, network: {{interfaces: [{link}]}}}}")
     since = len(rehearsal.journal())
-    assert DEAD in rehearsal.up(fails=True)
-    assert rehearsal.machines_with("reboot", since) == ["lab-controlplane-01", DEAD]
-    (rehearsal.project / "patches/worker/70-test.yaml").unlink()
-    rehearsal.up()
+    output = rehearsal.up(fails=True)
+    assert rehearsal.machines_with("reboot", since) == ["lab-controlplane-01", DEAD], output
+    (rehearsal.project / f"patches/node/{DEAD}/70-test.yaml").unlink()
+    assert "its config is corrected first" in rehearsal.up()
     assert rehearsal.cli("preview", "--refresh").endswith("no changes in lab\n")
 
 

@@ -14,13 +14,14 @@ from tools.bench.chain import cordoned_seconds, kubelet_seconds, upgrade_path_se
 from tools.bench.day_two_report import write
 from tools.bench.day_two_results import KubernetesResult, KubernetesTimes, Result, StatusResult, UpgradeResult
 from tools.bench.measurements import wall
+from tools.bench.outages import measure_outages
 from tools.bench.processes import Cost
 from tools.bench.sections import DOCUMENT
 from tools.bench.stage import BenchLab, bench_lab
 from tools.bench.state_writes import measure_state
 from tools.bench.topologies import STACK
 
-PARTS = ("state", "kubernetes", "talos", "status")
+PARTS = ("state", "kubernetes", "talos", "outages", "status")
 NEXT_TALOS, PEER_TALOS = "v1.13.10", "v1.13.11"
 NEXT_KUBERNETES = ("v1.36.3", "v1.36.4")
 """The patch releases after the ones that a generated cluster starts with."""
@@ -32,7 +33,7 @@ _SAMPLE_INTERVAL = 10.0
 
 def measure(parts: Sequence[str], options: argparse.Namespace) -> Iterator[tuple[str, Result]]:
     """Yield the result of each part. Talos is upgraded last, because talosctl leaves the stack file behind."""
-    if set(parts) - {"status"}:
+    if set(parts) - {"outages", "status"}:
         with bench_lab(options.upgrade) as stage:
             if "state" in parts:
                 yield "state", measure_state(stage)
@@ -42,6 +43,8 @@ def measure(parts: Sequence[str], options: argparse.Namespace) -> Iterator[tuple
                 yield "kubernetes", measure_kubernetes(stage)
             if "talos" in parts:
                 yield "talos", measure_upgrade(stage)
+    if "outages" in parts:
+        yield "outages", measure_outages(NEXT_TALOS, PEER_TALOS)
     if "status" in parts:
         yield "status", measure_status(options.status, options.rounds)
 

@@ -5,7 +5,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -104,11 +104,16 @@ class BenchLab:
             raise processes.CommandError(f"lab {' '.join(arguments)}:\n{result.stdout}{result.stderr}")
 
 
+def bench_lab(nodes: int) -> AbstractContextManager[BenchLab]:
+    """Start a lab with ``nodes`` bare-metal machines, and stop it on exit."""
+    return lab_of(topologies.cluster(nodes))
+
+
 @contextmanager
-def bench_lab(nodes: int) -> Iterator[BenchLab]:
-    """Start a lab with ``nodes`` machines, and stop it on exit."""
+def lab_of(topology: dict[str, Any]) -> Iterator[BenchLab]:
+    """Start a lab for a cluster, and stop it on exit."""
     with tempfile.TemporaryDirectory(prefix="talos-stacks-bench-") as folder:
-        stage = BenchLab(Path(folder), topologies.cluster(nodes))
+        stage = BenchLab(Path(folder), topology)
         stage.start()
         try:
             yield stage

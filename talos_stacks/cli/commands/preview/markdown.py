@@ -61,8 +61,8 @@ def _body(preview: Preview, content: _Sections) -> Iterator[tuple[Sequence[str],
         fence = _fence(error, 3)
         # GitLab looks for quick actions and quotes at the start of a line. The fence's indent is not rendered.
         yield [f" {line}" for line in (fence, *error.splitlines(), fence)], f" {fence}"
-    if rows := [f"- **{title}:** {_code(nodes)}" for title, nodes in headline(preview.rollout)]:
-        yield [*rows, ""], ""
+    if outages := [f"- **{title}:** {_code(nodes)}" for title, nodes in headline(preview.rollout)]:
+        yield [*outages, ""], ""
     yield _messages("warning", preview.warnings), ""
     for number, (title, rows) in enumerate(content, 1):
         changes = [row for row in rows if isinstance(row, ValueChange)]
