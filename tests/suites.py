@@ -63,6 +63,7 @@ INTEGRATION = (
     "tests/cli/test_reboot.py",
     "tests/cli/test_reset_wipe.py",
     "tests/cli/test_etcd.py",
+    "tests/cli/test_etcd_repairs.py",
     "tests/cli/test_status.py",
     "tests/simulator/machine/test_drain.py",
     "tests/simulator/machine/test_etcd.py",

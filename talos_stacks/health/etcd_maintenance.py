@@ -10,6 +10,7 @@ from talos_stacks.clients.talos.models import EtcdAlarm, EtcdStatus
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health import etcd
 from talos_stacks.health.conditions import ETCD, etcd_voter
+from talos_stacks.health.etcd_alarms import NOSPACE, WHOLE_CLUSTER
 from talos_stacks.health.members import EtcdCluster, MemberState, NodeView
 from talos_stacks.health.polling import WaitOptions, wait
 from talos_stacks.health.quorum import MemberOperation
@@ -26,6 +27,32 @@ class EtcdReport:
     def alarms_of(self, member: int) -> list[str]:
         """Return the alarms of one member."""
         return [alarm.kind for alarm in self.alarms or () if alarm.member_id == member]
+
+    @property
+    def damage(self) -> list[EtcdAlarm]:
+        """The alarms that report damaged data in the current members."""
+        return [alarm for alarm in self.alarms or () if alarm.kind != NOSPACE and self.owner_of(alarm)]
+
+    def owner_of(self, alarm: EtcdAlarm) -> str:
+        """Return the name of the member with an alarm, or "" if that member has left."""
+        if alarm.member_id == WHOLE_CLUSTER or not self.etcd.members:
+            return "etcd"
+        return next((member.name for member in self.etcd.members if member.info.id == alarm.member_id), "")
+
+    def describe(self, alarm: EtcdAlarm) -> str:
+        """Describe an alarm and its repair."""
+        owner = self.owner_of(alarm)
+        problem = f"{owner or 'a former member'} has a {alarm.kind} alarm"
+        if alarm.kind == NOSPACE:
+            return (
+                f"{problem}, so etcd rejects writes; run `talos-stacks etcd defragment --disarm`, or raise the quota"
+                " (docs/how-to/etcd.md#raise-the-quota)"
+            )
+        if not owner:
+            return f"{problem}, so etcd rejects writes; run `talos-stacks etcd disarm`"
+        has_intact_peers = alarm.member_id != WHOLE_CLUSTER and len(self.damage) == 1 and len(self.etcd.voters) > 1
+        repair = f"rejoin {owner}" if has_intact_peers else "restore SNAPSHOT"
+        return f"{problem}: its data is damaged; run `talos-stacks etcd {repair}`"
 
     def role_of(self, state: MemberState) -> str:
         """Return leader, voter or learner."""
@@ -50,15 +77,19 @@ async def collect_report(client_pool: ClientPool, control_planes: Sequence[Addre
     """Query every control plane. The state of one that does not respond is unknown."""
     cluster = EtcdCluster.of(await etcd.views(client_pool, control_planes))
     statuses = {view.name: view.status for view in cluster.views if view.status}
-    return EtcdReport(cluster, statuses, await _alarms(client_pool, [view for view in cluster.views if view.has_talos]))
+    return EtcdReport(cluster, statuses, await _alarms(client_pool, serving_members(cluster)))
+
+
+def serving_members(cluster: EtcdCluster) -> list[NodeView]:
+    """Return the Talos nodes whose member is a voter and has a leader."""
+    return [view for view in cluster.views if view.has_talos and view.status and not etcd.member_problem(view.status)]
 
 
 async def _alarms(client_pool: ClientPool, views: Sequence[NodeView]) -> tuple[EtcdAlarm, ...] | None:
     """Return the alarms of all members from the first voter that has a leader; without one, the call would hang."""
     for view in views:
-        if view.status and not etcd.member_problem(view.status):
-            with contextlib.suppress(TalosError):
-                return await (await client_pool.client(view)).etcd_alarms()
+        with contextlib.suppress(TalosError):
+            return await (await client_pool.client(view)).etcd_alarms()
     return None
 
 
@@ -69,20 +100,22 @@ async def defragment(
     *,
     wait_options: WaitOptions,
     accept_loss: bool,
+    is_full: bool = False,
 ) -> tuple[int, int]:
     """Defragment one etcd member, and return its database size in bytes before and after.
 
-    The member serves no requests meanwhile, so the quorum check must pass first. Returns once the member is healthy
-    again. Raises NotReady and TalosError.
+    The member serves no requests meanwhile, so the quorum check must pass first, unless the database ``is_full`` and
+    rejects writes anyway. Returns once the member is healthy again. Raises NotReady and TalosError.
     """
-    await etcd.wait_for_quorum_check(
-        MemberOperation.GOES_DOWN,
-        machine,
-        control_planes,
-        credentials,
-        wait_options=wait_options,
-        accept_loss=accept_loss,
-    )
+    if not is_full:
+        await etcd.wait_for_quorum_check(
+            MemberOperation.GOES_DOWN,
+            machine,
+            control_planes,
+            credentials,
+            wait_options=wait_options,
+            accept_loss=accept_loss,
+        )
     async with wait_options.client_pool(credentials) as client_pool:
         client = await client_pool.client(machine)
         before = (await client.etcd_status()).db_size

@@ -154,9 +154,7 @@ class EtcdCluster:
 
 def rejoin_command(view: NodeView) -> str:
     """Return the command that wipes a non-voting node's etcd data, so that it joins again."""
-    command = f"talosctl -n {view.address} reset --graceful=false --reboot --system-labels-to-wipe EPHEMERAL"
-    erases = "which erases all of /var, including local volumes"
-    return f"`{command}` (add `--system-labels-to-wipe ETCD` if etcd has its own partition), {erases}"
+    return f"`talos-stacks etcd rejoin {view.name}`, which erases all of /var, including local volumes"
 
 
 def describe_unknown_member(state: MemberState, etcd: EtcdCluster) -> Reason:

@@ -33,7 +33,7 @@ class Decision:
         message: The vote count, and the reasons for a rejection. ``hint`` is the hint for those.
         non_voters: Names the control planes in the stack file that are not voters, even if the operation is allowed.
         is_final: Waiting will not change the rejection.
-        while_down: Allowed only because this member is not running, while other members are down too.
+        while_down: Allowed only because this member does not serve, while other members are down too.
     """
 
     allowed: bool
@@ -62,6 +62,9 @@ def check_quorum(step: MemberOperation, name: str, views: Sequence[NodeView], *,
         down = any(member.up is not True for member in etcd.voters if member is not own) or not etcd.members
         message += f"; etcd is not running on {name}, so no vote is lost"
         return Decision(True, message, while_down=down)
+    if step is MemberOperation.GOES_DOWN and views and all(view.leaderless for view in views):
+        # No machine is left to bring back, so only a reboot or another config can restore quorum.
+        return Decision(True, f"{message}; all members run without a leader, so no quorum is lost", while_down=True)
     doubts = list(etcd.doubts(besides=name))
     if step is MemberOperation.LEAVES and own and own in etcd.voters and own.up is not True:
         # Removing a dead member costs no vote. Unreachable voters count as down, or two would block each other.

@@ -8,12 +8,13 @@ from enum import Enum
 from ipaddress import ip_address
 
 from talos_stacks.clients.talos.errors import TalosError
-from talos_stacks.clients.talos.models import ClusterMember
+from talos_stacks.clients.talos.models import ClusterMember, EtcdStatus
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health import etcd
 from talos_stacks.health.conditions import in_maintenance
 from talos_stacks.health.etcd import UnknownMember
 from talos_stacks.health.members import EtcdCluster
+from talos_stacks.health.reconfigure import RECONFIGURE, is_confirmed
 
 
 class EtcdDataState(Enum):
@@ -23,6 +24,7 @@ class EtcdDataState(Enum):
     HAS_DATA = "has etcd data, but its member has no leader"
     EMPTY = "has no etcd data and is waiting to be bootstrapped"
     FAILED = "has no etcd data, and its etcd service has failed"
+    UNCONFIGURED = "is in maintenance mode, and gets its machine config"
     UNKNOWN = "the state of etcd is unknown"
 
 
@@ -33,6 +35,12 @@ class EtcdDataObservation:
     machine: Addressable
     state: EtcdDataState
     detail: str = ""
+    status: EtcdStatus | None = None
+
+    @property
+    def has_data(self) -> bool:
+        """Whether the node is known to have an etcd database."""
+        return self.state in (EtcdDataState.HAS_LEADER, EtcdDataState.HAS_DATA)
 
     def __str__(self) -> str:
         return f"{self.machine.name}: {self.detail or self.state.value}"
@@ -86,9 +94,10 @@ async def observe_node(client_pool: ClientPool, machine: Addressable) -> EtcdDat
         return await _query(client_pool, machine)
     except TalosError as error:
         if await in_maintenance(client_pool, machine):
-            return EtcdDataObservation(
-                machine, EtcdDataState.UNKNOWN, "the node is in maintenance mode and has no machine config"
-            )
+            if is_confirmed(machine.name):
+                return EtcdDataObservation(machine, EtcdDataState.UNCONFIGURED)
+            hint = f"if its console shows that too, set {RECONFIGURE}={machine.name} to configure it"
+            return EtcdDataObservation(machine, EtcdDataState.UNKNOWN, f"the node is in maintenance mode; {hint}")
         return EtcdDataObservation(machine, EtcdDataState.UNKNOWN, error.message)
 
 
@@ -101,7 +110,8 @@ async def _query(client_pool: ClientPool, machine: Addressable) -> EtcdDataObser
         status = await etcd.running_status(client, service)
         if status is None:
             return EtcdDataObservation(machine, EtcdDataState.HAS_DATA, f"has etcd data; {etcd.WAITS_FOR_QUORUM}")
-        return EtcdDataObservation(machine, EtcdDataState.HAS_LEADER if status.leader else EtcdDataState.HAS_DATA)
+        state = EtcdDataState.HAS_LEADER if status.leader else EtcdDataState.HAS_DATA
+        return EtcdDataObservation(machine, state, status=status)
     if await client.has(etcd.DATA):
         return EtcdDataObservation(
             machine, EtcdDataState.HAS_DATA, f"has etcd data, and etcd is {service.state}: {service.message}"

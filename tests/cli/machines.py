@@ -15,9 +15,22 @@ from talos_stacks.cli.deployed import state
 from talos_stacks.cli.main import main
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.machinery import client_certificate, talosconfig
+from talos_stacks.simulator.machine.etcd_client import EtcdClient
 from tests.simulator.machine.lab import Lab
 
 IDENTITY = keys.new_identity()
+
+
+def member(lab: Lab, name: str) -> EtcdClient:
+    """Return a direct client for a node's etcd, which bypasses the Talos API."""
+    session = lab.named(name).session
+    assert session and session.etcd
+    return session.etcd.local()
+
+
+async def is_healthy(lab: Lab, name: str) -> bool:
+    session = lab.named(name).session
+    return bool(session and session.etcd and session.etcd.healthy)
 
 
 @dataclass

@@ -8,8 +8,7 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.models import ClusterMember
 from talos_stacks.lifecycle.snapshots import keys
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.simulator.machine.etcd_client import EtcdClient
-from tests.cli.machines import IDENTITY, Commands
+from tests.cli.machines import IDENTITY, Commands, is_healthy, member
 from tests.compatibility.pins import assert_pinned_keys
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import state as etcd_state
@@ -22,13 +21,6 @@ def commands(cluster: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> C
     runner = Commands(cluster, tmp_path / "checkout")
     runner.patch_state(monkeypatch)
     return runner
-
-
-def member(lab: Lab, name: str) -> EtcdClient:
-    """Return a direct client for a node's etcd, which bypasses the Talos API."""
-    session = lab.named(name).session
-    assert session and session.etcd
-    return session.etcd.local()
 
 
 async def test_snapshot_is_encrypted_and_saved_to_the_backup_location(commands: Commands) -> None:
@@ -157,11 +149,6 @@ async def test_member_down_blocks_defragment_but_not_snapshot(commands: Commands
     await until(lambda: is_healthy(commands.lab, "cp3"), "cp3 is back")
 
 
-async def is_healthy(lab: Lab, name: str) -> bool:
-    session = lab.named(name).session
-    return bool(session and session.etcd and session.etcd.healthy)
-
-
 async def test_key_is_created_once_and_stored_as_a_secret(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
     secrets: dict[str, str] = {}
     monkeypatch.setattr("talos_stacks.cli.deployed.backend.secret_config", lambda _: secrets)
@@ -278,6 +265,7 @@ async def test_interrupted_restore_resumes_and_recovers_every_key(
     assert result == {f"canary/{number}": str(number).encode() for number in range(100)}
     assert sorted(item.name for item in await member(commands.lab, "cp2").members()) == ["cp1", "cp2"]
     assert len(commands.lab.journal.events("etcd-restored")) == 1
+    assert list((commands.folder / "backups").glob("demo-before-restore-*")), "the database is copied without quorum"
     assert not list((commands.folder / "state/talos-stacks").glob("restore-*"))
     code, _, err = await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")
     assert code == 1 and "etcd still has a leader" in err

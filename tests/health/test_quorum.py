@@ -217,3 +217,12 @@ def test_non_voter_is_reported_even_if_operation_is_allowed() -> None:
     state = [voter("a"), voter("b"), voter("c"), voter("d", member="none")]
     decision = decide(MemberOperation.GOES_DOWN, "a", state)
     assert decision.allowed and "d (etcd is Waiting)" in decision.non_voters
+
+
+def test_member_may_reboot_if_all_members_run_without_a_leader() -> None:
+    views = [NodeView(f"cp{number}", f"10.0.0.{number}", up=None, leaderless=True) for number in (1, 2, 3)]
+    decision = quorum.check_quorum(MemberOperation.GOES_DOWN, "cp1", views)
+    assert decision.allowed and decision.while_down
+    assert not quorum.check_quorum(MemberOperation.LEAVES, "cp1", views).allowed
+    views[2] = NodeView("cp3", "10.0.0.3", up=None, responds=False)
+    assert not quorum.check_quorum(MemberOperation.GOES_DOWN, "cp1", views).allowed

@@ -65,7 +65,7 @@ def run(options: argparse.Namespace) -> int:
     membership = Membership(**task_fields(context.topology, node, context.members), labels=labels, reboot=True)
     with lock.held():
         if node.is_controlplane:
-            _back_up(context, step)
+            back_up_before(step, context)
         run_async(lambda: remove_node(membership, context.credentials, print_progress))
     print_result(
         f"{node.name} was reset; run `talos-stacks up --refresh --stack {context.stack.name}` to configure it again"
@@ -73,7 +73,8 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _back_up(context: ClusterContext, step: str) -> None:
+def back_up_before(step: str, context: ClusterContext) -> None:
+    """Take the etcd snapshot that precedes a step, if the stack has ``backup``. Raises CliError."""
     topology, folder = context.topology, context.stack.folder
     run_async(
         lambda: snapshot_before(step, topology, topology.members, [context.credentials], folder, context.wait_options)

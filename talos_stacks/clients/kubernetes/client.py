@@ -14,6 +14,7 @@ from talos_stacks.clients.json_api import JsonClient
 
 _MAX_MESSAGE = 400  # characters
 _TRANSIENT = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
+_ALARM_ERRORS = ("etcdserver: mvcc: database space exceeded", "etcdserver: corrupt cluster")
 _SCHEMA_ERROR = re.compile(r"(?<=\s)\.(\S+): (expected \w+|field not declared in schema)")
 
 
@@ -40,7 +41,13 @@ class KubernetesError(Exception):
         self.reason = reason
         self.causes = causes
         self.message = " ".join(message.split())[:_MAX_MESSAGE]
-        super().__init__(f"the Kubernetes API at {where}: {self.message}")
+        hint = "; etcd has an alarm, so run `talos-stacks etcd status` for the repair" if self.is_etcd_alarm else ""
+        super().__init__(f"the Kubernetes API at {where}: {self.message}{hint}")
+
+    @property
+    def is_etcd_alarm(self) -> bool:
+        """Whether etcd rejects all writes until an operator repairs it."""
+        return any(text in self.message for text in _ALARM_ERRORS)
 
     @property
     def schema_errors(self) -> list[str]:

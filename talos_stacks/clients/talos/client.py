@@ -189,6 +189,10 @@ class Client:
         request = machine_pb2.ReadRequest(path=path)
         return await self._collect(self._machine.Read, request)
 
+    def download(self, path: str, *, timeout: float = 60.0) -> AsyncIterator[bytes]:
+        """Stream a large file from the node."""
+        return self._connection.download(self._machine.Read, machine_pb2.ReadRequest(path=path), timeout)
+
     async def modification_times(self, folder: str) -> dict[str, int]:
         """Return the Unix time at which each entry of a folder was modified, by name. Links are not followed."""
 

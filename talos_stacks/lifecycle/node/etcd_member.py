@@ -3,10 +3,11 @@
 import contextlib
 from dataclasses import replace
 
+from talos_stacks import progress
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.health import etcd, quorum
+from talos_stacks.health import etcd, etcd_alarms, quorum
 from talos_stacks.health.conditions import Unmet
 from talos_stacks.health.members import EtcdCluster, MemberState, NodeView
 from talos_stacks.health.polling import WaitOptions, label, poll_until
@@ -57,6 +58,22 @@ class EtcdMembership:
         """Return whether the node is a healthy member, which can leave by itself."""
         own = self._own(EtcdCluster.of(await self._views()))
         return own is not None and own.up is True
+
+    async def active_alarm(self) -> str:
+        """Return the kind of an alarm with which etcd rejects writes, or "" if none is known."""
+        own_first = sorted(self._control_planes, key=lambda node: node != self._machine)
+        alarms = await etcd_alarms.active_alarms(self._client_pool, own_first)
+        return alarms[0].kind if alarms else ""
+
+    async def clear_obsolete_alarms(self) -> None:
+        """Let Kubernetes write again after a member with an alarm was removed."""
+        for view in await self._views():
+            if view.up and view.has_talos and view.status and etcd_alarms.alarms_in(view.status):
+                for kind in await etcd_alarms.clear_obsolete_alarms(await self._client_pool.client(view)):
+                    self._wait_options.report(
+                        progress.notice(self._machine, f"cleared the {kind} alarm of a former member")
+                    )
+                return
 
     async def forfeit_leadership(self) -> None:
         """Transfer leadership to another member. A failure is ignored, because etcd also elects one by itself."""

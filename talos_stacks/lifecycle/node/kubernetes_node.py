@@ -303,7 +303,7 @@ async def poll_api(
         try:
             return await work(api)
         except KubernetesError as error:
-            if not error.is_transient:
+            if error.is_etcd_alarm or not error.is_transient:
                 raise
             return Unmet(describe(error), "see `talosctl health`, and try again", "Kubernetes to accept a request")
 

@@ -21,6 +21,7 @@ from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.lease_reader import CLIENT_ERRORS, LeaseReader, describe_error
 from talos_stacks.lifecycle.node.spec import NodeRef
 
+_SKIPPED = "skipping the Lease check after its change"
 _STALE = "its kubelet does not renew its Lease"
 
 
@@ -46,14 +47,18 @@ class LeaseGate:
             problem = await self._find_problem(reader, machine, max_age=time.monotonic() - self._started)
             if problem:
                 if not await in_maintenance(reader.client_pool, machine):
-                    self._warn(machine, f"skipping the Lease check after its change, because {problem}")
+                    self._warn(machine, f"{_SKIPPED}, because {problem}")
                 return
             self._required[machine.name] = [machine]
             await self._find_unverified(reader, ())  # before this operation adds its own annotations
             try:
                 await nodes.annotate(await reader.api(), self._node_names[machine.name], {UNVERIFIED: "true"})
             except CLIENT_ERRORS as error:
-                self._warn(machine, f"an interrupted Lease check will not be repeated, because {describe_error(error)}")
+                consequence = "an interrupted Lease check will not be repeated"
+                if isinstance(error, KubernetesError) and error.is_etcd_alarm:  # no Lease can be renewed either
+                    del self._required[machine.name]
+                    consequence = _SKIPPED
+                self._warn(machine, f"{consequence}, because {describe_error(error)}")
 
     async def record_dependents(self, machine: Addressable, dependents: Sequence[Addressable]) -> None:
         """Also require a renewal of those ``dependents`` that work now, because this node's change can cut them off."""

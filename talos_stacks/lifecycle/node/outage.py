@@ -2,7 +2,8 @@
 
 1. For a control plane, check that etcd keeps quorum without it.
 2. Reject the outage if it would boot an unfinished Talos upgrade.
-3. Wait for the health checks, then cordon and drain the Node. Only a Node that is not ready skips this.
+3. Wait for the health checks, then cordon and drain the Node. Only a Node that is not ready skips this, or a control
+   plane while an etcd alarm keeps Kubernetes from writing.
 4. Before an erasure, check that the node has no last replica of a volume.
 5. For a control plane, take the quorum lock, check quorum again, and hand over the VIP and etcd leadership.
 6. Run the action. If anything up to here fails, uncordon the Node.
@@ -46,13 +47,18 @@ class Disruption(Enum):
     POWER_CUT = auto()
     """The platform stops the machine while Talos runs."""
     WIPE = auto()
+    REJOIN = auto()
+    """The node loses its etcd member and /var, and stays in the cluster."""
     REMOVAL = auto()
     """The node leaves the cluster, and is not an etcd member."""
     MEMBER_REMOVAL = auto()
 
 
 _REMOVALS = (Disruption.REMOVAL, Disruption.MEMBER_REMOVAL)
-_ERASURES = (Disruption.WIPE, *_REMOVALS)
+_ERASURES = (Disruption.WIPE, Disruption.REJOIN, *_REMOVALS)
+_NO_REPAIRS = (Disruption.UPGRADE, Disruption.WIPE)
+"""What cannot end an etcd alarm, unlike a higher quota, a larger disk or the removal of a member."""
+_NO_API = "it is unhealthy and no API server is ready"
 
 
 class NodeOutage:
@@ -131,9 +137,11 @@ class NodeOutage:
     async def restore(self, prior: PriorState) -> None:
         """Uncordon the node once it is back, and wait until the workload has recovered from its drain."""
         try:
-            await self.node.release_cordon()
+            await self.node.release_cordon(None if prior.was_serving else QUICK_PROBE)
         except (NotReady, KubernetesError) as error:
-            raise OperationError(self.node.describe_leftover_cordon(error)) from None
+            if prior.was_serving:
+                raise OperationError(self.node.describe_leftover_cordon(error)) from None
+            warn(self._wait_options.report, self.node.describe_leftover_cordon(error))  # only by an earlier run
         if prior.was_serving:
             await self.node.wait_for_workload()
 
@@ -142,11 +150,16 @@ class NodeOutage:
         # A removal has just read the Node, and its machine may not run Talos.
         is_ready = disruption in _REMOVALS or await self._is_machine_ready()
         node, obstacle = await self._find_drain_obstacle(needs_api=is_ready)
+        can_repair_etcd = self._task.is_control_plane and disruption not in _NO_REPAIRS
+        if can_repair_etcd and not obstacle and (alarm := await self._member.active_alarm()):
+            is_ready, obstacle = False, f"etcd has a {alarm} alarm, so Kubernetes cannot write"
         self.prior = PriorState(self.prior.was_ready or is_ready, self.prior.was_serving or not obstacle)
         await self._check_upgrade_marker(disruption, node)
         if not obstacle:
             await self._wait_for_workload()
-        if disruption in _ERASURES:
+        if disruption is Disruption.REJOIN and obstacle == _NO_API:
+            self._warn("is erased although it is unknown whether it has the last replica of a volume")
+        elif disruption in _ERASURES:
             await self.node.require_other_replicas(before_drain=not obstacle)
         if obstacle:
             skipped = "a drain and without the health checks" if self._task.health_checks else "a drain"
@@ -174,7 +187,7 @@ class NodeOutage:
         except (NotReady, KubernetesError):
             if needs_api:
                 raise
-            return None, "it is unhealthy and no API server is ready"
+            return None, _NO_API
         if node is None:
             return None, "its Node is not registered"
         return node, "" if node.ready else "its Node is not ready"
@@ -209,7 +222,7 @@ class NodeOutage:
             await self._member.wait_until_safe_to_leave()
         elif self._is_member(disruption):
             await etcd.wait_for_quorum_check(
-                MemberOperation.GOES_DOWN,
+                MemberOperation.LEAVES if disruption is Disruption.REJOIN else MemberOperation.GOES_DOWN,
                 self._machine,
                 self._task.control_planes,
                 self._client_pool.credentials,

@@ -108,7 +108,7 @@ class _Removal:
             RemovalStep.RESET: self._reset,
             RemovalStep.WAIT: self._wait,
             RemovalStep.REMOVE: self._etcd_member.force_remove,
-            RemovalStep.DELETE_NODE: self._node.delete,
+            RemovalStep.DELETE_NODE: self._delete_node,
         }
 
     async def run(self) -> None:
@@ -156,7 +156,8 @@ class _Removal:
                 hint = "restore quorum first; run `talosctl etcd members` against each control plane"
                 return Unmet("no control plane returned it", hint, "the etcd member list")
             if state is RemovalState.UNREACHABLE:
-                if doubt := self._reason_to_wait(member, node, clock() - start):
+                is_ready = bool(node and node.ready) and not await self._is_status_frozen()
+                if doubt := self._reason_to_wait(member, is_ready, clock() - start):
                     return doubt
                 if not (self._alone or self._resets):
                     await self._node.require_other_replicas()  # Its VM is deleted next, or its disk installed over.
@@ -183,9 +184,13 @@ class _Removal:
             return Unmet(error.message, error.hint, "the Talos API to respond with the cluster's certificate")
         return RemovalState.SHUTTING_DOWN if status.stage.is_going_down else RemovalState.RUNNING
 
-    def _reason_to_wait(self, member: bool, node: Node | None, silent: float) -> Unmet | None:
+    async def _is_status_frozen(self) -> bool:
+        """Return whether an alarm keeps the Node of a dead control plane ready. Its removal may end that alarm."""
+        return self._membership.is_control_plane and bool(await self._etcd_member.active_alarm())
+
+    def _reason_to_wait(self, member: bool, is_ready: bool, silent: float) -> Unmet | None:
         """Return why a machine that has not responded for ``silent`` seconds may still be running, or None."""
-        if node and node.ready:
+        if is_ready:
             hint = "make the machine reachable from here, or power it off to remove it without a reset"
             return Unmet("no response, but Kubernetes reports its Node as ready", hint, "the Talos API to respond")
         # A control plane that failed to leave etcd reboots, even if it was told to power off.
@@ -204,15 +209,26 @@ class _Removal:
     async def _leave(self) -> None:
         """Leave etcd with a graceful reset, in which Talos stops the API server first so that it serves no errors.
 
-        An unhealthy member cannot leave by itself, so another member removes it.
+        An unhealthy member cannot leave by itself, so another member removes it. That also applies during an alarm,
+        because a graceful reset starts with a cordon.
         """
         async with self._uncordon_on_error():
             if await self._was_reset_aborted():
                 await self._wait_for_etcd_recovery()
-        if await self._etcd_member.is_healthy():
+        if await self._etcd_member.is_healthy() and not await self._etcd_member.active_alarm():
             await self._reset(leaves=True)
         else:
             await self._outage.take_down(Disruption.MEMBER_REMOVAL, self._etcd_member.force_remove)
+            await self._etcd_member.clear_obsolete_alarms()
+
+    async def _delete_node(self) -> None:
+        try:
+            await self._node.delete()
+        except KubernetesError as error:
+            if not (error.is_etcd_alarm and self._membership.is_control_plane):
+                raise
+            await self._etcd_member.clear_obsolete_alarms()
+            await self._node.delete()
 
     async def _was_reset_aborted(self) -> bool:
         """Return whether the machine aborted its reset and rebooted. A retry may succeed if etcd was only busy.

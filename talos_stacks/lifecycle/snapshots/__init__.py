@@ -1,11 +1,11 @@
 """Create and restore etcd snapshots. They are encrypted with age, and never written to disk in plaintext.
 
 To create one (``create``): pick a healthy voter, stream its snapshot through the integrity check (``database``) and the
-encryption (``encryption``), and store it in a folder or a bucket (``storage``).
+encryption (``encryption``), and store it in a folder or a bucket (``storage``). Without quorum, ``copy`` reads a file.
 
 To restore one (``restore``):
 
-1. Prove that etcd has lost quorum: no member has a leader, and the state of every control plane is known.
+1. Find the state of every control plane. A leader stops the restore, unless etcd is corrupt or the operator insists.
 2. Wipe the etcd data on all control planes.
 3. Upload the snapshot to one of them, and bootstrap etcd from it. A new cluster starts at this step.
 4. Wait until the other control planes have joined.

@@ -7,9 +7,10 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from talos_stacks.clients.talos import Credentials, TalosError
-from talos_stacks.clients.talos.models import EtcdStatus
+from talos_stacks.clients.talos.models import EtcdAlarm, EtcdStatus
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health import etcd
+from talos_stacks.health.etcd_alarms import CORRUPT, alarms_in
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots.encryption import encrypt
 from talos_stacks.lifecycle.snapshots.errors import BrokenStreamError, NoHealthyVoterError, SnapshotError
@@ -33,6 +34,11 @@ class StoredSnapshot:
         return f"etcd snapshot from {self.member} ({self.size} bytes, sha256 {self.sha256[:16]}) in {self.where}"
 
 
+def snapshot_name(prefix: str) -> str:
+    """Return a file name with the current time."""
+    return datetime.now(UTC).strftime(_NAME.format(cluster=prefix))
+
+
 async def take_snapshot(
     cluster: str,
     control_planes: Sequence[Addressable],
@@ -48,7 +54,7 @@ async def take_snapshot(
     The default name has the cluster and the time. If a member's stream breaks, the next member is tried.
     Raises SnapshotError, in which case nothing is stored.
     """
-    name = name or datetime.now(UTC).strftime(_NAME.format(cluster=cluster))
+    name = name or snapshot_name(cluster)
     failed, unhealthy = list[str](), list[str]()
     async with (
         wait_options.client_pool(credentials) as client_pool,
@@ -117,6 +123,8 @@ async def _probe(client_pool: ClientPool, node: Addressable) -> EtcdStatus | str
         status = await client.etcd_status()
         if problem := etcd.member_problem(status):
             return f"{node.name}: {problem}"
+        if EtcdAlarm(status.member_id, CORRUPT) in alarms_in(status):
+            return f"{node.name}: the etcd member has a {CORRUPT} alarm"
         await client.etcd_members(local=True)  # a linearizable read: the member has caught up with a quorum
     except TalosError as error:
         return str(error)

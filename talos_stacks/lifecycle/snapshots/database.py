@@ -43,7 +43,11 @@ class SnapshotVerifier:
 
     @property
     def sha256(self) -> str:
-        """The snapshot's trailing hash, which identifies its content."""
+        """The snapshot's trailing hash, which identifies its content. For a copied database, it is computed."""
+        if self.size % _PAGE != _HASH:
+            digest = self._hash.copy()
+            digest.update(self._last)
+            return digest.hexdigest()
         return self._last.hex()
 
     def check_stream(self) -> None:

@@ -1,4 +1,4 @@
-"""Start a new cluster from an etcd snapshot, or restore one that has permanently lost quorum."""
+"""Start a new cluster from an etcd snapshot, or restore an existing one."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Sequence
@@ -6,14 +6,16 @@ from collections.abc import AsyncIterator, Callable, Collection, Iterable, Seque
 import yaml
 
 from talos_stacks import progress
-from talos_stacks.clients.talos import Client, Code, Credentials, TalosError
+from talos_stacks.clients.talos import Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection, redact
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.health import quorum_loss
 from talos_stacks.health.cluster import wait_for_healthy_cluster
-from talos_stacks.health.conditions import ETCD, Condition, Unmet, etcd_voter
+from talos_stacks.health.conditions import API_RESPONDS, ETCD, INSTALLED, Condition, Unmet, etcd_voter
 from talos_stacks.health.etcd import failed_before_start, retrying_failed_joins
-from talos_stacks.health.polling import WaitOptions, label, poll_until, report_heartbeats, wait
+from talos_stacks.health.etcd_alarms import CORRUPT, active_alarms, alarms_in
+from talos_stacks.health.polling import Report, WaitOptions, label, poll_until, report_heartbeats, wait, warn
+from talos_stacks.health.quorum import majority
 from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 
@@ -54,15 +56,30 @@ async def bootstrap_from_snapshot(
 
         await poll_until(machine, attempt, wait_options)
     await wait([(machine, [_RESTORED, ETCD, etcd_voter(())])], credentials, wait_options=wait_options)
+    await _clear_restored_alarms(machine, credentials, wait_options)
+
+
+async def _clear_restored_alarms(machine: Addressable, credentials: Credentials, wait_options: WaitOptions) -> None:
+    """A snapshot has the alarms of the members that it was taken from, with which the new etcd would reject writes."""
+    async with wait_options.client_pool(credentials) as client_pool:
+        if alarms := await active_alarms(client_pool, [machine]):
+            await (await client_pool.client(machine)).etcd_disarm()
+            kinds = " and ".join(sorted({alarm.kind for alarm in alarms}))
+            warn(wait_options.report, f"cleared the {kinds} alarm that was active when the snapshot was taken")
 
 
 async def prove_quorum_loss(
-    control_planes: Sequence[Addressable], lost: Collection[str], credentials: Credentials, *, wait_options: WaitOptions
+    control_planes: Sequence[Addressable],
+    lost: Collection[str],
+    credentials: Credentials,
+    *,
+    wait_options: WaitOptions,
+    accepts_leader: bool = False,
 ) -> list[EtcdDataObservation]:
     """Wait until no member has had a leader for ``LEADERLESS_SECONDS`` seconds. Return each control plane's state.
 
-    ``lost`` has the nodes that the operator declares permanently lost. Raises SnapshotError if a member has a leader,
-    or if the state of a node stays unknown.
+    ``lost`` has the nodes that the operator declares permanently lost. With ``accepts_leader`` or a CORRUPT alarm, a
+    leader ends the wait. Raises SnapshotError for any other leader, or if the state of a node stays unknown.
     """
     clock = asyncio.get_running_loop().time
     start_time = leaderless_since = clock()
@@ -70,12 +87,20 @@ async def prove_quorum_loss(
     async with wait_options.client_pool(credentials) as client_pool, heartbeats:
         while True:
             observations = await quorum_loss.observe_cluster(client_pool, control_planes, lost)
-            _reject_if_alive(observations, lost)
+            serving = [node for node in observations if node.state is EtcdDataState.HAS_LEADER]
+            if serving and not (accepts_leader or is_corrupt(serving)):
+                raise SnapshotError(_describe_leader(serving))
+            if responding := ", ".join(node.machine.name for node in observations if node.machine.name in lost):
+                raise SnapshotError(f"{responding} still responds; remove it from --lost, or power it off permanently")
             unknown = [node for node in observations if node.state is EtcdDataState.UNKNOWN]
             if unknown:
                 leaderless_since = clock()
                 if clock() - start_time > wait_options.timeout / 4:
-                    raise SnapshotError(_not_proven(unknown))
+                    raise SnapshotError(_not_proven(unknown, has_leader=bool(serving)))
+            elif serving:
+                if lost:
+                    await _reject_hidden_members(client_pool, serving)
+                return observations
             elif clock() - leaderless_since >= LEADERLESS_SECONDS:
                 return observations
             await asyncio.sleep(_PAUSE)
@@ -88,11 +113,8 @@ async def wipe_etcd(
     observations = list(observations)
     async with wait_options.client_pool(credentials) as client_pool:
         for node in observations:
-            if node.state is EtcdDataState.HAS_DATA:
-                wait_options.report(
-                    progress.activity(node.machine, "wiping the EPHEMERAL partition (/var) and rebooting")
-                )
-                await _wipe(await client_pool.client(node.machine))
+            if node.has_data:
+                await erase_etcd_data(client_pool, node.machine, wait_options.report)
             elif node.state is EtcdDataState.FAILED:  # a failed service does not join by itself
                 wait_options.report(progress.activity(node.machine, "rebooting to restart its failed etcd service"))
                 with ignore_lost_connection():
@@ -101,6 +123,14 @@ async def wipe_etcd(
     async with retrying_failed_joins(joining, credentials, wait_options=wait_options):
         checks = [(node.machine, [AWAITS_BOOTSTRAP]) for node in observations]
         await wait(checks, credentials, wait_options=wait_options)
+
+
+async def configure(machine: Addressable, config: str, credentials: Credentials, *, wait_options: WaitOptions) -> None:
+    """Configure a control plane that the operator has confirmed to be in maintenance mode, and wait until it boots."""
+    wait_options.report(progress.activity(machine, "applying its machine config"))
+    async with wait_options.client_pool(credentials) as client_pool:
+        await (await client_pool.anonymous(machine)).apply(config)
+    await wait([(machine, [API_RESPONDS, INSTALLED, AWAITS_BOOTSTRAP])], credentials, wait_options=wait_options)
 
 
 async def wait_for_control_planes(
@@ -135,7 +165,10 @@ async def _restored(client_pool: ClientPool, machine: Addressable) -> None:
 _RESTORED = Condition("etcd to start from the snapshot", _restored)
 
 
-async def _wipe(client: Client) -> None:
+async def erase_etcd_data(client_pool: ClientPool, machine: Addressable, report: Report) -> None:
+    """Start a reset that erases /var and keeps the machine config. This takes no precaution. Raises TalosError."""
+    report(progress.activity(machine, "wiping the EPHEMERAL partition (/var) and rebooting"))
+    client = await client_pool.client(machine)
     labels = ("EPHEMERAL", *(("ETCD",) if _has_etcd_volume(await client.machine_configuration()) else ()))
     with ignore_lost_connection():
         await client.reset(graceful=False, reboot=True, labels=labels)
@@ -149,27 +182,41 @@ def _has_etcd_volume(configuration: str) -> bool:
     )
 
 
-def _reject_if_alive(observations: Iterable[EtcdDataObservation], lost: Collection[str]) -> None:
-    observations = list(observations)
-    if with_leader := [node for node in observations if node.state is EtcdDataState.HAS_LEADER]:
-        raise SnapshotError(
-            "\n".join(
-                [
-                    "etcd still has a leader; nothing was changed, because a restore would discard its data",
-                    *map(str, with_leader),
-                    "replace an unhealthy member instead of restoring; see `talos-stacks etcd status`",
-                ]
-            )
-        )
-    if responding := [node for node in observations if node.machine.name in lost]:
-        names = ", ".join(node.machine.name for node in responding)
-        raise SnapshotError(f"{names} still responds; remove it from --lost, or power it off permanently")
+def is_corrupt(observations: Iterable[EtcdDataObservation]) -> bool:
+    """Return whether any member reports a CORRUPT alarm."""
+    return any(alarm.kind == CORRUPT for node in observations if node.status for alarm in alarms_in(node.status))
 
 
-def _not_proven(unknown: Iterable[EtcdDataObservation]) -> str:
+def _describe_leader(serving: Iterable[EtcdDataObservation]) -> str:
     return "\n".join(
         [
-            "cannot prove that etcd has lost quorum, so nothing was changed; these nodes may still be running:",
+            "etcd still has a leader; nothing was changed, because a restore would discard its data",
+            *map(str, serving),
+            "to go back to the snapshot anyway, add --discard-current; `talos-stacks etcd rejoin` repairs one member",
+        ]
+    )
+
+
+async def _reject_hidden_members(client_pool: ClientPool, serving: Sequence[EtcdDataObservation]) -> None:
+    """Raise SnapshotError if the leader needs a node that was declared lost, which therefore still runs."""
+    voters = [(node.machine, node.status) for node in serving if node.status and not node.status.is_learner]
+    if voters:
+        machine, status = voters[0]
+        members = await (await client_pool.client(machine)).etcd_members(local=True)
+        has_majority = len(voters) >= majority(sum(not member.is_learner for member in members))
+        if has_majority and any(own.member_id == status.leader for _, own in voters):
+            return
+    raise SnapshotError(
+        "nothing was changed: etcd has its leader through a node in --lost, which would keep the old data; make that"
+        " node reachable, or power it off permanently"
+    )
+
+
+def _not_proven(unknown: Iterable[EtcdDataObservation], *, has_leader: bool) -> str:
+    problem = "cannot erase all etcd members" if has_leader else "cannot prove that etcd has lost quorum"
+    return "\n".join(
+        [
+            f"{problem}, so nothing was changed; these nodes may still be running:",
             *map(str, unknown),
             "bring them back, or pass --lost NAME for each one that will never come back with its data",
         ]

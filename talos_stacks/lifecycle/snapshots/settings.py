@@ -19,6 +19,11 @@ def storage_for(backup: Backup, base: Path) -> SnapshotStorage:
     return SnapshotStorage(os.environ.get(REHEARSAL_FOLDER) or backup.to, base, backup.endpoint, backup.region)
 
 
+def local_storage(base: Path) -> SnapshotStorage:
+    """Return the folder for a snapshot that cannot go to ``backup.to``."""
+    return SnapshotStorage(os.environ.get(REHEARSAL_FOLDER) or "backups", base)
+
+
 def check_recipients(backup: Backup | None) -> Iterator[Finding]:
     """Yield a finding for each recipient that looks right but has an invalid checksum."""
     configured = backup.recipients if backup else ()

@@ -95,7 +95,7 @@ class EtcdClient:
         if disarm:
             for alarm in raised:
                 await self.call("/v3/maintenance/alarm", {"action": "DEACTIVATE", **alarm})
-        return tuple((int(alarm["memberID"]), str(alarm["alarm"])) for alarm in raised)
+        return tuple((int(alarm.get("memberID", 0)), str(alarm["alarm"])) for alarm in raised)
 
     async def snapshot(self) -> bytes:
         """Return a snapshot of the database."""

@@ -18,6 +18,7 @@ class EtcdView(Protocol):
     state: str
     message: str
     healthy: bool
+    has_alarm: bool
     bootstrap_failed: bool
 
     @property

@@ -226,3 +226,27 @@ async def test_interrupted_command_resumes_after_a_recovery_without_a_second_reb
     await attempt.call(caller)
     assert attempt.count(event) == attempt.count("node-cordoned") == 1
     assert await uncordon(Occasion.AFTER_UPDATE) == []
+
+
+@pytest.mark.parametrize(
+    ("name", "caller", "is_repair"),
+    [
+        *(("cp2", caller, True) for caller in ("config", "reboot", "machine")),
+        ("cp2", "upgrade", False),
+        ("w1", "reboot", False),
+        ("w1", "removal", False),
+    ],
+)
+async def test_etcd_alarm_lets_only_a_possible_repair_go_down_undrained(lab, name, caller, is_repair):
+    attempt, service = Attempt(lab, name), lab.named("cp2").session.etcd
+    alarm = {"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": str(service.member)}
+    await service.local().call("/v3/maintenance/alarm", alarm)
+    try:
+        if is_repair:
+            with pytest.raises(WentDownError):
+                await attempt.call(caller)
+        else:
+            await attempt.assert_stops(caller, "database space exceeded.*talos-stacks etcd status")
+    finally:
+        await service.local().alarms(disarm=True)
+    assert attempt.has_warned("without a drain, because etcd has a NOSPACE alarm") is is_repair

@@ -82,7 +82,7 @@ async def test_lagging_learner_blocks_upgrading_another_control_plane(cluster: L
     await until(lambda: len(cluster.events("etcd-member-added", "cp3")) > added, "cp3 to rejoin")
     expected = (
         r"cp2 \(.*\): waited \d+ s for etcd quorum to allow the node to go down; last seen: .*cp3 is still a"
-        r" learner.*if it does not catch up, rejoin it with `talosctl -n .* reset"
+        r" learner.*if it does not catch up, rejoin it with `talos-stacks etcd rejoin"
     )
     with stuck_on("cp3 is still a learner"), pytest.raises(OperationError, match=expected):
         await upgrade.run()

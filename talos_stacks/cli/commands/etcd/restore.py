@@ -1,19 +1,24 @@
-"""`talos-stacks etcd restore`: restore etcd from a snapshot after permanent quorum loss."""
+"""`talos-stacks etcd restore`: restore etcd from a snapshot."""
 
 import argparse
 import json
+import time
 from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 
 from talos_stacks.cli.commands.etcd.decrypt import add_identity_option, read_identity
+from talos_stacks.cli.commands.etcd.restore_backup import RestoreBackup
+from talos_stacks.cli.configs.rendered_configs import prepare
 from talos_stacks.cli.deployed import audit
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.deployed.outages import CommandLock
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
 from talos_stacks.cli.output.confirm import add_yes_option, confirm
 from talos_stacks.cli.output.terminal import print_progress, print_result
 from talos_stacks.health import quorum_loss
-from talos_stacks.health.polling import label
+from talos_stacks.health.polling import all_of, label
 from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.database import SnapshotVerifier
@@ -22,9 +27,10 @@ from talos_stacks.lifecycle.snapshots.settings import IDENTITY, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology import Node, Topology
 
-_ABOUT = """Restore etcd from a snapshot, for a cluster that has permanently lost quorum. The snapshot is decrypted
-and verified, and every control plane is queried. Aborts without changes if any member still has a
-leader or any control plane is unreachable. Use --lost for a node that will never return with its data.
+_ABOUT = """Replace all etcd data with a snapshot: after a permanent quorum loss, after a CORRUPT alarm, or with
+--discard-current to go back in time. The snapshot is decrypted and verified, and every control plane is
+queried. Aborts without changes if one is unreachable. Use --lost for a node that will never return with
+its data. The current data is saved first, if the stack has a key for snapshots.
 
 All control planes that have etcd data are then reset at once: each erases its whole EPHEMERAL partition
 and reboots with its machine config. That partition is /var, so local volumes on the control planes
@@ -36,13 +42,16 @@ since the snapshot is lost. After an interruption, run the same command again to
 _EPILOG = """examples:
   talos-stacks etcd restore backups/prod-20261201T120000Z.db.age --stack prod
   talos-stacks etcd restore s3://backups/prod/prod-20261201T120000Z.db.age --stack prod --lost cp-02 --lost cp-03
+  talos-stacks etcd restore yesterday.db.age --discard-current --stack prod
   talos-stacks etcd restore copied.db --skip-hash-check --stack prod      # a copy of /var/lib/etcd/member/snap/db"""
+_RESUMABLE_SECONDS = 24 * 3600
+"""After this time, the same command is a new restore, and no longer resumes an interrupted one."""
 
 
 def add(parsers: Parsers) -> None:
     """Register the command."""
     parser = add_command(
-        parsers, "restore", run, summary="restore a snapshot after permanent quorum loss", about=_ABOUT, epilog=_EPILOG
+        parsers, "restore", run, summary="replace all data with a snapshot", about=_ABOUT, epilog=_EPILOG
     )
     add_stack_option(parser, SINGLE_STACK)
     add_talosconfig_option(parser)
@@ -55,6 +64,9 @@ def add(parsers: Parsers) -> None:
         action="append",
         default=[],
         help="a control plane that is permanently lost; repeatable",
+    )
+    parser.add_argument(
+        "--discard-current", action="store_true", help="restore although etcd works, to go back in time"
     )
     add_identity_option(parser)
     parser.add_argument(
@@ -76,16 +88,21 @@ async def _restore(
     options: argparse.Namespace, context: ClusterContext, control_planes: list[Node], storage: SnapshotStorage
 ) -> int:
     credentials, wait_options = context.credentials, context.wait_options
-    with storage.reading(options.snapshot) as file:
+    with storage.reading(options.snapshot) as file, ExitStack() as locks:
         snapshot = SnapshotFile(file, _age_identity(options, context))
         database = snapshot.check(skip_hash=options.skip_hash_check)
         checkpoint = _Checkpoint(context.topology, database, _bootstrap_node(context.topology, control_planes))
-        if not await checkpoint.is_done(context):
+        if await checkpoint.is_done(context):
+            print_progress("resuming an unfinished restore of this snapshot; what was written since then is kept")
+        else:
             observations = await restore.prove_quorum_loss(
-                context.topology.controlplanes, options.lost, credentials, wait_options=wait_options
+                context.topology.controlplanes,
+                options.lost,
+                credentials,
+                wait_options=wait_options,
+                accepts_leader=options.discard_current,
             )
-            _confirm(options, context, observations, database)
-            await restore.wipe_etcd(observations, credentials, wait_options=wait_options)
+            await _clear_control_planes(options, context, observations, database, locks)
             checkpoint.write()
             print_progress(f"{label(checkpoint.node)}: starting etcd from the snapshot")
             await restore.bootstrap_from_snapshot(
@@ -104,12 +121,56 @@ async def _restore(
     return 0
 
 
+async def _clear_control_planes(
+    options: argparse.Namespace,
+    context: ClusterContext,
+    observations: Sequence[EtcdDataObservation],
+    database: SnapshotVerifier,
+    locks: ExitStack,
+) -> None:
+    """Confirm, save the current data, and leave every control plane waiting for the bootstrap."""
+    credentials, wait_options = context.credentials, context.wait_options
+    configs = _first_configs(context, observations)
+    # Without a leader, no update makes progress, and the lock of a failed one must not delay the repair.
+    lock = CommandLock(context) if _has_leader(observations) else None
+    backup = RestoreBackup(context, observations, _age_identity(options, context))
+    _confirm(options, context, observations, database, backup)
+    if lock:
+        locks.enter_context(lock.held())
+    if not await backup.save():
+        confirm(options, "WARNING: the current etcd data could not be saved, and will be lost", context.topology.name)
+    configured = [node for node in observations if node.machine.name not in configs]
+    await restore.wipe_etcd(configured, credentials, wait_options=wait_options)
+    await all_of(
+        restore.configure(context.topology.node(name), config, credentials, wait_options=wait_options)
+        for name, config in configs.items()
+    )
+
+
+def _has_leader(observations: Sequence[EtcdDataObservation]) -> bool:
+    return any(node.state is EtcdDataState.HAS_LEADER for node in observations)
+
+
+def _first_configs(context: ClusterContext, observations: Sequence[EtcdDataObservation]) -> dict[str, str]:
+    """Render the configs of the new machines from the files, because those may name another install disk by now."""
+    names = [node.machine.name for node in observations if node.state is EtcdDataState.UNCONFIGURED]
+    if not names:
+        return {}
+    if context.state is None:
+        raise CliError(f"the machine config of {names[0]} needs the secrets in the Pulumi state; omit --talosconfig")
+    prepared = prepare(context.stack, context.state)
+    return {name: prepared.final(prepared.node(name)) for name in names}
+
+
 def _remaining_control_planes(context: ClusterContext, lost: Sequence[str]) -> list[Node]:
     """Return the control planes that are not lost. Raises CliError if there are none."""
     control_planes = context.topology.controlplanes
     remaining = [node for node in control_planes if node.name not in lost]
     if not remaining:
-        raise CliError("no control plane is left to restore to; add new nodes and set bootstrap.recoverFrom instead")
+        raise CliError(
+            "no control plane is left to restore to; boot a new machine at the address of one, and remove it from"
+            " --lost (docs/how-to/etcd.md#restore-to-new-machines)"
+        )
     return remaining
 
 
@@ -130,6 +191,7 @@ def _confirm(
     context: ClusterContext,
     observations: Sequence[EtcdDataObservation],
     database: SnapshotVerifier,
+    backup: RestoreBackup,
 ) -> None:
     """Describe the restore and ask for confirmation. Raises CliError without it."""
     names = [node.name for node in context.topology.controlplanes]
@@ -140,15 +202,13 @@ def _confirm(
         )
     lines = [f"{options.snapshot}: {database.size} bytes, sha256 {database.sha256[:16]}", *map(str, observations)]
     lines.append("all of these nodes will lose their etcd data, which is replaced with the snapshot")
-    lines += _warnings(context, observations)
+    lines += [*backup.describe(), *_warnings(context, observations)]
     confirm(options, "\n".join(lines), context.topology.name)
 
 
 def _warnings(context: ClusterContext, observations: Sequence[EtcdDataObservation]) -> Iterator[str]:
     """Yield what else the restore erases, and what it cannot check."""
-    if wiped := [
-        observation.machine.name for observation in observations if observation.state is EtcdDataState.HAS_DATA
-    ]:
+    if wiped := [observation.machine.name for observation in observations if observation.has_data]:
         yield (
             f"all of /var (the EPHEMERAL partition) is erased on {', '.join(wiped)}, including local volumes such as"
             " hostPath, local-path and Longhorn's default directory; the snapshot does not contain them"
@@ -158,6 +218,11 @@ def _warnings(context: ClusterContext, observations: Sequence[EtcdDataObservatio
                 "WARNING: these control planes run workloads, and all replicas of a volume on them are erased together;"
                 " save them first with `talosctl -n ADDRESS cp /var/PATH DIRECTORY`"
             )
+    if restore.is_corrupt(observations):
+        yield "etcd has a CORRUPT alarm; if `talos-stacks etcd status` names only one member, rejoin that one instead"
+    if _has_leader(observations):
+        yield "WARNING: etcd has a leader; Kubernetes stops, and everything written since the snapshot is discarded"
+        return
     yield (
         f"etcd cannot list its members without a leader, so a control plane that is neither in"
         f" {context.stack.path.name}"
@@ -177,6 +242,8 @@ class _Checkpoint:
         """Return whether etcd has a leader on the node, and this same snapshot was about to start there."""
         try:
             if json.loads(self._path.read_text(encoding="utf-8")) != self._content:
+                return False
+            if time.time() - self._path.stat().st_mtime > _RESUMABLE_SECONDS:
                 return False
         except (OSError, ValueError):
             return False

@@ -1,8 +1,10 @@
 """`talos-stacks etcd snapshot`: save an encrypted etcd snapshot to a directory or a bucket."""
 
 import argparse
+from functools import partial
 from pathlib import Path
 
+from talos_stacks.cli.commands.reset import find_node
 from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
@@ -14,7 +16,9 @@ from talos_stacks.cli.options import (
     add_talosconfig_option,
 )
 from talos_stacks.cli.output.terminal import print_json, print_result
-from talos_stacks.lifecycle.snapshots.create import take_snapshot
+from talos_stacks.lifecycle.snapshots.copy import copy_database
+from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, snapshot_name, take_snapshot
+from talos_stacks.lifecycle.snapshots.errors import NoHealthyVoterError
 from talos_stacks.lifecycle.snapshots.settings import check_recipients, storage_for
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.topology.settings import Backup
@@ -38,6 +42,9 @@ def add(parsers: Parsers) -> None:
     add_stack_option(parser, SINGLE_STACK)
     add_talosconfig_option(parser)
     parser.add_argument("--out", type=Path, metavar="FILE", help="write to this file instead of `backup.to`")
+    parser.add_argument(
+        "--copy-from", metavar="NODE", help="read this member's database file, which needs os:admin but no quorum"
+    )
     add_output_option(parser)
 
 
@@ -45,20 +52,23 @@ def run(options: argparse.Namespace) -> int:
     """Take the snapshot and print where it was saved."""
     context = load_context(options)
     backup = _backup_settings(context)
-    storage, name = storage_for(backup, context.stack.folder), ""
+    storage, name = storage_for(backup, context.stack.folder), snapshot_name(context.topology.name)
     if options.out:
         storage, name = SnapshotStorage(str(options.out.parent), Path()), options.out.name
-    snapshot = run_async(
-        lambda: take_snapshot(
-            context.topology.name,
-            context.topology.controlplanes,
-            context.credentials,
-            storage,
-            backup.recipients,
-            wait_options=context.wait_options,
-            name=name,
-        )
-    )
+    if options.copy_from:
+        take = partial(copy_database, find_node(context.topology, options.copy_from))
+    else:
+        take = partial(take_snapshot, context.topology.name, context.topology.controlplanes)
+
+    async def store() -> StoredSnapshot:
+        try:
+            return await take(
+                context.credentials, storage, backup.recipients, wait_options=context.wait_options, name=name
+            )
+        except NoHealthyVoterError as error:
+            raise CliError(f"{error}\nto save the database file of one member instead, add --copy-from NODE") from None
+
+    snapshot = run_async(store)
     if options.output == "json":
         print_json({"stack": context.stack.name, **vars(snapshot)})
     else:

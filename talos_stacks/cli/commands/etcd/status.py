@@ -117,15 +117,4 @@ def _find_problems(overview: EtcdReport) -> Iterator[str]:
     if overview.alarms is None and overview.etcd.members:
         yield "no member returned the list of alarms"
     for alarm in overview.alarms or ():
-        yield _describe_alarm(
-            next(
-                (membership.name for membership in overview.etcd.members if membership.info.id == alarm.member_id), "?"
-            ),
-            alarm.kind,
-        )
-
-
-def _describe_alarm(name: str, kind: str) -> str:
-    if kind == "NOSPACE":
-        return f"{name} has a {kind} alarm, so etcd rejects writes; run `talos-stacks etcd defragment --disarm`"
-    return f"{name} has a {kind} alarm: its data is damaged; replace that member, and do not defragment it"
+        yield overview.describe(alarm)

@@ -43,7 +43,7 @@ class Etcd:
         self.process = EtcdProcess(self._simulation.etcd, session.machine.directory)
         self.state, self.message, self.healthy = "Waiting", 'Waiting for service "cri" to be "up"', False
         self._bootstrap = asyncio.Event()
-        self.bootstrap_failed = False
+        self.bootstrap_failed = self.has_alarm = False
         self._recover = self._skip_hash_check = self._left = False
         self._leaving = asyncio.Lock()
         self._http: Client | None = None
@@ -259,6 +259,7 @@ class Etcd:
                 status = await self.local().status()
                 self._membership.set_member_id(int(status["header"]["member_id"]))
                 self._membership.record_up()
+                self.has_alarm = any("alarm:" in error for error in status.get("errors", ()))
                 if status.get("isLearner"):  # includes a learner that was interrupted before its promotion
                     self._learner = self.member
                 self.healthy = await self._membership.check_health(self.local())
@@ -281,4 +282,4 @@ class Etcd:
 
     def _mark_down(self, reason: str) -> None:
         self._membership.record_down(reason)
-        self.healthy = False
+        self.healthy = self.has_alarm = False

@@ -1,0 +1,62 @@
+"""`talos-stacks etcd disarm`: clear the alarms with which etcd rejects writes."""
+
+import argparse
+
+from talos_stacks.cli.deployed.cluster_context import ClusterContext, load_context, run_async
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
+from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.health import etcd_maintenance
+from talos_stacks.health.etcd_alarms import CORRUPT, NOSPACE
+from talos_stacks.health.etcd_maintenance import EtcdReport
+
+_ABOUT = """Clear all etcd alarms. Use this after you have raised the quota of a database with a NOSPACE alarm.
+
+Clearing a CORRUPT alarm needs a confirmation, because it repairs nothing and lets the damage spread."""
+_EPILOG = """examples:
+  talos-stacks etcd disarm --stack prod"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    parser = add_command(parsers, "disarm", run, summary="clear the alarms", about=_ABOUT, epilog=_EPILOG)
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
+    add_yes_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Clear the alarms, after a confirmation if the data is damaged."""
+    context = load_context(options)
+    overview = run_async(lambda: report_with_alarms(context))
+    if damage := [overview.describe(alarm) for alarm in overview.damage]:
+        confirm(options, "\n".join([*damage, f"clearing a {CORRUPT} alarm repairs nothing"]), context.topology.name)
+    run_async(lambda: clear_alarms(context, overview))
+    return 0
+
+
+async def report_with_alarms(context: ClusterContext) -> EtcdReport:
+    """Query the members. Raises CliError unless they have a leader and list their alarms."""
+    async with context.wait_options.client_pool(context.credentials) as client_pool:
+        overview = await etcd_maintenance.collect_report(client_pool, context.topology.controlplanes)
+    if overview.etcd.has_quorum is False:
+        raise CliError("etcd has lost quorum; see `talos-stacks etcd status`")
+    if overview.alarms is None:
+        raise CliError("no etcd member returned the list of alarms; see `talos-stacks etcd status`")
+    return overview
+
+
+async def clear_alarms(context: ClusterContext, overview: EtcdReport) -> None:
+    """Clear the alarms in the report. Raises CliError if one is back at once."""
+    if not overview.alarms:
+        print_result("no alarm is active")
+        return
+    async with context.wait_options.client_pool(context.credentials) as client_pool:
+        client = await client_pool.client(etcd_maintenance.serving_members(overview.etcd)[0])
+        await client.etcd_disarm()
+        if remaining := await client.etcd_alarms():
+            raise CliError(f"etcd has raised an alarm again: {overview.describe(remaining[0])}")
+    for kind in sorted({alarm.kind for alarm in overview.alarms}):
+        limit = "; etcd accepts writes again while its database is below the quota" if kind == NOSPACE else ""
+        print_result(f"cleared the {kind} alarm{limit}")

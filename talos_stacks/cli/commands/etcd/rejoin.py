@@ -1,0 +1,55 @@
+"""`talos-stacks etcd rejoin NODE`: replace one member's data with a copy from the other members."""
+
+import argparse
+
+from talos_stacks.cli.commands.reset import back_up_before, find_node
+from talos_stacks.cli.deployed.cluster_context import load_context, run_async
+from talos_stacks.cli.deployed.outages import CommandLock, loss_lines
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, add_talosconfig_option
+from talos_stacks.cli.output.confirm import add_yes_option, confirm
+from talos_stacks.cli.output.terminal import print_progress, print_result, warn
+from talos_stacks.health.polling import label
+from talos_stacks.lifecycle.node.rejoin import rejoin
+from talos_stacks.lifecycle.node.spec import Outage
+from talos_stacks.lifecycle.node.task_inputs import outage_fields
+from talos_stacks.lifecycle.snapshots.precaution import describe_missing_backup
+
+_ABOUT = """Erase /var on one control plane, including its local volumes, and let it join etcd again with a copy of
+the other members' data. This repairs a member that is corrupt, cannot start, stays a learner or was removed.
+
+The other members must have quorum. The node keeps its machine config, and is drained if Kubernetes
+works. Its CORRUPT alarm is cleared. After an interruption, run the same command again."""
+_EPILOG = """examples:
+  talos-stacks etcd rejoin cp-02 --stack prod"""
+
+
+def add(parsers: Parsers) -> None:
+    """Register the command."""
+    summary = "erase a member, and copy the data from the others"
+    parser = add_command(parsers, "rejoin", run, summary=summary, about=_ABOUT, epilog=_EPILOG)
+    parser.add_argument("node", metavar="NODE", help="the node's name in the stack file")
+    add_stack_option(parser, SINGLE_STACK)
+    add_talosconfig_option(parser)
+    add_yes_option(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Confirm, then rejoin the node."""
+    context = load_context(options)
+    node = find_node(context.topology, options.node)
+    if not node.is_controlplane:
+        raise CliError(f"{node.name} is a worker and runs no etcd; `talos-stacks etcd status` lists the members")
+    if len(context.members) == 1:
+        raise CliError(f"{node.name} has the only copy of the data; run `talos-stacks etcd restore SNAPSHOT` instead")
+    lock, step = CommandLock(context), f"rejoin of {node.name}"
+    if context.topology.backup is None:
+        warn(describe_missing_backup(step))
+    plan = f"{label(node)} will rejoin etcd, which erases all of its /var, including local volumes"
+    confirm(options, "\n".join([plan, *loss_lines(context, [node.name], [node.name])]), node.name)
+    task = Outage(**outage_fields(context.topology, node, context.members))
+    with lock.held():
+        back_up_before(step, context)
+        run_async(lambda: rejoin(task, context.credentials, print_progress))
+    print_result(f"{node.name} is a voting etcd member again")
+    return 0

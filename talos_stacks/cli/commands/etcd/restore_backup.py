@@ -1,0 +1,67 @@
+"""Save the data that a restore is about to discard."""
+
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from functools import partial
+
+from talos_stacks.cli.deployed.cluster_context import ClusterContext
+from talos_stacks.cli.output.terminal import print_progress, warn
+from talos_stacks.health.quorum_loss import EtcdDataObservation, EtcdDataState
+from talos_stacks.lifecycle.snapshots import keys
+from talos_stacks.lifecycle.snapshots.copy import copy_database
+from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, snapshot_name, take_snapshot
+from talos_stacks.lifecycle.snapshots.errors import SnapshotError
+from talos_stacks.lifecycle.snapshots.settings import local_storage, storage_for
+
+
+class RestoreBackup:
+    """The snapshot of the current data. Without ``backup``, it is encrypted to the key of the restored snapshot."""
+
+    def __init__(self, context: ClusterContext, observations: Sequence[EtcdDataObservation], identity: str) -> None:
+        backup, folder = context.topology.backup, context.stack.folder
+        self._context = context
+        self._sources = sorted((node for node in observations if node.has_data), key=_applied_index, reverse=True)
+        self._recipients: Sequence[str] = ()
+        self._storages = [local_storage(folder)]  # the bucket may run in the broken cluster
+        if backup:
+            self._recipients = backup.recipients
+            self._storages = list(dict.fromkeys([storage_for(backup, folder), *self._storages]))
+        elif identity:
+            self._recipients = [str(key.to_public()) for key in keys.identities(identity)]
+
+    def describe(self) -> Iterator[str]:
+        """Yield what `save` will do, for the confirmation."""
+        if self._sources and self._recipients:
+            yield f"the current etcd data is saved in {self._storages[0].to} first"
+        elif self._sources:
+            yield (
+                "WARNING: the current etcd data is not saved, because there is no key to encrypt it to; to save it,"
+                f" run `talos-stacks etcd key --stack {self._context.stack.name}` first, or pass --identity"
+            )
+
+    async def save(self) -> bool:
+        """Store the snapshot, and return False if one was announced but could not be stored."""
+        if not (self._sources and self._recipients):
+            return True
+        name = snapshot_name(f"{self._context.topology.name}-before-restore")
+        for method in self._methods():
+            for storage in self._storages:
+                try:
+                    saved = await method(storage, self._recipients, wait_options=self._context.wait_options, name=name)
+                except SnapshotError as error:
+                    warn(str(error))
+                else:
+                    print_progress(f"saved the current data: {saved}")
+                    return True
+        return False
+
+    def _methods(self) -> Iterator[Callable[..., Awaitable[StoredSnapshot]]]:
+        """Prefer a consistent snapshot, and then the database file of the member with the newest data."""
+        credentials = self._context.credentials
+        if serving := [node.machine for node in self._sources if node.state is EtcdDataState.HAS_LEADER]:
+            yield partial(take_snapshot, self._context.topology.name, serving, credentials)
+        for node in self._sources:
+            yield partial(copy_database, node.machine, credentials)
+
+
+def _applied_index(observation: EtcdDataObservation) -> int:
+    return observation.status.raft_applied_index if observation.status else 0

@@ -1,0 +1,134 @@
+"""The repairs of Talos's etcd guides with real etcd, while Kubernetes rejects writes or is down."""
+
+from pathlib import Path
+from unittest.mock import AsyncMock
+
+import pytest
+
+from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
+from talos_stacks.simulator.machine.services import status
+from tests.cli.machines import IDENTITY, Commands, is_healthy, member
+from tests.simulator.machine.lab import until
+
+pytestmark = [pytest.mark.asyncio(loop_scope="module")]
+CONTROL_PLANES = ("cp1", "cp2", "cp3")
+
+
+@pytest.fixture
+def commands(cluster, tmp_path, monkeypatch):
+    runner = Commands(cluster, tmp_path / "checkout")
+    runner.patch_state(monkeypatch)
+    monkeypatch.setattr(PulumiStack, "backend_url", lambda _: f"file://{tmp_path}")
+    return runner
+
+
+async def raise_alarm(lab, kind, name=None):
+    owner = lab.named(name).member if name else 0
+    await member(lab, "cp1").call(
+        "/v3/maintenance/alarm", {"action": "ACTIVATE", "alarm": kind, "memberID": str(owner)}
+    )
+    await until(lambda: lab.named("cp1").session.etcd.has_alarm, "the alarm is active")
+
+
+async def succeed(commands, *arguments):
+    code, out, err = await commands.run(*arguments)
+    assert code == 0, out + err
+    return out + err
+
+
+async def fail(commands, *arguments):
+    code, out, err = await commands.run(*arguments)
+    assert code == 1, out + err
+    return err
+
+
+async def plaintext(path: Path) -> bytes:
+    with path.open("rb") as file:
+        snapshot = SnapshotFile(file, IDENTITY)
+        snapshot.check()
+        return b"".join([chunk async for chunk in snapshot.chunks()])
+
+
+async def test_full_database_is_defragmented_although_a_member_is_dead(commands):
+    lab = commands.lab
+    await raise_alarm(lab, "NOSPACE", "cp1")
+    leader = int((await member(lab, "cp1").status())["leader"])
+    dead = next(machine for machine in map(lab.named, ("cp2", "cp3")) if machine.member != leader)
+    await dead.power_off()
+    output = await succeed(commands, "etcd", "defragment", "--disarm")
+    assert "skipped, because its member is not up" in output and len(lab.events("etcd-defragmented")) == 2
+    await member(lab, "cp1").put("writable", b"again")
+    await dead.power_on()
+    await until(lambda: is_healthy(lab, dead.name), "the member is back")
+
+
+async def test_rejoin_repairs_the_corrupt_member_and_no_other(commands):
+    lab, old = commands.lab, commands.lab.named("cp2").member
+    await member(lab, "cp1").put("kept", b"yes")
+    await raise_alarm(lab, "CORRUPT", "cp2")
+    assert "runs no etcd" in await fail(commands, "etcd", "rejoin", "w1", "--yes")
+    assert "run `talos-stacks etcd rejoin cp2`" in await fail(commands, "etcd", "rejoin", "cp3", "--yes")
+    assert "repairs nothing" in await fail(commands, "etcd", "disarm")
+    output = await succeed(commands, "etcd", "rejoin", "cp2", "--yes")
+    assert "cleared the CORRUPT alarm" in output and "etcd snapshot from cp2" not in output
+    assert lab.named("cp2").member != old and await member(lab, "cp2").get("kept") == b"yes"
+    for event in ("node-cordoned", "reset", "node-uncordoned"):
+        assert [entry["machine"] for entry in lab.events(event)] == ["cp2"], event
+    assert lab.events("violation") == []
+
+
+@pytest.mark.exhaustive
+async def test_member_without_data_rejoins_while_kubernetes_is_down(commands, monkeypatch):
+    lab, machine = commands.lab, commands.lab.named("cp3")
+    monkeypatch.setattr(KubeApi, "ready", AsyncMock(return_value=False))
+    monkeypatch.setattr(status, "_unready_pods", lambda _: ["kube-system/kube-apiserver"])
+    await machine.power_off()
+    machine.wipe_etcd()
+    await machine.power_on()
+    assert "no API server is ready" in await succeed(commands, "etcd", "rejoin", "cp3", "--yes")
+    assert [entry.is_learner for entry in await member(lab, "cp3").members()] == [False] * 3
+
+
+async def test_restore_goes_back_in_time_and_saves_the_current_data(commands):
+    """The snapshot has an alarm, and `backup.to` cannot be written."""
+    lab, snapshot = commands.lab, str(commands.folder / "old.db.age")
+    await raise_alarm(lab, "NOSPACE", "cp1")
+    await succeed(commands, "etcd", "snapshot", "--out", snapshot)
+    await succeed(commands, "etcd", "disarm")
+    await member(lab, "cp1").put("late", b"written after the snapshot")
+    commands.cluster["backup"]["to"] = "Pulumi.yaml/snapshots"
+    restore = ("etcd", "restore", snapshot, "--discard-current")
+    assert "WARNING: etcd has a leader" in await fail(commands, *restore)
+    for name in ("cp2", "cp3"):
+        lab.faults.set(name, "refuse")
+    error = await fail(commands, *restore, "--yes", "--lost=cp2", "--lost=cp3")
+    for name in ("cp2", "cp3"):
+        lab.faults.clear(name)
+    assert "etcd has its leader through a node in --lost" in error
+    assert "cleared the NOSPACE alarm" in await succeed(commands, *restore, "--yes")
+    assert [await member(lab, name).get("late") for name in CONTROL_PLANES] == [None] * 3
+    await member(lab, "cp1").put("writable", b"again")
+    (saved,) = (commands.folder / "backups").glob("demo-before-restore-*")
+    assert b"written after the snapshot" in await plaintext(saved)
+
+
+@pytest.mark.exhaustive
+async def test_corrupt_cluster_is_restored_from_a_copied_database(commands):
+    lab, copy = commands.lab, str(commands.folder / "copy.db.age")
+    await member(lab, "cp1").put("copied", b"yes")
+    await raise_alarm(lab, "CORRUPT")
+    advice = "etcd has a CORRUPT alarm: its data is damaged; run `talos-stacks etcd restore SNAPSHOT`"
+    assert (await commands.json("etcd", "status", code=2))["findings"] == [advice]
+    assert advice in await fail(commands, "etcd", "rejoin", "cp2", "--yes")
+    await succeed(commands, "etcd", "snapshot", "--copy-from", "cp2", "--out", copy)
+    await succeed(commands, "etcd", "restore", copy, "--yes")
+    assert await member(lab, "cp3").get("copied") == b"yes" and not await member(lab, "cp3").alarms()
+
+
+@pytest.mark.exhaustive
+async def test_corrupt_member_can_be_removed(commands):
+    await raise_alarm(commands.lab, "CORRUPT", "cp3")
+    await succeed(commands, "reset", "cp3", "--yes")
+    assert len(await member(commands.lab, "cp1").members()) == 2 and not await member(commands.lab, "cp1").alarms()
