@@ -54,6 +54,7 @@ nav:
       - how-to/rollout-order.md
       - how-to/many-clusters.md
       - how-to/etcd.md
+      - how-to/lost-state.md
       - how-to/secrets.md
       - how-to/single-sign-on.md
       - how-to/migrate-from-kubeadm.md

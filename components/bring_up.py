@@ -11,10 +11,11 @@ from pulumi.resource import DependencyResource
 from pulumiverse_talos import cluster, machine
 
 from talos_stacks.clients.talos import Credentials, address_map
+from talos_stacks.clients.talos.kubernetes import with_server
 from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.task_inputs import ControlPlanes
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
-from talos_stacks.machinery import KeyPair, talosconfig
+from talos_stacks.machinery import KeyPair, parse_configuration, talosconfig
 from talos_stacks.ports import TALOS_API_PORT
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import KubeadmNode, Node, Topology
@@ -353,7 +354,15 @@ class _Children:
                 ignore_changes=["timeouts"],
             ),
         )
-        return pulumi.Output.secret(kubeconfig.kubeconfig_raw)
+        texts = pulumi.Output.all(kubeconfig.kubeconfig_raw, self._args.configurations[node.name])
+        return pulumi.Output.secret(texts.apply(lambda pair: self._with_current_endpoint(*pair)))
+
+    def _with_current_endpoint(self, kubeconfig: str, config: str) -> str:
+        """The provider fetches the kubeconfig once, and keeps the endpoint of that time."""
+        _, fetched = self._deployed.kubeconfig or ("", "")
+        if not fetched or f"endpoint: {fetched}\n" in config:
+            return kubeconfig
+        return with_server(kubeconfig, parse_configuration(config).endpoint)
 
     async def _wait_for_manifests(self, credentials: Credentials, wait_options: WaitOptions) -> None:
         """A cluster that is imported or migrated already runs, so a manifest that fails there does not block."""

@@ -32,6 +32,7 @@ from .changes.pinned_images import effective_installer
 from .cluster_args import ClusterArgs
 from .health import when_healthy
 from .images import BootImages, BootImagesArgs
+from .lost_state import is_rebuilding, reject_leftover_key
 from .machine_config import MachineConfigArgs, config_text
 from .machine_secrets import MachineSecrets, MachineSecretsArgs, check_importable
 from .moving_nodes import MovingNodes, check_invocation
@@ -263,6 +264,8 @@ async def check_changes(cluster: Cluster, plan: Plan, module: PlatformModule, pr
         old_name = deployed.cluster_name if deployed.cluster_name != topology.name else "OLD_NAME"
         raise renamed_cluster_error(str(await cluster.urn.future()), old_name)
     require_refresh_after_failure(resources)
+    if deployed.kubeconfig:
+        reject_leftover_key(plan.config)
     platform_errors = [
         *check_platform_trust(topology, resources, os.environ),
         *check_disk_sizes(module, topology, resources),
@@ -309,9 +312,11 @@ async def create_shared(
     initial = MachineSecrets("machine-secrets", secrets_args, with_talos)
     # The parent of a rotation is BringUp, so that its state migration reads the counters.
     below_bring_up = pulumi.ResourceOptions(parent=bring_up_parent)
-    secrets = (
-        SecretsRotation(topology, initial, previous.deployed, below_bring_up) if topology.secrets.rotations else initial
-    )
+    secrets: MachineSecrets | SecretsRotation = initial
+    if topology.secrets.rotations:
+        secrets = SecretsRotation(
+            topology, initial, previous.deployed, below_bring_up, is_rebuilding=is_rebuilding(plan.config)
+        )
     # Registered early, so that its plugin starts while the rest is registered.
     lifecycle = LifecycleProvider(
         "machines",

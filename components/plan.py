@@ -18,6 +18,7 @@ from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.migration.kubeadm.preflight_inputs import (
     describe_differences,
 )
+from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY, as_import, check_rebuildable
 from talos_stacks.migration.secrets_source import (
     BOOTSTRAP_TOKEN_KEY,
     MACHINE_SECRETS_KEY,
@@ -38,6 +39,7 @@ from talos_stacks.validation import validate_stack
 from .changes.analysis import ERRORS, WARNINGS, analyze, describe
 from .changes.change import StackChange
 from .changes.firewall_lockout import check_firewall_lockout
+from .lost_state import is_rebuilding
 from .nodes import PLATFORMS
 from .nodes.base import SecretInputs
 from .project_folder import project_folder
@@ -134,6 +136,7 @@ def prepare(
         errors += missing_secrets(config, {**rendered.secrets, **credentials})
         errors += check_port_forwards(rendered.topology)
         errors += check_redfish_extra(rendered.topology)
+        errors += check_rebuildable(rendered.topology) if is_rebuilding(config) else ()
         errors += check_environment(variables, os.environ)
     if rendered is None or errors:
         raise validation_error(errors)
@@ -143,12 +146,16 @@ def prepare(
         pulumi.log.warn(str(_with_line(warning)))
     if note := describe_differences(rendered.topology, project_folder()):
         pulumi.log.info(note)
+    desired, source = rendered.topology, validation.secrets_source
+    if is_rebuilding(config):
+        desired = as_import(desired)
+        source = secrets_source(desired, project_folder(), {MACHINE_SECRETS_KEY: config.get(RECOVERED_SECRETS_KEY)})
     return Plan(
-        rendered.topology,
+        desired,
         rendered.schematics,
         rendered.patches,
         config,
-        validation.secrets_source,
+        source,
         secret_manifests=rendered.secret_manifests,
     )
 

@@ -11,7 +11,7 @@ from pulumiverse_talos import machine
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.lifecycle.rollout.order import by_zone
-from talos_stacks.lifecycle.rotation.spec import CA_KINDS, KINDS
+from talos_stacks.lifecycle.rotation.spec import ALREADY_ROTATED, CA_KINDS, KINDS
 from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.pulumi_state import tokens
 from talos_stacks.topology import Topology
@@ -37,15 +37,25 @@ class SecretsRotation(pulumi.ComponentResource):
     credentials: pulumi.Output[Credentials]
 
     def __init__(
-        self, topology: Topology, secrets: MachineSecrets, state: DeployedState, opts: pulumi.ResourceOptions
+        self,
+        topology: Topology,
+        secrets: MachineSecrets,
+        state: DeployedState,
+        opts: pulumi.ResourceOptions,
+        *,
+        is_rebuilding: bool = False,
     ) -> None:
-        """``secrets`` are the original secrets, and ``state`` has the nodes that get the new ones."""
+        """``secrets`` are the original secrets, and ``state`` has the nodes that get the new ones.
+
+        While a lost state ``is_rebuilding``, ``secrets`` are those after all counted rotations.
+        """
         super().__init__(tokens.SECRETS_ROTATION, "secrets-rotation", None, opts)
         # This needs its own provider, because the cluster's provider is configured with the rotated credentials.
         provider = pulumi.ProviderResource(PACKAGE, "rotation", {}, pulumi.ResourceOptions(parent=self))
         child = pulumi.ResourceOptions(parent=self, provider=provider)
         counts = {kind: getattr(topology.secrets.rotations, kind) for kind in KINDS}
-        rotated = RotatedSecrets("rotated-secrets", counts, secrets, child)
+        inputs = {**counts, ALREADY_ROTATED: True} if is_rebuilding else counts
+        rotated = RotatedSecrets("rotated-secrets", inputs, secrets, child)
         history = {"tokens": rotated.tokens} | {f"{ca}Pairs": getattr(rotated, f"{ca}Pairs") for ca in CA_KINDS}
         rotation = Rotation("rotation", {**counts, **history, **_node_inputs(topology, state)}, child)
 

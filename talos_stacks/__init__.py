@@ -54,7 +54,7 @@ def lab() -> None:
 
 def pulumi() -> None:
     """Run ``talos-stacks-pulumi``."""
-    runpy.run_module("talos_stacks.pulumi_cli", run_name="__main__")
+    runpy.run_module("talos_stacks.cli.pulumi_alias", run_name="__main__")
 
 
 def provider() -> None:

@@ -37,14 +37,10 @@ def check_name(change: StackChange) -> Iterator[Finding]:
 
 
 def check_endpoint(change: StackChange) -> Iterator[Finding]:
-    """Warn that the kubeconfig output keeps the old endpoint."""
-    urn, old = change.state.kubeconfig or ("", "")
+    """Warn that exported kubeconfigs keep the old endpoint."""
     new = change.topology.endpoint.url
-    if old not in ("", new) and f"endpoint: {old}\n" not in change.render_text(change.topology.bootstrap):
-        yield Finding.at(
-            ("endpoint",),
-            new,
-            f"is not the endpoint in the kubeconfig output ({old}), which is created only once",
-            f"to recreate it after this update, run `talos-stacks pulumi state delete --force '{urn}'` and then"
-            " `up` again",
-        )
+    for applied, node in [(old, node) for old, node in change.existing_nodes if old.is_controlplane][:1]:
+        old = applied.configuration.endpoint
+        if old not in ("", new) and f"endpoint: {old}\n" not in change.render_text(node):
+            message = f"is not the endpoint in the kubeconfig output ({old}), which this update changes"
+            yield Finding.at(("endpoint",), new, message, "export it again afterward, because copies keep the old one")

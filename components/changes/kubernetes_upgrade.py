@@ -7,6 +7,7 @@ from talos_stacks.clients.talos.kubernetes_images import CONTROL_PLANE, Argument
 from talos_stacks.findings import Finding, join_names, plural
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
+from talos_stacks.releases.compatibility import is_kubernetes_step
 from talos_stacks.releases.kubernetes_removals import removed_in
 from talos_stacks.releases.versions import Contract, Version, image_version, parse_tag
 from talos_stacks.topology import Node
@@ -23,9 +24,7 @@ def check_upgrade_path(change: StackChange) -> Iterator[Finding]:
     desired = change.topology.versions.kubernetes
     for version, nodes in _nodes_by_other_version(change).items():
         running = parse_tag(version)
-        if running is None or running.contract == desired.contract:
-            continue
-        if running.major == desired.major and desired.minor == running.minor + 1:
+        if running is None or is_kubernetes_step(running, desired):
             continue
         affected = [node for node in nodes if _gets_desired_version(change, node)]
         if not affected:

@@ -21,7 +21,7 @@ def check_missing_nodes(change: StackChange) -> Iterator[Finding]:
     control_planes = [node for node in missing if node.is_controlplane]
     total = sum(node.is_controlplane for node in change.state.nodes.values())
     if len(control_planes) == 1:
-        yield _missing(control_planes, f"one of the {total} control planes of this cluster and an etcd member")
+        yield _missing_control_plane(change, control_planes[0], total)
     elif control_planes:
         yield Finding.at(
             ("nodes",),
@@ -121,6 +121,23 @@ def _renamed(change: StackChange) -> list[tuple[AppliedConfig, Node]]:
     workers = {old.address: old for old in _absent(change) if not old.is_controlplane}
     new = [node for node in change.topology.nodes if node.name not in change.state.nodes]
     return [(workers[str(node.address)], node) for node in new if str(node.address) in workers]
+
+
+def _missing_control_plane(change: StackChange, old: AppliedConfig, total: int) -> Finding:
+    steps = f"add a control plane on another machine, then retire {old.name} ({_MANUAL})"
+    for node in change.topology.nodes:
+        if str(node.address) == old.address and node.name not in change.state.nodes:
+            message = (
+                f"{_label(old)} is missing, and {node.name} has its address, but a control plane cannot be renamed,"
+                " because its etcd member has its name"
+            )
+            if total > 1:
+                steps = f"retire {old.name}, which erases it, then add {node.name} ({_MANUAL})"
+            return Finding.at(("nodes",), NOTHING, message, f"restore the name {old.name}; for another name, {steps}")
+    if total == 1:
+        message = f"{_label(old)} is missing, but is the only control plane of this cluster and has all etcd data"
+        return Finding.at(("nodes",), NOTHING, message, f"restore its entry; to remove it, {steps}")
+    return _missing([old], f"one of the {total} control planes of this cluster and an etcd member")
 
 
 def _missing(nodes: Sequence[AppliedConfig], description: str) -> Finding:

@@ -7,6 +7,7 @@ import pulumi
 
 from talos_stacks.pulumi_cli.invocation import invocations
 from talos_stacks.pulumi_state import Resource, StateIndex, tokens, urn_name
+from talos_stacks.topology.state_check import RENAMED_PREFIX
 
 MACHINE_SECRETS = tokens.SECRETS
 
@@ -65,6 +66,6 @@ def renamed_cluster_error(urn: str, old_name: str) -> pulumi.RunError:
     prefix, name = urn.removesuffix(urn_name(urn)), urn_name(urn)
     command = shlex.join(["pulumi", "state", "rename", prefix + old_name, name])
     return pulumi.RunError(
-        f"nothing was changed: the state has this cluster's VMs under another name than {name}, so their disks cannot"
-        f" be compared with the stack file; restore the previous name, or first run: {command}"
+        f"nothing was changed: {RENAMED_PREFIX}{name}, so their disks cannot be compared with the stack file;"
+        f" restore the previous name, use `talos-stacks up`, or first run: {command}"
     )

@@ -1,4 +1,4 @@
-"""Entry point of ``talos-stacks-pulumi``; see ``command.py``."""
+"""The wrapper through which other commands run Pulumi; see ``command.py``. Its ``recover`` contacts no node."""
 
 import sys
 
@@ -12,7 +12,7 @@ def _load() -> entrypoint.Command:
 
 
 def main() -> int:
-    """Run ``talos-stacks-pulumi`` and return its exit code."""
+    """Run the wrapper and return its exit code."""
     return entrypoint.run(_load)
 
 

@@ -25,7 +25,7 @@ _ADDED_COMMANDS = """Commands that talos-stacks adds to those of Pulumi, which f
 _LOCKING_COMMANDS = (*NODE_COMMANDS, "apply", "import", "state")
 
 
-def main(arguments: Sequence[str]) -> int:
+def main(arguments: Sequence[str], recover_nodes: recover.NodeRecovery = lambda _: []) -> int:
     """Replace this process with Pulumi, or return an exit code if the command needs work before or after it."""
     if [*arguments] in ([], ["-h"], ["--help"], ["help"]):
         print(_ADDED_COMMANDS, flush=True)  # noqa: T201
@@ -37,7 +37,7 @@ def main(arguments: Sequence[str]) -> int:
     os.environ |= shims.with_language_host(os.environ, executable)
     os.environ.setdefault("PULUMI_SKIP_UPDATE_CHECK", "true")
     if arguments[:1] == ["recover"]:
-        return recover.main(executable, arguments[1:])
+        return recover.main(executable, arguments[1:], recover_nodes)
     try:
         if arguments and arguments[0] in _LOCKING_COMMANDS and not {"-h", "--help"} & {*arguments}:
             require_unlocked(PulumiStack.selected_by(executable, arguments))

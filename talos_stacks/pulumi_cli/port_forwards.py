@@ -20,7 +20,7 @@ from talos_stacks.clients.scaleway.gateway import Gateway, PortForward
 from talos_stacks.internal_variables import MANAGED_PORT_FORWARDS
 from talos_stacks.project import PROJECT
 from talos_stacks.pulumi_cli.processes import forward_signals_to
-from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
 from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import ScalewaySettings, Topology, TopologyError, load
 from talos_stacks.topology.port_forwards import gateway_ports
@@ -51,7 +51,7 @@ class PortForwards:
         Raises PortForwardError, without starting the command, if the ports cannot be opened.
         """
         try:
-            last_message = await self._open("")
+            last_message = await self.open("")
         except BaseException:
             await self.close()
             raise
@@ -86,11 +86,11 @@ class PortForwards:
         while True:
             await asyncio.sleep(_POLL_SECONDS)
             try:
-                last_message = await self._open(last_message)
+                last_message = await self.open(last_message)
             except PortForwardError as error:
                 last_message = _print_if_new(str(error), last_message)
 
-    async def _open(self, last_message: str) -> str:
+    async def open(self, last_message: str) -> str:
         """Open the missing ports. Print any new reason for failure, and return the last message printed."""
         async with _gateway(self.settings, self.key) as gateway:
             return _print_if_new(await gateway.open(self.ports), last_message)
@@ -107,6 +107,19 @@ def run_with_open_ports(
     except PortForwardError as error:
         _print(error)
         return 1
+
+
+@contextlib.contextmanager
+def open_ports(stack: PulumiStack) -> Iterator[None]:
+    """Keep the ports of an existing gateway open during the block, with ``during-up``. Raises PulumiError."""
+    try:
+        with contextlib.ExitStack() as cleanup:
+            if forwards := _load_forwards(stack, ["during-up"]):
+                cleanup.callback(lambda: asyncio.run(forwards.close()))
+                asyncio.run(forwards.open(""))
+            yield
+    except PortForwardError as error:
+        raise PulumiError(str(error)) from None
 
 
 def close_leftover_ports(stack: PulumiStack) -> int:

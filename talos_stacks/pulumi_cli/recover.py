@@ -21,9 +21,12 @@ ABOUT = """Make a stack usable again after an interrupted update.
 
 Removes the stale lock, clears pending operations and closes gateway ports that were left open. No resource is dropped
 from the state. A VM that the update created but did not record is deleted. Aborts if the lock is, or may be,
-held by a running update. In CI, removing a lock always needs --force.
+held by a running update. In CI, removing a lock always needs --force. Then uncordons the healthy nodes that an
+interrupted update or command left cordoned.
 
 If the state is corrupt or missing, lists the backups that Pulumi kept; --restore restores one."""
+NodeRecovery = Callable[[PulumiStack], list[str]]
+"""Cleans up on the nodes of a stack, and returns one line per action."""
 _REPEATABLE = {
     "pulumi",
     "talos",
@@ -61,11 +64,9 @@ def recover(stack: PulumiStack, force: bool, restore: str = "") -> list[str]:
     try:
         deployment, holders = _export_and_clear(stack)
     except PulumiError as error:
-        is_corrupt = CORRUPT_STATE.search(str(error))
-        backups = _list_backups(stack, url) if is_corrupt or NO_STACK.search(str(error)) else []
-        if not backups and not is_corrupt:
+        if not (CORRUPT_STATE.search(str(error)) or NO_STACK.search(str(error))):
             raise
-        actions += _restore_backup(stack, url, backups, restore, force)
+        actions += _restore_backup(stack, url, _list_backups(stack, url), restore, force)
         deployment, holders = _export_and_clear(stack)
     if not StateIndex.of_deployment(deployment):
         actions += _describe_empty_state(stack, url)
@@ -130,32 +131,46 @@ def _restore_backup(
             " `talos-stacks pulumi stack history` lists the versions for `talos-stacks pulumi stack export --version`"
         )
         raise PulumiError(
-            f"the state of {stack.name} was not restored: {problem}. Restore an export with"
-            " `talos-stacks pulumi stack import`"
+            f"the state of {stack.name} was not restored: {problem}. Check that this is its backend, or restore"
+            " an export with `talos-stacks pulumi stack import`. If no copy is left,"
+            f" `talos-stacks recover --stack {stack.name} --talosconfig FILE` rebuilds the state from the nodes,"
+            " like `talos-stacks import cluster` but with your own files. For a new stack, run `talos-stacks up`"
         )
     backup = next((backup for backup in backups if requested in ("yes", backup.timestamp)), None)
     if backup is None:
         problem = f"there is no backup from {requested}" if requested else f"the state of {stack.name} cannot be read"
         raise PulumiError(f"{problem}; nothing was changed. {_restore_hint(stack, backups)}")
-    holders = _import_backup(stack, backup)
-    if holders:
-        require_dead_holders(stack, holders, force)
-        state_store.remove_locks(url, project_name(stack.folder), stack.short_name)
-        if _import_backup(stack, backup):
-            raise _new_update_error(stack)
     return [
-        *(f"lock removed: {holder.text}" for holder in holders),
+        *replace_state(stack, backup.deployment, force),
         f"restored the state from the backup of {backup};"
         f" `talos-stacks preview --stack {stack.name}` shows what it lacks",
     ]
 
 
-def _import_backup(stack: PulumiStack, backup: "StateBackup") -> list[LockHolder]:
-    """Import a backup, and create the stack if it is missing. If the stack is locked, return the holders instead."""
+def replace_state(stack: PulumiStack, deployment: dict[str, Any], force: bool) -> list[str]:
+    """Replace a state that may be missing or unreadable, and return a line per removed lock. Raises PulumiError."""
+    from talos_stacks.pulumi_cli import state_store  # takes 0.1 s to import
+
+    holders = _import_state(stack, deployment)
+    if holders:
+        require_dead_holders(stack, holders, force)
+        state_store.remove_locks(stack.backend_url(), project_name(stack.folder), stack.short_name)
+        if _import_state(stack, deployment):
+            raise _new_update_error(stack)
+    return [f"lock removed: {holder.text}" for holder in holders]
+
+
+def create_if_missing(stack: PulumiStack) -> None:
+    """Create the stack, with the key in its stack file, unless the backend has it. Raises PulumiError."""
+    if NO_STACK.search(stack.run("stack", "--show-name").stderr):
+        stack.create()
+
+
+def _import_state(stack: PulumiStack, deployment: dict[str, Any]) -> list[LockHolder]:
+    """Import a state, and create the stack if it is missing. If the stack is locked, return the holders instead."""
     try:
-        if NO_STACK.search(stack.run("stack", "--show-name").stderr):
-            stack.create()
-        stack.import_state(backup.deployment)
+        create_if_missing(stack)
+        stack.import_state(deployment)
     except PulumiError as error:
         if not LOCKED.search(str(error)):
             raise
@@ -241,10 +256,11 @@ def add_options(command: argparse.ArgumentParser) -> None:
     )
 
 
-def main(executable: Path, arguments: Sequence[str]) -> int:
+def main(executable: Path, arguments: Sequence[str], recover_nodes: NodeRecovery = lambda _: []) -> int:
     """Run ``talos-stacks-pulumi recover`` and return its exit code."""
     options = parser(os.environ.get("PULUMI_STACK")).parse_args(arguments)
-    return run(PulumiStack(executable, options.stack), options.force, options.restore)
+    stack = PulumiStack(executable, options.stack)
+    return run(stack, options.force, options.restore, lambda: recover_nodes(stack))
 
 
 def run(stack: PulumiStack, force: bool, restore: str, recover_nodes: Callable[[], list[str]] = list) -> int:

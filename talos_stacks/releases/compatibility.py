@@ -101,6 +101,11 @@ def defects_of(talos: Version) -> list[Defect]:
     return [defect for defect in support.defects if defect.patch == talos.patch] if support else []
 
 
+def is_kubernetes_step(running: Version, target: Version) -> bool:
+    """Return whether one update can take Kubernetes to a version: the same minor version, or the next."""
+    return running.major == target.major and target.minor - running.minor in (0, 1)
+
+
 def upgrade_path_error(running: str, target: str) -> str:
     """Return why a node cannot go from one Talos version to another, or "" if it can.
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from typing import Annotated, Any
 
@@ -183,6 +184,13 @@ class Topology(Model):
         if self.kubeadm is None:
             return None
         return Migration(tuple(node for node in self._written or self.nodes if not node.retire), self.kubeadm)
+
+    def with_each_node(self, change: Callable[[Node], Node]) -> Topology:
+        """Return a copy with changed active nodes, which keep their paths in the stack file."""
+        changed = {node.name: change(node) for node in self.nodes}
+        copy = self.model_copy(update={"nodes": tuple(changed.values())})
+        copy._written = tuple(changed.get(node.name, node) for node in self._written)
+        return copy
 
     def place_of(self, node: Node) -> Path:
         """Return a node's path in the stack file. All nodes of a range share one path."""

@@ -81,10 +81,13 @@ class Commands:
         path.write_text(talosconfig("reader", self.lab.secrets.os.crt, client))
         return path
 
-    async def run(self, *arguments: str) -> tuple[int, str, str]:
-        """Run a command in a thread, so that the nodes keep serving. Return its exit code, stdout and stderr."""
+    def write_stack_file(self) -> None:
         config = {"talos-stacks:cluster": self.cluster}
         (self.folder / "Pulumi.demo.yaml").write_text(yaml.safe_dump({"config": config}))
+
+    async def run(self, *arguments: str) -> tuple[int, str, str]:
+        """Run a command in a thread, so that the nodes keep serving. Return its exit code, stdout and stderr."""
+        self.write_stack_file()
         out, err = io.StringIO(), io.StringIO()
         argv = [*arguments, "--stack", "demo", "--project", str(self.folder)]
         with redirect_stdout(out), redirect_stderr(err):

@@ -13,6 +13,7 @@ import pytest
 
 from talos_stacks.cli.commands.preview.changes import Preview
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, Step
+from talos_stacks.cli.commands.pulumi import run_pulumi
 from talos_stacks.cli.deployed import state
 from talos_stacks.lifecycle.node import losses
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, SOAK, Marker, Phase
@@ -125,14 +126,20 @@ async def test_lock_of_a_killed_command_is_removed_but_not_that_of_a_killed_upda
         assert [file.name for file in lock_files(commands)] == ["lock.json"] and "talos-stacks recover" in err
 
 
-async def test_recover_removes_our_cordon(commands: Commands, monkeypatch) -> None:
+@pytest.mark.parametrize("is_alias", [False, True])
+async def test_recover_removes_our_cordon(commands: Commands, monkeypatch, capsys, is_alias) -> None:
     monkeypatch.setattr("os.environ", dict(os.environ))
     monkeypatch.setattr("talos_stacks.pulumi_cli.recover.recover", lambda *_: [])
     monkeypatch.setattr(PulumiStack, "deployment", lambda _: {})
     monkeypatch.setattr(DeployedCluster, "of", lambda _: SimpleNamespace(is_bootstrapped=True))
     cordon = {"metadata": {"annotations": {CORDON: "true"}}, "spec": {"unschedulable": True}}
     await (await api(commands.lab)).nodes.patch("w1", cordon)
-    code, out, err = await commands.run("recover")
+    if is_alias:
+        commands.write_stack_file()
+        monkeypatch.chdir(commands.folder)
+        code, (out, err) = await asyncio.to_thread(run_pulumi, ["recover", "--stack", "demo"]), capsys.readouterr()
+    else:
+        code, out, err = await commands.run("recover")
     assert code == 0 and "w1: removed the cordon" in out, err
     assert not (await node(commands.lab, "w1"))["spec"].get("unschedulable")
 

@@ -1,5 +1,6 @@
 """How `talos-stacks status` evaluates the observed state."""
 
+from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from typing import Any
 
@@ -7,8 +8,10 @@ from talos_stacks.cli.commands.status.collect import ClusterObservation
 from talos_stacks.cli.commands.status.desired import DesiredState
 from talos_stacks.cli.commands.status.evaluate import (
     _cluster_findings,
+    _expiry_findings,
     _file_findings,
     _pending_changes,
+    _version_findings,
     rollout_blockers,
 )
 from talos_stacks.clients.talos.models import EtcdMember
@@ -97,5 +100,21 @@ def test_only_values_that_were_read_cause_pending_changes() -> None:
     assert pending(version="v1.12.0") == [f"install {version}"]
     assert pending(version=version, schematic="")[0].startswith("install schematic")
     assert pending(active=final.replace("36", "35"))[0].startswith("change Kubernetes")
+    assert pending(active=final.replace("36.2", "36.3"))[0].endswith("with --refresh")
+    assert pending(active=final.replace("36", "37")) == []
     state.configurations[node.name] = ""
     assert pending() == []
+
+
+def test_kubernetes_upgrade_by_another_tool_names_the_version_to_set() -> None:
+    topology, final = load(valid()), "version: v1alpha1\nmachine: {kubelet: {image: kubelet:v1.35.2}}\n"
+    reports = {node.name: NodeReport(active=final.replace("35", "36")) for node in topology.nodes}
+    observed = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), {})
+    (finding,) = _version_findings(DesiredState(topology, None, {topology.nodes[0].name: final}), observed)
+    assert finding.endswith("set versions.kubernetes to v1.36.2")
+
+
+def test_date_in_the_past_is_reported_as_expired() -> None:
+    now, day = datetime.now(UTC), timedelta(days=1)
+    findings = _expiry_findings({"past": now - day, "soon": now + day})
+    assert [finding.partition(" on ")[0] for finding in findings] == ["past expired", "soon expires"]

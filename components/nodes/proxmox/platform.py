@@ -6,9 +6,10 @@ import pulumi
 import pulumi_proxmoxve as proxmoxve
 from pulumi_proxmoxve import download
 
-from talos_stacks.pulumi_state import tokens
+from talos_stacks.pulumi_state import StateIndex, tokens
 from talos_stacks.topology import Node
 
+from ...lost_state import is_rebuilding
 from ...sdk_patches import run_blocking
 from ..base import PlatformArgs
 from .deployed import deployed_vms
@@ -34,11 +35,13 @@ class Platform(pulumi.ComponentResource):
         self.preflight = Preflight(args.topology, self.deployed, self.provider, queries)
         self.preflight.check()
         self.unread_tpms = run_blocking(find_unread_tpms(args.topology, self.deployed, queries))
+        pool = settings.pool_of(args.topology.name)
+        is_imported = is_rebuilding(args.config) and not StateIndex(args.state).only("PoolLegacy")
         self.pool = proxmoxve.PoolLegacy(
             "pool",
-            pool_id=settings.pool_of(args.topology.name),
+            pool_id=pool,
             comment=f"Talos cluster {args.topology.name}",
-            opts=pulumi.ResourceOptions(parent=self, provider=self.provider),
+            opts=pulumi.ResourceOptions(parent=self, provider=self.provider, import_=pool if is_imported else None),
         )
         self._images = Images(args, pulumi.ResourceOptions(parent=self, provider=self.provider, depends_on=[self.pool]))
         for node in args.topology.nodes:

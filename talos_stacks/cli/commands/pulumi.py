@@ -1,7 +1,9 @@
 """`talos-stacks pulumi`: run the Pulumi that talos-stacks uses."""
 
 import argparse
+from collections.abc import Sequence
 
+from talos_stacks.cli.commands.recover.cordons import uncordon
 from talos_stacks.cli.options import Parsers, add_command
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.project import find_project
@@ -37,4 +39,9 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Replace this process with Pulumi, or return an exit code."""
     restore_environment(find_project())
-    return command.main(options.words[1:] if options.words[:1] == ["--"] else options.words)
+    return run_pulumi(options.words[1:] if options.words[:1] == ["--"] else options.words)
+
+
+def run_pulumi(arguments: Sequence[str]) -> int:
+    """Run Pulumi or an added command. Its `recover` uncordons nodes like `talos-stacks recover`."""
+    return command.main(arguments, uncordon)

@@ -27,8 +27,9 @@ _TIMEOUT_SECONDS = 300.0
 _KNOWN_ERRORS = {
     stack_errors.CORRUPT_STATE: "has an unreadable state; `talos-stacks recover --stack {stack}` lists its backups",
     stack_errors.NO_STACK: (
-        "does not exist in this backend; create it with `talos-stacks up --stack {stack}`, or switch backends with"
-        " `talos-stacks pulumi login`"
+        "does not exist in this backend; create it with `talos-stacks up --stack {stack}` only if it is new. If its"
+        " cluster runs, switch backends with `talos-stacks pulumi login`, or get a lost state back with"
+        " `talos-stacks recover --stack {stack}`"
     ),
     stack_errors.WRONG_PASSPHRASE: "cannot be read: the passphrase is wrong; correct PULUMI_CONFIG_PASSPHRASE",
     stack_errors.NO_PASSPHRASE: (
@@ -90,6 +91,16 @@ def set_value(stack: StackRef, path: str, value: int | str) -> None:
         save_value(read(stack.name, stack.folder), parse_path(path), value)
         return
     _run(pulumi_executable(), stack, "config", "set", "--path", f"{PROJECT}:cluster.{path}", str(value))
+
+
+def remove_secret(stack: StackRef, key: str) -> None:
+    """Remove a secret from a stack's config."""
+    _run(pulumi_executable(), stack, "config", "rm", f"{PROJECT}:{key}")
+
+
+def rename_resource(stack: StackRef, urn: str, name: str) -> None:
+    """Rename a resource in the state."""
+    _run(pulumi_executable(), stack, "state", "rename", urn, name, "--yes")
 
 
 def pulumi_executable() -> Path:

@@ -63,7 +63,8 @@ def from_resources(stack: StackFile, resources: backend.Resources, config: Mappi
     outputs = state.outputs(tokens.SECRETS)
     if not outputs:
         raise CliError(
-            f"stack {stack.name} has no machine secrets yet; run `talos-stacks up --stack {stack.name}` first"
+            f"stack {stack.name} has no machine secrets yet; run `talos-stacks up --stack {stack.name}` first. If its"
+            " cluster already runs, the state was lost: rebuild it with `talos-stacks recover --talosconfig FILE`"
         )
     try:
         applied = state.recorded(tokens.CONFIGURATION_APPLY)

@@ -6,6 +6,7 @@ from talos_stacks.cli.project.stackfile import StackFile
 from talos_stacks.findings import NOTHING, Finding, nearest
 from talos_stacks.lifecycle.snapshots.settings import IDENTITY
 from talos_stacks.machineconfig import Plan
+from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY
 from talos_stacks.migration.secrets_source import BOOTSTRAP_TOKEN_KEY, MACHINE_SECRETS_KEY
 from talos_stacks.project import PROJECT
 from talos_stacks.topology.platforms import PLATFORMS, platform_secrets
@@ -49,7 +50,7 @@ def _unused_keys(file: StackFile, plan: Plan | None) -> Iterator[tuple[str, str]
     """Yield each unused key, with the known key that it may be a typo of."""
     known = {*PARTS, *(SECRETS if "foundation" in file.config else ())}
     if plan:
-        known |= {IDENTITY, *plan.secrets, *platform_secrets(plan.topology)}
+        known |= {IDENTITY, RECOVERED_SECRETS_KEY, *plan.secrets, *platform_secrets(plan.topology)}
         known |= {MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY} if plan.topology.secrets.import_from is not None else set()
     for key in file.config if plan is None or plan.is_complete else ():
         if key not in known and ":" not in key:

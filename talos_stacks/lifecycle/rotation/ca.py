@@ -40,11 +40,12 @@ async def rotate(
             machines = ConfigUpdater(authorities.talos, leaving, wait_options)
             await machines.connect(stack)
             rotation = _CaRotation(authorities, control_planes, workers, machines, wait_options)
-            if len(authorities.talos) > 1:
+            # After a lost state was rebuilt, a history repeats the current secret.
+            if len(set(authorities.talos)) > 1:
                 await rotation.rotate_talos_ca()
-            if len(authorities.kubernetes) > 1:
+            if len(set(authorities.kubernetes)) > 1:
                 await rotation.rotate_kubernetes_ca()
-            if len(tokens) > 1:
+            if len(set(tokens)) > 1:
                 await rotate_token(tokens, control_planes, workers, machines, wait_options)
     except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
         raise OperationError(str(error)) from None

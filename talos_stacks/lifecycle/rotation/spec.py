@@ -10,6 +10,8 @@ CA_KINDS = ("talos", "kubernetes")
 TOKEN = "token"  # noqa: S105 - the bootstrap token's name in the stack file
 KINDS = {**{name: f"{name.title()} CA" for name in CA_KINDS}, TOKEN: "bootstrap token"}
 """Everything that can be rotated, with its name in messages."""
+ALREADY_ROTATED = "alreadyRotated"
+"""The input that is true if the first secrets already result from the counted rotations."""
 
 
 def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -38,8 +40,14 @@ def existing_secrets(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dic
     for kind in CA_KINDS:
         if inputs[f"{kind}First"] is UNKNOWN:  # the preview of a new cluster
             continue
-        outputs[f"{kind}Pairs"] = state.get(f"{kind}Pairs") or [inputs[f"{kind}First"]]
+        outputs[f"{kind}Pairs"] = state.get(f"{kind}Pairs") or _first_history(inputs, kind)
         outputs[f"{kind}Client"] = state.get(f"{kind}Client") or {}
     if inputs["tokenFirst"] is not UNKNOWN:
-        outputs["tokens"] = state.get("tokens") or [inputs["tokenFirst"]]
+        outputs["tokens"] = state.get("tokens") or _first_history(inputs, TOKEN)
     return outputs
+
+
+def _first_history(inputs: Mapping[str, Any], kind: str) -> list[Any]:
+    """A secret that was read from a running cluster is the newest one. It also stands for those that are lost."""
+    length: int = inputs[kind] + 1 if inputs.get(ALREADY_ROTATED) else 1
+    return [inputs[f"{kind}First"]] * length

@@ -19,7 +19,7 @@ FAKE_PROVIDERS = ("talos", *sorted(PLATFORM_PROVIDERS))
 _COMMANDS = {
     "talos-stacks": "talos_stacks.cli",
     "talos-stacks-lab": "talos_stacks.simulator",
-    "talos-stacks-pulumi": "talos_stacks.pulumi_cli",
+    "talos-stacks-pulumi": "talos_stacks.cli.pulumi_alias",
 }
 """The module of each command. They get wrappers: the virtualenv's ``bin`` on PATH would shadow the user's Python."""
 

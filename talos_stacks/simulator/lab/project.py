@@ -47,7 +47,9 @@ _SECRET_FORMATS = {
 }
 """Templates for the secrets whose values have a required format."""
 _SECRET_CALL = re.compile(r"""\bsecret\(\s*(?:name\s*=\s*)?["']([A-Za-z][A-Za-z0-9_-]*)["']\s*\)""")
-_NOT_GENERATED = tuple(f"{PROJECT}:{name}" for name in ("snapshotIdentity", "machineSecrets", "bootstrapToken"))
+_NOT_GENERATED = tuple(
+    f"{PROJECT}:{name}" for name in ("snapshotIdentity", "machineSecrets", "recoveredSecrets", "bootstrapToken")
+)
 """Secrets that cannot be generated here. The copy has them only if they were set inside the lab."""
 ENCRYPTION_KEYS = ("secretsprovider", "encryptedkey", "encryptionsalt")
 

@@ -1,9 +1,10 @@
 """The description that each platform package provides: its models, rules, provider and boot images."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
+from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.topology.node import Node, Platform
 from talos_stacks.topology.rules.rule import Rule
 from talos_stacks.topology.topology import Topology
@@ -58,8 +59,22 @@ class PlatformKind:
     """
     reboots: Mapping[str, str] = field(default_factory=dict)
     """The stack file key of each machine input for whose change the platform powers the machine off."""
+    import_obstacles: Callable[[Topology], Iterable[Finding]] = lambda _: ()
+    """Returns the changes that a stack file needs before its running cluster can be imported into a new state."""
 
     @property
     def module_name(self) -> str:
         """The name of the platform's module in each package that has one per platform."""
         return self.kind.replace("-", "_")
+
+
+def missing_ids(lookups: Mapping[Path, str]) -> Iterator[Finding]:
+    """Yield an import obstacle for each key. ``lookups`` says where to find its value."""
+    for path, lookup in lookups.items():
+        yield Finding.at(path, NOTHING, "is missing, so the resource would be created again", f"set it to {lookup}")
+
+
+def not_importable(key: str) -> Finding:
+    """Return the import obstacle for a key of ``platform`` whose resources can only stay outside the state."""
+    hint = "remove the key; the existing resources keep working, but are no longer managed"
+    return Finding.at(("platform", key), NOTHING, "has resources that cannot be imported", hint)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.components.changes.support import PARENT, change_of, errors_for, network, versions, warnings
+from tests.components.changes.support import change_of, errors_for, network, versions, warnings
 
 
 @pytest.mark.parametrize(
@@ -31,15 +31,12 @@ def test_any_contract_is_accepted_if_the_state_has_none():
     assert errors_for(versions(contract="v1.12"), contract=None) == []
 
 
-def test_new_endpoint_warns_how_to_recreate_the_kubeconfig():
+def test_new_endpoint_warns_about_exported_kubeconfigs():
     (warning,) = warnings(change_of(network(vip="127.0.10.6")))
     assert warning.startswith(
         "endpoint: https://127.0.10.6:6443 is not the endpoint in the kubeconfig output (https://127.0.10.5"
     )
-    assert (
-        f"`talos-stacks pulumi state delete --force '{PARENT}$talos:cluster/kubeconfig:Kubeconfig::kubeconfig'`"
-        in warning
-    )
+    assert "export it again" in warning and "state delete" not in warning
 
 
 def test_new_cluster_name_warns_of_the_effect_on_the_platform():

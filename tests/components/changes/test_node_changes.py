@@ -35,7 +35,11 @@ from tests.components.changes.support import (
             without("lab-controlplane-01", "lab-controlplane-02"),
             "nodes: lab-controlplane-01 (127.0.10.11) and lab-controlplane-02 (127.0.10.12) are missing",
         ),
-        (edit_node(0, name="lab-controlplane-09"), "nodes: lab-controlplane-01 (127.0.10.11) is missing"),
+        (
+            edit_node(0, name="lab-controlplane-09"),
+            "nodes: lab-controlplane-01 (127.0.10.11) is missing, and lab-controlplane-09 has its address, but a"
+            " control plane cannot be renamed",
+        ),
         (edit_node(1, name="lab-controlplane-2x"), "nodes: lab-controlplane-02 (127.0.10.12) is missing"),
         (
             without("lab-worker-01"),

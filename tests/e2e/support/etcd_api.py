@@ -91,3 +91,10 @@ async def read_canaries(identity: EtcdIdentity, address: str) -> list[int]:
     values = await _connect(identity, address).range("canary/")
     assert all(value == key.encode() * 50 for key, value in values.items())
     return [int(key.removeprefix("canary/")) for key in values]
+
+
+async def raise_alarm(identity: EtcdIdentity, address: str, kind: str) -> None:
+    """Raise an alarm for the member at an address."""
+    member = _connect(identity, address)
+    owner = (await member.header())["member_id"]
+    await member.call("/v3/maintenance/alarm", {"action": "ACTIVATE", "alarm": kind, "memberID": owner})

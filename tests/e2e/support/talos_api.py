@@ -118,9 +118,9 @@ async def wipe_ephemeral(config: str, address: str) -> None:
         await client.reset(graceful=False, reboot=True, labels=("EPHEMERAL",))
 
 
-async def reset_node(config: str, address: str) -> None:
+async def reset_node(config: str, address: str, graceful: bool = True) -> None:
     async with _connect(config, address) as client:
-        await client.reset(graceful=True, reboot=True)
+        await client.reset(graceful=graceful, reboot=True)
 
 
 async def upgrade_talos(config: str, address: str, image: str) -> None:

@@ -25,6 +25,8 @@ from talos_stacks.machineconfig.schematic import installed_release, installed_sc
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.identity import certificate_expiry
 from talos_stacks.releases.versions import ImageRef
+from talos_stacks.releases.compatibility import is_kubernetes_step
+from talos_stacks.releases.versions import Version, image_version
 from talos_stacks.topology import Node, Topology
 
 APPLIED, STAGED, TRIED, DIFFERS = "applied", "staged", "tried", "differs"
@@ -108,14 +110,32 @@ class DesiredState:
         if self.state is None or self.error_summary:
             return
         final = self.finals[node.name]
-        if report.active and report.active != final and _has_other_images(report.active, final):
-            yield f"change Kubernetes to {topology.versions.kubernetes}"
+        if (
+            report.active
+            and report.active != final
+            and _has_other_images(report.active, final)
+            and not self.blocking_kubernetes(node, report)
+        ):
+            is_drift = not _has_other_images(self.state.configurations.get(node.name) or report.active, final)
+            yield f"change Kubernetes to {topology.versions.kubernetes}" + (", with --refresh" if is_drift else "")
         if node.name not in self.state.configurations:
             yield "apply its first machine config"
         elif report.maintenance:
             yield f"apply its machine config again, with --refresh and {RECONFIGURE}={node.name}"
         elif (applied := self.state.configurations[node.name]) and not self._is_same(node, final, applied):
             yield "update its machine config"
+
+    def blocking_kubernetes(self, node: Node, report: NodeReport) -> Version | None:
+        """Return the Kubernetes version on a node if `up` cannot go from there to the desired one."""
+        final = self.finals.get(node.name)
+        if not final or not report.active or report.active == final:
+            return None
+        active = images(report.active)
+        for component, image in images(final).items():
+            running, desired = image_version(active.get(component, image)), image_version(image)
+            if running and desired and not is_kubernetes_step(running, desired):
+                return running
+        return None
 
     def certificate_expiries(self) -> dict[str, datetime]:
         """Return the expiry of the certificates that do not renew themselves: the CAs and the stored credentials."""

@@ -58,6 +58,7 @@ class Status:
         }
         findings = (
             *_file_findings(desired),
+            *_version_findings(desired, observed),
             *_node_findings(topology, observed),
             *gateway.findings(stack, topology, observed.open_ports, observed.machines),
             *_row_findings(nodes, is_updating),
@@ -179,6 +180,15 @@ def _file_findings(desired: DesiredState) -> Iterator[str]:
         yield f"{name}: the creation of its VM failed, so `up` replaces it: {error}"
 
 
+def _version_findings(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
+    for node in desired.topology.nodes:
+        if running := desired.blocking_kubernetes(node, observed.machines[node.name]):
+            yield (
+                f"{node.name}: runs Kubernetes {running}, which `up` cannot change to"
+                f" {desired.topology.versions.kubernetes}; set versions.kubernetes to {running}"
+            )
+
+
 def _node_findings(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
     """Yield the problems that nodes report, and the nodes that do not respond."""
     for node in topology.nodes:
@@ -276,7 +286,8 @@ def _kubernetes_findings(topology: Topology, observed: ClusterObservation) -> It
 def _expiry_findings(expiries: Mapping[str, datetime]) -> Iterator[str]:
     for name, expiry in expiries.items():
         if expiry - datetime.now(UTC) < _EXPIRY_WARNING:
-            yield f"{name} expires on {_format_date(expiry)}"
+            verb = "expired" if expiry < datetime.now(UTC) else "expires"
+            yield f"{name} {verb} on {_format_date(expiry)}"
 
 
 def _format_date(expiry: datetime | None) -> str | None:

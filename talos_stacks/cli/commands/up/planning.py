@@ -9,6 +9,7 @@ from talos_stacks.cli.commands.preview.changes import Preview, summarize
 from talos_stacks.cli.commands.preview.pulumi_preview import PulumiPreview, run_preview
 from talos_stacks.cli.commands.up.fingerprint import Fingerprint
 from talos_stacks.cli.commands.up.preparation import open_stack
+from talos_stacks.cli.commands.up.renaming import follow_new_name
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.output.terminal import print_result
 from talos_stacks.cli.project.stackfile import StackFile
@@ -81,7 +82,12 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
         return plan
     print_result(f"==> previewing {stack.name}")
     sys.stdout.flush()
-    preview, changes = _preview(plan)
+    try:
+        preview, changes = _preview(plan)
+    except CliError as error:
+        if follow_new_name(stack, state, str(error), yes=request.yes):
+            return plan_update(request)
+        raise
     if request.refresh and changes.edits(overwritten=False):
         # Only now is it known which nodes need their config again, and the program must check those steps too.
         edited = sorted({name for edit in changes.edited for name in edit.machines})

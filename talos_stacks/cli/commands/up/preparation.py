@@ -32,7 +32,7 @@ def prepare(stack: StackFile, target: PulumiStack, *, yes: bool, may_create: boo
     """Return the state of a stack that exists and that no update holds. Raises CliError and PulumiError."""
     holders = current_holders(target)
     require_dead_holders(target, holders, force=False)
-    _ask_for_passphrase(stack, target)
+    ask_for_passphrase(stack, target)
     try:
         deployment = None if holders else target.deployment()
     except PulumiError as error:
@@ -73,7 +73,7 @@ def ask(question: str, refusal: str, *, yes: bool) -> None:
             raise CliError(refusal)
 
 
-def _ask_for_passphrase(stack: StackFile, target: PulumiStack) -> None:
+def ask_for_passphrase(stack: StackFile, target: PulumiStack) -> None:
     """Ask once, as Pulumi would, because none of the Pulumi commands that follow can."""
     if sys.stdin.isatty() and target.setting("encryptionsalt") and not _has_passphrase():
         os.environ[_PASSPHRASE] = getpass.getpass(f"Passphrase of {stack.name}: ")
@@ -89,8 +89,8 @@ def _create(stack: StackFile, target: PulumiStack, *, yes: bool) -> None:
     if target.setting("encryptionsalt") or target.setting("encryptedkey"):
         # A second state for the same machines would have other secrets.
         raise CliError(
-            f"{missing}, but {stack.path.name} has the key of an existing stack; log in to its backend, or list the"
-            f" backups of a lost state with `talos-stacks recover --stack {stack.name}`. If the stack is new, create it"
+            f"{missing}, but {stack.path.name} has the key of an existing stack; log in to its backend, or get a"
+            f" lost state back with `talos-stacks recover --stack {stack.name}`. If the stack is new, create it"
             f" with `talos-stacks pulumi stack init {stack.name}`{labs.running_lab_hint(stack)}"
         )
     if not (url.startswith("http") or target.creation_options() or _has_passphrase()):

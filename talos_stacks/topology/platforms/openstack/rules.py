@@ -2,8 +2,9 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from talos_stacks.findings import NOTHING, Finding
+from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.topology.kubeadm import machine_address_path
+from talos_stacks.topology.platforms.base import missing_ids, not_importable
 from talos_stacks.topology.platforms.openstack.node import OpenStackNode
 from talos_stacks.topology.platforms.openstack.settings import OpenStackSettings
 from talos_stacks.topology.topology import Topology
@@ -216,3 +217,24 @@ def check_volume_sizes(topology: Topology) -> Iterator[Finding]:
                 path = ("nodes", index, "volumes", name, "size")
                 yield Finding.at(path, volume.size, message, f"use another size, such as {volume.size + 1}")
             by_size.setdefault(volume.size, name)
+
+
+def import_obstacles(topology: Topology) -> Iterator[Finding]:
+    """Yield each key that must name an existing resource before a lost state is rebuilt."""
+    settings, name = _settings(topology), topology.name
+    lookups: dict[Path, str] = {}
+    if settings.network is None:
+        lookups["platform", "network"] = f"`id` and `subnet` from `openstack network show {name}`"
+    if topology.network.vip and not settings.vip_port:
+        lookups["platform", "vipPort"] = f"the ID from `openstack port show {name}-vip`"
+    for _, node in _nodes(topology):
+        location = topology.place_of(node)
+        if not node.adopt:
+            lookups[*location, "adopt"] = f"the ID from `openstack server show {node.name}`"
+        if not node.port:
+            lookups[*location, "port"] = f"the ID from `openstack port list --server {node.name}`"
+        for key in (key for key, volume in node.volumes.items() if not volume.adopt):
+            lookups[*location, "volumes", key, "adopt"] = f"the ID from `openstack volume show {node.name}-{key}`"
+    yield from missing_ids(lookups)
+    if settings.load_balancer or settings.load_balancer_pool:
+        yield not_importable("loadBalancer" if settings.load_balancer else "loadBalancerPool")

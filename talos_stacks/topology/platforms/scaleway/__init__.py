@@ -39,6 +39,7 @@ PLATFORM = PlatformKind(
     image_formats={"qcow2": "qcow2"},
     secrets=("scalewayAccessKey", "scalewaySecretKey"),
     cluster_secrets=("scalewayClusterAccessKey", "scalewayClusterSecretKey"),
+    import_obstacles=rules.import_obstacles,
     claims=rules.exclusive_resources,
     reboots={"type": "type"},
 )

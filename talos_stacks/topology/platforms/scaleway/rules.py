@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import IPv4Address, IPv4Network
 
 from talos_stacks.findings import NOTHING, Finding, Path, format_path
+from talos_stacks.topology.platforms.base import missing_ids, not_importable
 from talos_stacks.topology.platforms.scaleway.node import ScalewayNode, volume_entries
 from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings
 from talos_stacks.topology.port_forwards import forwarded_addresses
@@ -195,3 +196,29 @@ def check_volume_names(topology: Topology) -> Iterator[Finding]:
             if owners.setdefault(name, owner) != owner:
                 message = f"would be named {name} at Scaleway, like {owners[name]}"
                 yield Finding.at(("nodes", index, *key_path), NOTHING, message, "rename the volume")
+
+
+def import_obstacles(topology: Topology) -> Iterator[Finding]:
+    """Yield each key that must name an existing resource before a lost state is rebuilt."""
+    settings = _settings(topology)
+    lookups: dict[Path, str] = {}
+    if settings.makes_a_network:
+        lookups["platform", "privateNetwork"] = f"the ID from `scw vpc private-network list name={topology.name}`"
+    if not settings.image_bucket:
+        lookups["platform", "imageBucket"] = f"a new name, or delete and name {settings.bucket_of(topology.name)}"
+    for _, node in _nodes(topology):
+        location = topology.place_of(node)
+        if not node.adopt:
+            lookups[*location, "adopt"] = (
+                f"`id` from `scw instance server list name={node.name}`, `privateNic` from"
+                " `scw instance private-nic list server-id=ID` and `address` from `scw ipam ip list`"
+            )
+        for name, key_path, volume in volume_entries(node):
+            if not volume.adopt:
+                lookups[*location, *key_path, "adopt"] = f"the ID from `scw block volume list name={name}`"
+    yield from missing_ids(lookups)
+    if settings.load_balancer:
+        yield not_importable("loadBalancer")
+    if settings.port_forward_mode is True:
+        hint = "set it to during-up until the state is rebuilt"
+        yield Finding.at(("platform", "talosApi", "open"), True, "would create the existing PAT rules again", hint)

@@ -1,0 +1,30 @@
+"""Uncordon the nodes that an interrupted update or command left cordoned."""
+
+import argparse
+
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.output.terminal import warn
+from talos_stacks.pulumi_cli.stack import PulumiStack
+from talos_stacks.pulumi_state import DeployedCluster, StateIndex
+
+
+def uncordon(target: PulumiStack) -> list[str]:
+    """Remove our cordons from the healthy nodes, and return a line for each. A failure is only a warning."""
+    if not DeployedCluster.of(StateIndex.of_deployment(target.deployment())).is_bootstrapped:
+        return []
+    from talos_stacks.cli.deployed.cluster_context import load_context, run_async  # these are slow to import
+    from talos_stacks.cli.deployed.outages import CommandLock
+    from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
+    from talos_stacks.topology.stackfile import StackFileError
+
+    lines: list[str] = []
+    try:
+        context = load_context(argparse.Namespace(stack=target.short_name, project=target.folder, talosconfig=None))
+        addresses = {str(node.address) for node in (*context.topology.nodes, *context.topology.retiring)}
+        arguments = addresses, context.members, context.credentials, lines.append, Occasion.RECOVERY
+        with CommandLock(context, "no node was uncordoned", target.executable).held():
+            if not run_async(lambda: remove_leftover_cordons(*arguments)):
+                raise CliError("no API server is ready")
+    except (CliError, StackFileError) as error:
+        warn(f"nodes may stay cordoned until the next `talos-stacks up`: {error}")
+    return lines

@@ -1,0 +1,111 @@
+"""Rebuild a lost state: store the running cluster's secrets in the stack's config, and run an update that imports."""
+
+import argparse
+from typing import Any
+
+from talos_stacks.cli.commands.recover.running_cluster import MANUAL, read_secrets
+from talos_stacks.cli.commands.up.planning import UpdateRequest, plan_update
+from talos_stacks.cli.commands.up.preparation import ask, ask_for_passphrase
+from talos_stacks.cli.commands.up.stack_update import apply_update
+from talos_stacks.cli.deployed import backend, state
+from talos_stacks.cli.deployed.cluster_context import load_topology
+from talos_stacks.cli.deployed.labs import resume_command
+from talos_stacks.cli.deployed.pulumi import as_cli_error
+from talos_stacks.cli.deployed.running_configs import read_talosconfig
+from talos_stacks.cli.errors import CliError
+from talos_stacks.cli.options import selected_stack
+from talos_stacks.cli.output.terminal import print_result
+from talos_stacks.cli.project.stackfile import StackFile
+from talos_stacks.clients.talos import Credentials
+from talos_stacks.findings import join_names, plural
+from talos_stacks.machinery import Bundle
+from talos_stacks.machinery.secrets import write_secrets_yaml
+from talos_stacks.migration.lost_state import RECOVERED_SECRETS_KEY, check_rebuildable
+from talos_stacks.pulumi_cli import port_forwards, recover
+from talos_stacks.pulumi_cli.stack import PulumiError, PulumiStack
+from talos_stacks.pulumi_cli.stack_errors import CORRUPT_STATE, NO_STACK
+from talos_stacks.pulumi_state import StateIndex, tokens
+from talos_stacks.topology import Topology
+
+
+def rebuild(target: PulumiStack, options: argparse.Namespace) -> int:
+    """Rebuild the state, or resume that, and return the exit code. Raises CliError."""
+    stack, credentials = selected_stack(options), read_talosconfig(options.talosconfig)
+    topology, deployment = load_topology(stack), _readable_deployment(stack, target)
+    if StateIndex.of_deployment(deployment or {}).cluster.only(tokens.KUBECONFIG):
+        if not stack.is_missing(RECOVERED_SECRETS_KEY):
+            backend.remove_secret(stack, RECOVERED_SECRETS_KEY)
+        print_result(f"the state of {stack.name} has a cluster, so there is nothing to rebuild")
+        return 0
+    if "foundation" in stack.config:
+        raise CliError(f"{stack.path.name} has a foundation, which cannot be imported; see {MANUAL}#virtual-machines")
+    _confirm(stack, target, topology, yes=options.yes)
+    with as_cli_error():
+        bundle = _read_through_gateway(target, topology, credentials)
+        _prepare_state(stack, target, deployment, bundle, force=options.force)
+    if left := stack.format_findings(check_rebuildable(topology)):
+        raise CliError(
+            f"the machine secrets are saved, but the import needs these changes in {stack.path.name}; make them, and"
+            f" run this command again ({MANUAL}#virtual-machines)\n{left}"
+        )
+    command = resume_command(stack, options.project, ["recover"], ["--talosconfig", str(options.talosconfig)])
+    # Only the preview reports all differences between the VMs and the stack file at once.
+    has_vms = any(hasattr(node, "adopt") for node in topology.nodes)
+    request = UpdateRequest(selected_stack(options), command, yes=True, skip_preview=not has_vms)
+    if code := apply_update(plan_update(request)):
+        return code
+    backend.remove_secret(stack, RECOVERED_SECRETS_KEY)
+    print_result(f"rebuilt the state of {stack.name} from the running cluster")
+    return 0
+
+
+def _readable_deployment(stack: StackFile, target: PulumiStack) -> dict[str, Any] | None:
+    """Return the state, which is empty for a missing stack, or None if it is corrupt."""
+    try:
+        return target.deployment()
+    except PulumiError as error:
+        if NO_STACK.search(str(error)):
+            return {}
+        if CORRUPT_STATE.search(str(error)):
+            return None
+        raise CliError(backend.explain_failure(stack, str(error))) from None
+
+
+def _confirm(stack: StackFile, target: PulumiStack, topology: Topology, *, yes: bool) -> None:
+    print_result(
+        f"{target.backend_url()} has no complete state of {stack.name}. A new one is imported from"
+        f" {plural(len(topology.nodes), 'running node')}, and no node is changed.\n"
+        "If the state is in another backend, or `talos-stacks recover` lists a backup, use that instead."
+    )
+    ask("Rebuild the state?", "the state was not rebuilt", yes=yes)
+    ask_for_passphrase(stack, target)
+
+
+def _read_through_gateway(target: PulumiStack, topology: Topology, credentials: Credentials) -> Bundle:
+    """Return the secrets. The stack is created early only if its config has the key that opens the gateway."""
+    if topology.platform.port_forward_mode != "during-up":
+        return read_secrets(topology, credentials)
+    recover.create_if_missing(target)
+    with port_forwards.open_ports(target):
+        return read_secrets(topology, credentials)
+
+
+def _prepare_state(
+    stack: StackFile, target: PulumiStack, deployment: dict[str, Any] | None, bundle: Bundle, *, force: bool
+) -> None:
+    """Leave an unlocked state that is empty or has this cluster's secrets, and a config that asks for the import."""
+    resources = StateIndex.of_deployment(deployment or {}).cluster
+    has_other_secrets = resources.only(tokens.SECRETS) and state.read(stack).bundle.cluster_id != bundle.cluster_id
+    if has_other_secrets and resources.machines:
+        raise CliError(
+            f"an update after the loss has given {stack.name} new secrets, and VMs for"
+            f" {join_names(list(resources.machines))}; delete any duplicate VMs on the platform, run"
+            f" `talos-stacks pulumi stack rm {stack.name} --force --preserve-config`, and then this command again"
+        )
+    if deployment is None or has_other_secrets:
+        recover.replace_state(target, {}, force)
+        print_result("==> discarded a state that was unreadable or had other secrets than the cluster")
+    recover.create_if_missing(target)
+    backend.set_secret(stack, RECOVERED_SECRETS_KEY, write_secrets_yaml(bundle))
+    if force:  # the update itself removes only a lock whose holder is known to be dead
+        recover.recover(target, force)

@@ -1,0 +1,30 @@
+"""Turn a stack into the import of its own running cluster, after its state was lost."""
+
+from collections.abc import Iterator
+
+from talos_stacks.findings import NOTHING, Finding
+from talos_stacks.migration.secrets_source import MACHINE_SECRETS_KEY
+from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.platforms import PLATFORMS
+
+RECOVERED_SECRETS_KEY = "recoveredSecrets"
+"""The stack secret with the running cluster's secrets.yaml. While it is set, every update is an import."""
+
+
+def check_rebuildable(topology: Topology) -> Iterator[Finding]:
+    """Yield what the stack file needs before an import, so that nothing is created a second time."""
+    if topology.migration:
+        hint = "remove it, and the nodes that do not run Talos yet, until the state is rebuilt"
+        yield Finding.at(("kubeadm",), NOTHING, "would continue the migration", hint)
+    yield from PLATFORMS[topology.platform.kind].import_obstacles(topology)
+
+
+def as_import(topology: Topology) -> Topology:
+    """Return the topology that imports its secrets and its VMs, and restores no snapshot."""
+    secrets = topology.secrets.model_copy(update={"generate": False, "import_from": MACHINE_SECRETS_KEY})
+    return topology.with_each_node(_adopted).model_copy(update={"secrets": secrets, "bootstrap_given": None})
+
+
+def _adopted(node: Node) -> Node:
+    """``adopt`` is a flag where the stack file identifies the VM anyway. Elsewhere, the user supplies an ID."""
+    return node.model_copy(update={"adopt": True}) if getattr(node, "adopt", None) is False else node

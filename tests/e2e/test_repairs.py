@@ -1,0 +1,144 @@
+"""Repairs that need a whole stack: a lost state, a full etcd, a lost control plane disk, and new names."""
+
+import json
+import re
+import shutil
+
+import pytest
+
+from talos_stacks.lifecycle.snapshots import keys
+from tests.e2e.support import etcd_api
+from tests.e2e.support.rehearsal import Rehearsal, kind_and_name
+from tests.e2e.support.small import small_cluster
+from tests.e2e.support.talos_api import reset_node
+from tests.waiting import eventually
+
+pytestmark = pytest.mark.stack
+
+DISRUPTIVE_EVENTS = {"boot", "deleted", "etcd-bootstrap", "installed", "power-off", "registered", "reset"}
+CONTROL_PLANE, ADDRESS = "small-controlplane", "10.30.0.111"
+
+
+def use_small_cluster(rehearsal: Rehearsal, kind: str, **settings: object) -> None:
+    rehearsal.topology = small_cluster(kind) | {"rollout": {"timeout": 60}} | settings
+    rehearsal.save()
+
+
+class LostState:
+    """Deletes the state and its backups, and keeps a talosconfig."""
+
+    def __init__(self, rehearsal: Rehearsal) -> None:
+        self._rehearsal, self._talosconfig = rehearsal, rehearsal.project / "talosconfig"
+        self._talosconfig.write_text(rehearsal.talosconfig())
+        self._configs, self._since = rehearsal.configurations(), len(rehearsal.journal())
+        for folder in ("stacks", "backups", "history"):
+            shutil.rmtree(rehearsal.run.folder / "state/.pulumi" / folder, ignore_errors=True)
+
+    def recover(self, *, fails: bool = False) -> str:
+        return self._rehearsal.cli("recover", "--talosconfig", str(self._talosconfig), "--yes", fails=fails)
+
+    def assert_nothing_changed(self) -> None:
+        assert self._rehearsal.steps() == {}
+        has_same_configs = self._rehearsal.configurations() == self._configs  # a diff would show their secrets
+        assert has_same_configs
+        assert DISRUPTIVE_EVENTS.isdisjoint(entry["event"] for entry in self._rehearsal.journal()[self._since :])
+
+
+def test_lost_state_is_rebuilt_with_its_vms_and_rotated_secrets(rehearsal: Rehearsal) -> None:
+    use_small_cluster(rehearsal, "proxmox", secrets={"rotations": {"talos": 1, "token": 1}})
+    with rehearsal.deployed():
+        lost = LostState(rehearsal)
+        assert "--talosconfig FILE` rebuilds the state" in rehearsal.cli("recover", fails=True)
+        assert "rebuilt the state" in lost.recover()
+        lost.assert_nothing_changed()
+        assert "nothing to rebuild" in lost.recover()
+
+
+@pytest.mark.exhaustive
+def test_rebuild_discards_new_secrets_and_stops_at_a_pending_change(rehearsal: Rehearsal) -> None:
+    use_small_cluster(rehearsal, "bare-metal")
+    with rehearsal.deployed():
+        lost = LostState(rehearsal)
+        rehearsal.pulumi("stack", "init", rehearsal.stack)
+        use_small_cluster(rehearsal, "bare-metal", rollout={"timeout": 5})
+        rehearsal.up(fails=True)
+        use_small_cluster(rehearsal, "bare-metal")
+        rehearsal.patch("all/90-pending.yaml", "machine: {env: {PENDING: 'yes'}}\n")
+        output = lost.recover(fails=True)
+        assert "discarded a state" in output and "has another config in machine.env" in output
+        (rehearsal.project / "patches/all/90-pending.yaml").unlink()
+        lost.recover()
+        lost.assert_nothing_changed()
+
+
+def add_openstack_ids(topology, ids):
+    topology["platform"]["network"] = {"id": ids["Network network"], "subnet": ids["Subnet subnet"]}
+    del topology["platform"]["externalNetwork"]
+    for node in topology["nodes"]:
+        node |= {"adopt": ids[f"Instance {node['name']}"], "port": ids[f"Port {node['name']}"]}
+
+
+def add_scaleway_ids(topology, ids):
+    topology["platform"] |= {"privateNetwork": ids["PrivateNetwork network"], "imageBucket": "new-images"}
+    del topology["platform"]["gateway"]["ip"]
+    topology["platform"]["gateway"]["id"] = ids["PublicGateway gateway"]
+    kinds = {"id": "Server", "privateNic": "PrivateNic", "address": "Ip"}
+    for node in topology["nodes"]:
+        node["adopt"] = {key: ids[f"{kind} {node['name']}"] for key, kind in kinds.items()}
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize(("kind", "add_ids"), [("openstack", add_openstack_ids), ("scaleway", add_scaleway_ids)])
+def test_cloud_gets_no_second_cluster_while_ids_are_missing(rehearsal: Rehearsal, kind, add_ids) -> None:
+    use_small_cluster(rehearsal, kind)
+    if kind == "scaleway":
+        rehearsal.topology["platform"]["talosApi"] = {"open": "during-up"}
+        rehearsal.engine = ("talos-stacks-pulumi",)
+        rehearsal.save()
+    with rehearsal.deployed():
+        ids = {kind_and_name(item["urn"]): item.get("id", "").rpartition("/")[2] for item in rehearsal.state()}
+        lost = LostState(rehearsal)
+        for output in (lost.recover(fails=True), rehearsal.up(fails=True)):
+            assert "nodes[1].adopt: is missing, so the resource would be created again" in output
+        add_ids(rehearsal.topology, ids)
+        rehearsal.save()
+        lost.recover()
+        lost.assert_nothing_changed()
+
+
+@pytest.mark.exhaustive
+def test_quota_is_raised_during_the_alarm_and_a_lost_disk_is_restored(rehearsal: Rehearsal, tmp_path) -> None:
+    identity, snapshot = tmp_path / "identity", str(tmp_path / "snapshot.db.age")
+    identity.write_text(keys.new_identity())
+    backup = {"recipients": [keys.recipient_of(identity.read_text())], "to": "backups"}
+    use_small_cluster(rehearsal, "bare-metal", backup=backup)
+    with rehearsal.deployed():
+        since = len(rehearsal.journal())
+        rehearsal.call(etcd_api.raise_alarm, etcd_api.talos_identity(rehearsal.run.folder), ADDRESS, "NOSPACE")
+        quota = {"cluster": {"etcd": {"extraArgs": {"quota-backend-bytes": "4294967296"}}}}
+        rehearsal.patch("controlplane/90-quota.yaml", json.dumps(quota))
+        assert "etcd has a NOSPACE alarm" in rehearsal.cli("up", "--yes")
+        assert rehearsal.machines_with("boot", since) == [CONTROL_PLANE]
+        assert "cleared the NOSPACE alarm" in rehearsal.cli("etcd", "disarm")
+
+        rehearsal.cli("etcd", "snapshot", "--out", snapshot)
+        rehearsal.call(reset_node, rehearsal.talosconfig(), ADDRESS, False)
+        eventually(lambda: rehearsal.machines_with("maintenance", since), what="maintenance mode")
+        with rehearsal.confirming(CONTROL_PLANE):
+            rehearsal.cli("etcd", "restore", snapshot, "--identity", str(identity), "--yes")
+        assert rehearsal.machines_with("etcd-restored") == [CONTROL_PLANE] and rehearsal.steps() == {}
+
+
+@pytest.mark.exhaustive
+def test_new_name_and_endpoint_need_no_manual_state_edit(rehearsal: Rehearsal) -> None:
+    nodes, old = small_cluster("proxmox")["nodes"][:1], f"https://{ADDRESS}:6443"
+    use_small_cluster(rehearsal, "proxmox", nodes=nodes)
+    with rehearsal.deployed():
+        arguments = {"service-account-issuer": old, "api-audiences": old}
+        rehearsal.patch("controlplane/90-issuer.yaml", json.dumps({"cluster": {"apiServer": {"extraArgs": arguments}}}))
+        rehearsal.topology["network"]["vip"] = "10.30.0.5"
+        rehearsal.topology["name"] = "renamed"
+        rehearsal.save()
+        assert "renamed small to renamed in the state" in rehearsal.cli("up", "--yes")
+        servers = re.findall(r"server: (\S+)", rehearsal.kubeconfig())
+        assert servers == ["https://10.30.0.5:6443"]
