@@ -5,6 +5,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from talos_stacks.clients.talos import Client
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.pulumi_cli.stack import PulumiStack
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
@@ -62,6 +63,16 @@ async def test_full_database_is_defragmented_although_a_member_is_dead(commands)
     await member(lab, "cp1").put("writable", b"again")
     await dead.power_on()
     await until(lambda: is_healthy(lab, dead.name), "the member is back")
+
+
+async def test_truncated_copy_of_a_database_is_not_stored(commands, monkeypatch):
+    async def first_pages(client, path):
+        yield (await client.read(path))[:8192]
+
+    await succeed(commands, "etcd", "snapshot", "--copy-from", "cp1", "--out", str(commands.folder / "whole"))
+    monkeypatch.setattr(Client, "download", first_pages)
+    assert "truncated after 8192 bytes" in await fail(commands, "etcd", "snapshot", "--copy-from", "cp1")
+    assert not list((commands.folder / "backups").iterdir())
 
 
 async def test_rejoin_repairs_the_corrupt_member_and_no_other(commands):

@@ -1,6 +1,8 @@
 """Make a snapshot from a member's database file, which needs neither quorum nor a running etcd."""
 
 import hashlib
+import math
+import struct
 from collections.abc import AsyncIterator, Sequence
 
 from talos_stacks.clients.talos import Credentials, TalosError
@@ -11,6 +13,9 @@ from talos_stacks.lifecycle.snapshots.create import StoredSnapshot
 from talos_stacks.lifecycle.snapshots.encryption import encrypt
 from talos_stacks.lifecycle.snapshots.errors import BrokenStreamError, SnapshotError
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+
+_META = struct.Struct("<24xI28xQ")
+"""The page size and the number of used pages in bbolt's first meta page (internal/common/meta.go)."""
 
 
 async def copy_database(
@@ -37,8 +42,13 @@ async def copy_database(
 
 
 async def _with_hash(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    digest = hashlib.sha256()
+    """Append the hash of a snapshot. Talos only logs a read error, so the file's header must show that it is whole."""
+    digest, header, size = hashlib.sha256(), b"", 0
     async for chunk in chunks:
         digest.update(chunk)
+        header += chunk[: _META.size - len(header)]
+        size += len(chunk)
         yield chunk
+    if size < _META.size or size < math.prod(_META.unpack(header)):
+        raise BrokenStreamError(f"the file is truncated after {size} bytes; use another member")
     yield digest.digest()

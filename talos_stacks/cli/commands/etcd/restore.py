@@ -3,7 +3,7 @@
 import argparse
 import json
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -134,7 +134,7 @@ async def _clear_control_planes(
     # Without a leader, no update makes progress, and the lock of a failed one must not delay the repair.
     lock = CommandLock(context) if _has_leader(observations) else None
     backup = RestoreBackup(context, observations, _age_identity(options, context))
-    _confirm(options, context, observations, database, backup)
+    _confirm(options, context, observations, database, backup.describe())
     if lock:
         locks.enter_context(lock.held())
     if not await backup.save():
@@ -191,7 +191,7 @@ def _confirm(
     context: ClusterContext,
     observations: Sequence[EtcdDataObservation],
     database: SnapshotVerifier,
-    backup: RestoreBackup,
+    notes: Iterable[str] = (),
 ) -> None:
     """Describe the restore and ask for confirmation. Raises CliError without it."""
     names = [node.name for node in context.topology.controlplanes]
@@ -202,7 +202,7 @@ def _confirm(
         )
     lines = [f"{options.snapshot}: {database.size} bytes, sha256 {database.sha256[:16]}", *map(str, observations)]
     lines.append("all of these nodes will lose their etcd data, which is replaced with the snapshot")
-    lines += [*backup.describe(), *_warnings(context, observations)]
+    lines += [*notes, *_warnings(context, observations)]
     confirm(options, "\n".join(lines), context.topology.name)
 
 

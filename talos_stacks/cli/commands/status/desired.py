@@ -24,9 +24,8 @@ from talos_stacks.machineconfig.plan import checked_plan
 from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.identity import certificate_expiry
-from talos_stacks.releases.versions import ImageRef
 from talos_stacks.releases.compatibility import is_kubernetes_step
-from talos_stacks.releases.versions import Version, image_version
+from talos_stacks.releases.versions import ImageRef, Version, image_version
 from talos_stacks.topology import Node, Topology
 
 APPLIED, STAGED, TRIED, DIFFERS = "applied", "staged", "tried", "differs"
