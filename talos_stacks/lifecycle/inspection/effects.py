@@ -123,7 +123,7 @@ UNCHECKED = (
     Effect(
         "program settings",
         "name versions.{contract,contractProof,withoutDefaults,allowUntested} rollout.* backup.* waivers.* data"
-        " nodes.{count,from,data} roles.{nodes,workersAtOnce} zones.{data,nodes,storage}",
+        " extends nodes.{count,from,data} roles.{nodes,workersAtOnce} zones.{data,nodes,storage}",
         "They control talos-stacks or its templates.",
     ),
 )
