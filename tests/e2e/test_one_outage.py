@@ -79,7 +79,7 @@ def test_config_that_breaks_a_node_in_its_upgrade_can_be_reverted(rehearsal: Reh
     rehearsal.topology["versions"]["talos"] = "v1.13.10"
     rehearsal.save()
     routes = ", ".join(f"{{network: 127.0.10.{host}/32, gateway: 127.0.10.99}}" for host in (5, 11))
-    link = f"{{interface: eth0, addresses: [127.0.10.21/24], routes: [{routes}]}}"
+    link = f"{{interface: eth0, routes: [{routes}]}}"
     rehearsal.patch(f"node/{DEAD}/70-test.yaml", f"machine: {{env: {{A: b}}, network: {{interfaces: [{link}]}}}}")
     since = len(rehearsal.journal())
     output = rehearsal.up(fails=True)
