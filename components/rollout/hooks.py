@@ -9,24 +9,19 @@ is not registered. It takes the names of all other hooks here from the running p
 """
 
 import asyncio
-from collections import defaultdict
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
-from contextlib import AsyncExitStack
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 import pulumi
 
-from talos_stacks import progress
 from talos_stacks.clients.talos import Credentials
-from talos_stacks.health.polling import WaitOptions, report_heartbeats
-from talos_stacks.health.probes import NODE_PROBE
+from talos_stacks.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.blank_machines import blank_machines
-from talos_stacks.lifecycle.node.spec import NodeRef, Task
-from talos_stacks.lifecycle.node.task_inputs import task_fields
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
-from talos_stacks.lifecycle.rollout.scheduler import NodeChange, NodeStep, RolloutScheduler
+from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutScheduler
 from talos_stacks.lifecycle.rollout.steps import Step, StepKind
 from talos_stacks.lifecycle.rollout.unhealthy_first import HealthSurvey
 from talos_stacks.machineconfig import NodeFacts
@@ -39,15 +34,16 @@ from ..changes.config_impact import config_in
 from ..relay.trust import NodeTrust
 from ..state.deployed import DeployedState
 from .config_apply import ConfigApplySteps
-from .context import NodeTurn, RolloutContext, log_progress
+from .context import RolloutContext, log_progress
 from .dead_member import remove_dead_member
 from .firewall_access import FirewallAccess
 from .hardware_gate import HardwareGate
 from .machine_change import MachineChangeSteps, PowerBehavior, describe_stopped_machine
 from .migration_gates import MigrationGates
 from .planner import Planner
-from .registry import NodeRegistry, wait_for_steps
+from .registry import NodeRegistry
 from .server_gate import ServerGate
+from .turns import NodeTurns
 from .upgrade_preflight import UpgradePreflight
 from .workload_gate import WorkloadGate
 
@@ -144,8 +140,15 @@ class Rollout:
         self._uncordoning = asyncio.Lock()
         self._has_started_upgrades = False
         self._early_configs_repaired = Once(self._repair_early_configs)
-        self._turns: defaultdict[str, NodeTurn] = defaultdict(NodeTurn)
-        self._taken_early: set[tuple[str, StepKind]] = set()
+        self._turns = NodeTurns(
+            context,
+            self.planner,
+            self._scheduler,
+            self.probe,
+            self.workload,
+            effects=lambda: self._effects,
+            network=lambda: self._network,
+        )
 
     @cached_property
     def _effects(self) -> "EffectGate":
@@ -184,7 +187,7 @@ class Rollout:
             ],
             after_create=[pulumi.ResourceHook("health gate after join", self._after_join)],
             after_update=[pulumi.ResourceHook("health gate after config change", self._after_config_change)],
-            on_error=[pulumi.ErrorHook("a node failed", self._on_error)],
+            on_error=[pulumi.ErrorHook("a node failed", self._turns.fail)],
         )
 
     @cached_property
@@ -197,7 +200,7 @@ class Rollout:
             before_update=[before],
             after_create=[after],
             after_update=[after],
-            on_error=[pulumi.ErrorHook("an upgrade failed", self._on_error)],
+            on_error=[pulumi.ErrorHook("an upgrade failed", self._turns.fail)],
         )
 
     def server_gate(self, trust: NodeTrust, config: pulumi.Config) -> ServerGate:
@@ -288,9 +291,9 @@ class Rollout:
             try:
                 await self._acquire_for_machine_change(args, node)
             except BaseException:
-                await self._end_provider_step(node)
+                await self._turns.end_provider_step(node)
                 raise
-        self._start_heartbeat(node)
+        self._turns.start_heartbeat(node)
 
     async def _acquire_for_machine_change(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
         if node.is_controlplane and self._accepts_outage and not await self.probe.is_configured(node):
@@ -304,12 +307,11 @@ class Rollout:
         if StepKind.UPGRADE in turn.shared:
             drained = await self._start_upgrades()
         machines = {name: machine.resources for name, machine in self.registry.machines.items()}
-        change = await self._change(node, StepKind.MACHINE, lambda name: machines.get(name, ()))
-        change, prepare = (
-            replace(change, kind=_kind_of(StepKind.MACHINE, turn), nodes=None, takes_down=powers_off),
-            partial(self._prepare_machine, args),
+        change = await self._turns.describe(node, StepKind.MACHINE, lambda name: machines.get(name, ()))
+        change, prepare = replace(change, takes_down=powers_off), partial(self._prepare_machine, args)
+        await self._scheduler.acquire(
+            node, prepare, check_quorum=self._turns.lock_quorum, interrupted=drained, change=change
         )
-        await self._scheduler.acquire(node, prepare, check_quorum=self._lock_quorum, interrupted=drained, change=change)
 
     async def _steps_after_power_off(self, node: Node) -> dict[StepKind, Step]:
         """Return the steps that share the drain of a machine change, unless that could hold up a repair."""
@@ -329,26 +331,9 @@ class Rollout:
                 return {}
         return shared
 
-    async def _change(
-        self, node: Node, kind: StepKind, resources_of: Callable[[str], Iterable[pulumi.Resource | None]]
-    ) -> NodeChange:
-        """Describe a node's step to the scheduler. A migration has its own order."""
-
-        async def wait_until_done(name: str) -> None:
-            if name in self._state.joined:
-                await wait_for_steps(filter(None, resources_of(name)))
-
-        plan = await self.planner.plan()
-        step = next((step for step in plan.steps.get(node.name, ()) if step.kind is kind), None)
-        soaked_as = _kind_of(kind, self._turns[node.name]) if step or kind is StepKind.UPGRADE else ""
-        if self._topology.migration:
-            return NodeChange(soaked_as)
-        nodes = await self.planner.changing_nodes() if step else None
-        return NodeChange(soaked_as, wait_until_done, nodes, takes_down=bool(step and step.reboots))
-
     async def _before_upgrade(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
-        if (node.name, StepKind.UPGRADE) in self._taken_early:
+        if (node.name, StepKind.UPGRADE) in self._turns.taken_early:
             return
         if await self.etcd_exists() is False or await self._wait_for_response(node):
             return  # A new cluster, or a node in maintenance mode, has nothing to upgrade.
@@ -357,7 +342,7 @@ class Rollout:
         if shared := _shareable((await self.planner.plan()).sharing_drain(node.name, StepKind.UPGRADE)):
             self._turns[node.name].shared = {StepKind.UPGRADE: Step(StepKind.UPGRADE), **shared}
         # The upgrade runs the quorum check itself, right before the reboot.
-        change = await self._change(node, StepKind.UPGRADE, lambda name: [self.registry.releases.get(name)])
+        change = await self._turns.describe(node, StepKind.UPGRADE, lambda name: [self.registry.releases.get(name)])
         await self._scheduler.acquire(node, self._prepare_upgrade, interrupted=interrupted, change=change)
 
     async def _start_upgrades(self) -> Sequence[str]:
@@ -384,7 +369,7 @@ class Rollout:
             await self._scheduler.acquire(node, partial(self._prepare_join, args), is_joining=True)
         else:
             await self._inspect(node)
-        self._start_heartbeat(node)
+        self._turns.start_heartbeat(node)
 
     async def _before_config_change(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
@@ -396,18 +381,18 @@ class Rollout:
         elif not await self._has_config_already(node, args):
             await self._wait_for_removals()
             await self._wait_for_response(node)  # without a slot, which a joining node may need meanwhile
-            change = await self._change(node, StepKind.CONFIG, lambda name: [self.registry.applies.get(name)])
+            change = await self._turns.describe(node, StepKind.CONFIG, lambda name: [self.registry.applies.get(name)])
             prepare, drained = partial(self._prepare_apply, args), await self._left_drained()
             await self._scheduler.acquire(node, prepare, interrupted=drained, change=change)
-        self._start_heartbeat(node)
+        self._turns.start_heartbeat(node)
 
     async def _has_config_already(self, node: Node, args: pulumi.ResourceHookArgs) -> bool:
-        if (node.name, StepKind.CONFIG) in self._taken_early:
+        if (node.name, StepKind.CONFIG) in self._turns.taken_early:
             return await self._shared.has_booted(node, await config_in(args.new_inputs))
         return await self._apply.is_installer_only(node, args.new_inputs)
 
     async def _after_join(self, args: pulumi.ResourceHookArgs) -> None:
-        await self._after_change(args, first=self.probe.wait_until_installed)
+        await self._turns.finish(args, first=self.probe.wait_until_installed)
         node, migration = self._topology.node(args.name), self._topology.migration
         self.workload.record_join(node)
         if migration and any(old.address == node.address for old in migration.control_planes):
@@ -416,9 +401,9 @@ class Rollout:
     async def _after_machine_change(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)
         if await self._machine.is_running_again(node, self._turns[node.name]) is False:
-            await self._on_error(args)
+            await self._turns.fail(args)
             raise pulumi.RunError(describe_stopped_machine(node))
-        await self._after_change(args, first=self._continue_drain)
+        await self._turns.finish(args, first=self._continue_drain)
 
     async def _continue_drain(self, node: Node) -> None:
         if (turn := self._turns[node.name]).shared:
@@ -426,53 +411,10 @@ class Rollout:
             await self._shared.run(node, turn)
 
     async def _after_upgrade(self, args: pulumi.ResourceHookArgs) -> None:
-        await self._after_change(args, has_restarted=not self._turns[args.name].shared)
+        await self._turns.finish(args, has_restarted=not self._turns[args.name].shared)
 
     async def _after_config_change(self, args: pulumi.ResourceHookArgs) -> None:
-        await self._after_change(args, reconfigured=True)
-
-    async def _after_change(
-        self,
-        args: pulumi.ResourceHookArgs,
-        *,
-        first: NodeStep | None = None,
-        reconfigured: bool = False,
-        has_restarted: bool = False,
-    ) -> None:
-        """Wait until the node is healthy, and end its turn. ``first`` precedes that, if the node holds a slot."""
-        node, turn, is_healthy = self._topology.node(args.name), self._turns[args.name], False
-
-        async def settle(_: Node) -> None:
-            if first:
-                await first(node)
-            await self._network.settle(node)
-
-        await self._end_provider_step(node)
-        try:
-            await self._scheduler.release_when_healthy(
-                node,
-                ready=turn.prior.was_ready,
-                reconfigured=reconfigured,
-                has_restarted=has_restarted,
-                before=settle,
-                after=self._verify,
-            )
-            is_healthy = True
-            self._taken_early.update((node.name, kind) for kind in turn.shared)
-        finally:
-            if turn.is_powered_off and turn.shared and not is_healthy:
-                pulumi.log.warn(
-                    f"{node.name}: may be ahead of the state; if you undo this change, run `talos-stacks up --refresh`"
-                )
-            await self._uncordon(node, wait=is_healthy)
-            del self._turns[node.name]
-
-    async def _verify(self, node: Node) -> None:
-        """Wait for the config's effects. If a ready Node was taken down, also wait for the workload to recover."""
-        await self._effects.wait(node)
-        if self._turns[node.name].prior.was_serving:
-            await self._uncordon(node, wait=True)  # before the next drain, the recovery of storage pods and a soak
-            await self.workload.wait_for_recovery(node)
+        await self._turns.finish(args, reconfigured=True)
 
     async def _left_drained(self) -> Sequence[str]:
         """Return the nodes that an interrupted update has drained, if health checks may need them back first."""
@@ -483,32 +425,13 @@ class Rollout:
             node = self._topology.node(args.name)
             if not await self._machine.is_running_again(node, self._turns[node.name]):
                 pulumi.log.warn(describe_stopped_machine(node))
-            return await self._on_error(args)
+            return await self._turns.fail(args)
         if args.failed_operation == "create":
             pulumi.log.warn(
                 f"{args.name}: its machine could not be created; remove the cause and run `up` again, which replaces"
                 " what is left of it (docs/how-to/nodes.md#if-a-machine-cannot-be-created)"
             )
         return False
-
-    async def _on_error(self, args: pulumi.ErrorHookArgs | pulumi.ResourceHookArgs) -> bool:
-        node = self._topology.node(args.name)
-        await self._end_provider_step(node)
-        await self._scheduler.fail(node)
-        await self._uncordon(node, wait=False)
-        return False  # Do not retry.
-
-    async def _uncordon(self, node: Node, *, wait: bool) -> None:
-        """Remove the cordon of this or an interrupted change. ``wait`` gives the Kubernetes API the full timeout."""
-        from talos_stacks.lifecycle.node.staged_config import uncordon_node  # not needed in a preview
-
-        turn = self._turns[node.name]
-        if not turn.may_be_cordoned:
-            return
-        turn.may_be_cordoned = False
-        task = Task(**task_fields(self._topology, node, self._context.control_planes))
-        if not await uncordon_node(task, await self._credentials(), self._wait_options if wait else NODE_PROBE):
-            pulumi.log.warn(f"{node.name}: may still be cordoned; the next successful update uncordons it")
 
     async def _prepare_join(self, args: pulumi.ResourceHookArgs, node: Node) -> None:
         if self._topology.migration:
@@ -546,7 +469,7 @@ class Rollout:
         try:
             await self._shared.run(node, turn)
         except Exception:
-            await self._uncordon(node, wait=False)
+            await self._turns.uncordon(node, wait=False)
             raise
 
     async def _wait_for_removals(self) -> None:
@@ -571,29 +494,6 @@ class Rollout:
 
         await asyncio.gather(*map(remove, self._retiring))
 
-    async def _lock_quorum(self, node: Node) -> None:
-        """Block etcd member removals until the platform is done: etcd cannot see that this node is about to stop."""
-        from talos_stacks.lifecycle.node.quorum_lock import quorum_lock  # not needed in a preview
-
-        async with AsyncExitStack() as lock:
-            await lock.enter_async_context(quorum_lock(node, await self._credentials(), self._wait_options))
-            await self.probe.wait_until_safe_to_reboot(node)
-            turn = self._turns[node.name]
-            turn.provider_step.push_async_exit(lock.pop_all())
-            turn.holds_quorum_lock = True
-
-    def _start_heartbeat(self, node: Node) -> None:
-        """Log periodically while the provider changes the node, because the provider logs nothing."""
-
-        async def log_until_canceled() -> None:
-            async with report_heartbeats(pulumi.log.info, partial(progress.still_waiting, node, "the provider")):
-                await asyncio.Event().wait()
-
-        self._turns[node.name].provider_step.callback(asyncio.create_task(log_until_canceled()).cancel)
-
-    async def _end_provider_step(self, node: Node) -> None:
-        await self._turns[node.name].provider_step.aclose()
-
     async def _credentials(self) -> Credentials:
         credentials = await self._credentials_output.future()
         assert credentials is not None  # noqa: S101 - hooks run only in updates, where secrets are known
@@ -603,8 +503,3 @@ class Rollout:
 def _shareable(steps: Sequence[Step]) -> dict[StepKind, Step]:
     """With ``--target`` or ``--exclude``, the user may have left the later steps out."""
     return {} if not steps or is_partial_update(pulumi.get_stack()) else {step.kind: step for step in steps}
-
-
-def _kind_of(first: StepKind, turn: NodeTurn) -> str:
-    """Name a turn's steps. Each combination has its own soak."""
-    return " and ".join(dict.fromkeys((first, *turn.shared)))

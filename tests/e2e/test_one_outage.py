@@ -77,14 +77,15 @@ def test_config_that_breaks_a_node_in_its_upgrade_can_be_reverted(rehearsal: Reh
     rehearsal.start()
     rehearsal.up()
     rehearsal.topology["versions"]["talos"] = "v1.13.10"
+    rehearsal.topology["waivers"] = [{"check": "unknown-argument", "because": "the kubelet must fail to start"}]
     rehearsal.save()
-    routes = ", ".join(f"{{network: 127.0.10.{host}/32, gateway: 127.0.10.99}}" for host in (5, 11))
-    link = f"{{interface: eth0, routes: [{routes}]}}"
-    rehearsal.patch(f"node/{DEAD}/70-test.yaml", f"machine: {{env: {{A: b}}, network: {{interfaces: [{link}]}}}}")
+    rehearsal.patch("worker/70-test.yaml", "machine: {env: {A: b}, kubelet: {extraArgs: {no-such-flag: x}}}")
     since = len(rehearsal.journal())
     output = rehearsal.up(fails=True)
     assert rehearsal.machines_with("reboot", since) == ["lab-controlplane-01", DEAD], output
-    (rehearsal.project / f"patches/node/{DEAD}/70-test.yaml").unlink()
+    (rehearsal.project / "patches/worker/70-test.yaml").unlink()
+    del rehearsal.topology["waivers"]
+    rehearsal.save()
     assert "its config is corrected first" in rehearsal.up()
     assert rehearsal.cli("preview", "--refresh").endswith("no changes in lab\n")
 
