@@ -77,7 +77,7 @@ def test_config_that_breaks_a_node_in_its_upgrade_can_be_reverted(rehearsal: Reh
     rehearsal.start()
     rehearsal.up()
     rehearsal.topology["versions"]["talos"] = "v1.13.10"
-    rehearsal.topology["waivers"] = [{"check": "unknown-argument", "because": "the kubelet must fail to start"}]
+    rehearsal.topology["waivers"] = [{"check": "unknown-argument", "reason": "the kubelet must fail to start"}]
     rehearsal.save()
     rehearsal.patch("worker/70-test.yaml", "machine: {env: {A: b}, kubelet: {extraArgs: {no-such-flag: x}}}")
     since = len(rehearsal.journal())
