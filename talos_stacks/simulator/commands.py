@@ -19,6 +19,7 @@ from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.lab.exec import execute
 from talos_stacks.simulator.networking.namespace import NamespaceError
 from talos_stacks.simulator.rehearsal import bringup, report
+from talos_stacks.simulator.rehearsal.credentials import current_credentials
 from talos_stacks.simulator.rehearsal.restore import rehearse_restore
 from talos_stacks.simulator.run import STACK_NAME, Run
 from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, read
@@ -120,7 +121,8 @@ def _run(options: argparse.Namespace) -> int:
     else:
         lifecycle.reject_crashed(run)
         _start(options)
-    code = execute(run, command)
+    with current_credentials(run):
+        code = execute(run, command)
     if code and bringup.was_killed(run):
         _print_error(bringup.recovery_hint(run))
     return code
@@ -130,7 +132,8 @@ def _shell(options: argparse.Namespace) -> int:
     run = _running_lab(options)
     lifecycle.report_ignored_variables(run, _print_error)
     _print(f"==> this shell runs in {run}, with {join_names(report.available_commands())}; type exit to leave")
-    return execute(run, [os.environ.get("SHELL") or "/bin/sh"])
+    with current_credentials(run):
+        return execute(run, [os.environ.get("SHELL") or "/bin/sh"])
 
 
 def _status(options: argparse.Namespace) -> int:

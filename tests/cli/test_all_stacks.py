@@ -19,10 +19,10 @@ def copy(checkout: Path, name: str, **changes: str) -> None:
 def test_stacks_sharing_name_and_addresses_cause_warnings(checkout: Path, run: Run) -> None:
     copy(checkout, "lab")
     code, out, err = run("check")
-    assert (code, out) == (0, "copy: no findings\nlab: no findings\n")
+    assert (code, out) == (0, "copy: no findings\nlab: no findings\nproject: no findings, 2 warnings\n")
     assert err.splitlines() == [
-        "warning: no stack: name: lab is the cluster name in both copy and lab; give each cluster its own name",
-        "warning: no stack: nodes.address: 127.0.10.11 and 5 more used in both copy and lab; change one of them,"
+        "warning: project: name: lab is the cluster name in both copy and lab; give each cluster its own name",
+        "warning: project: nodes.address: 127.0.10.11 and 5 more used in both copy and lab; change one of them,"
         " unless the networks are separate",
     ]
     code, out, _ = run("check", "--output", "json")
@@ -37,7 +37,7 @@ def test_duplicate_server_name_in_one_region_warns(checkout: Path, run: Run) -> 
     shutil.copy(ROOT / "Pulumi.openstack.yaml", checkout)
     copy(checkout, "openstack", **{"name: openstack\n": "name: other\n", "10.20.0.": "10.21.0."})
     (line,) = run("check")[2].splitlines()
-    assert "no stack: nodes.name: openstack-controlplane-01 in RegionOne of https://cloud.example.net" in line
+    assert "project: nodes.name: openstack-controlplane-01 in RegionOne of https://cloud.example.net" in line
 
 
 def test_duplicate_vm_id_warns_only_on_the_same_proxmox(checkout: Path, run: Run) -> None:
@@ -46,7 +46,7 @@ def test_duplicate_vm_id_warns_only_on_the_same_proxmox(checkout: Path, run: Run
     copy(checkout, "homelab", **{"name: homelab": "name: other", "192.168.1.": "192.168.7."})
     _, _, err = run("check")
     (line,) = err.splitlines()
-    assert "no stack: nodes.vmId: 121 on https://pve.example.internal" in line
+    assert "project: nodes.vmId: 121 on https://pve.example.internal" in line
     assert "and 2 more used in both copy and homelab; give each machine its own" in line
     elsewhere = {"192.168.1.": "192.168.7.", "pve.example.internal": "pve2.example.internal"}
     copy(checkout, "homelab", **{"name: homelab": "name: other"}, **elsewhere)
@@ -60,7 +60,7 @@ def test_two_stacks_with_one_proxmox_pool_cause_a_warning(checkout: Path, run: R
     (checkout / "Pulumi.copy.yaml").rename(checkout / "Pulumi.homelab.yaml")
     copy(checkout, "homelab", **pool, **{"name: homelab": "name: other", "192.168.1.12": "192.168.1.22"})
     (line,) = run("check")[2].splitlines()
-    assert "no stack: platform.pool: talos on https://pve.example.internal" in line
+    assert "project: platform.pool: talos on https://pve.example.internal" in line
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def test_patch_that_is_always_empty_causes_a_warning(text: str, checkout: Path, 
     code, _, err = run("check")
     assert code == 0
     assert err.splitlines() == [
-        "warning: no stack: patches/worker/70-hugepages.yaml.j2: is empty for every node of every stack;"
+        "warning: project: patches/worker/70-hugepages.yaml.j2: is empty for every node of every stack;"
         " correct its condition, add the data to a stack file, or remove the patch"
     ]
     assert run("check", "--stack", "lab")[2] == ""
@@ -91,7 +91,7 @@ def test_stray_patch_folder_is_reported_once_for_all_stacks(checkout: Path, run:
     (checkout / "patches/platform/vmware").mkdir()
     code, out, _ = run("check")
     assert code == 2
-    assert out.splitlines()[:3] == ["copy: no findings", "lab: no findings", "no stack: 1 finding"]
+    assert out.splitlines()[:3] == ["copy: no findings", "lab: no findings", "project: 1 finding"]
     assert out.splitlines()[3].startswith("  patches/platform/vmware: unknown folder vmware;")
     (checkout / "Pulumi.copy.yaml").unlink()
     assert run("check")[1].startswith("lab: 1 finding\n  patches/platform/vmware")

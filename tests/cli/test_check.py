@@ -18,8 +18,9 @@ def test_all_example_stacks_have_no_findings(checkout: Path, run: Run) -> None:
         shutil.copy(file, checkout)
     shutil.copytree(ROOT / "patches", checkout / "patches", dirs_exist_ok=True)
     code, out, err = run("check")
-    stacks = ("homelab", "lab", "openstack", "prod", "staging", "staging-foundation", "takeover")
-    assert code == 0 and out.splitlines() == [f"{name}: no findings" for name in stacks]
+    stacks = ("homelab", "lab", "openstack", "prod", "staging", "staging-foundation")
+    summaries = [*(f"{name}: no findings" for name in stacks), "takeover: no findings, 1 warning"]
+    assert (code, out.splitlines()) == (0, summaries)
     assert "machineSecrets is not a secret of this stack, but a new cluster needs it" in err
     assert len(err.splitlines()) == 1
 
@@ -128,7 +129,7 @@ def test_patches_for_unknown_nodes_zones_and_roles_are_reported(checkout: Path, 
     assert code == 2
     assert out.splitlines() == [
         "lab: no findings",
-        "no stack: 3 findings",
+        "project: 3 findings",
         "  patches/role/sistem: no stack has a role called sistem; rename it to system, or remove it",
         "  patches/zone/dc1: no stack has a zone called dc1; remove it",
         "  patches/node/lab-worker-1: no stack has a node called lab-worker-1;"
@@ -147,7 +148,7 @@ def test_orphaned_patch_check_is_skipped_if_a_stack_is_invalid(checkout: Path, r
     (checkout / "patches/node/other").mkdir(parents=True)
     (checkout / "Pulumi.other.yaml").write_text("config:\n  talos-stacks:cluster: {}\n")
     code, out, _ = run("check")
-    assert code == 2 and "no stack" not in out
+    assert code == 2 and "project:" not in out
 
 
 def edit(checkout: Path, old: str, new: str) -> None:
@@ -290,7 +291,7 @@ def test_import_from_stack_secret_needs_no_file(checkout: Path, run: Run) -> Non
     edit(checkout, "generate: true", "importFrom: machineSecrets")
     assert run("check") == (
         0,
-        "lab: no findings\n",
+        "lab: no findings, 1 warning\n",
         "warning: Pulumi.lab.yaml: secrets.importFrom: machineSecrets is not a secret of this stack, but a new cluster"
         " needs it; set it with `talos-stacks kubeadm import` or"
         " `talos-stacks pulumi config set --secret machineSecrets < secrets.yaml` before the first `talos-stacks up`\n",
@@ -345,7 +346,7 @@ def test_talos_warning_is_not_a_finding(checkout: Path, run: Run) -> None:
     (checkout / "patches/node/lab-worker-01").mkdir(parents=True)
     (checkout / "patches/node/lab-worker-01/70-nic.yaml").write_text(text)
     code, out, err = run("check")
-    assert (code, out) == (0, "lab: no findings\n")
+    assert (code, out) == (0, "lab: no findings, 1 warning\n")
     assert err.startswith(
         "warning: Pulumi.lab.yaml: patches/node/lab-worker-01/70-nic.yaml:1 (lab-worker-01): machine.network eth1:"
         " cidr is deprecated; use addresses;"

@@ -13,11 +13,12 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.cli.commands.doctor.machine import check_plugins, check_pulumi, check_virtualenv
+from talos_stacks.cli.commands.doctor.machine import check_namespaces, check_plugins, check_pulumi, check_virtualenv
 from talos_stacks.cli.commands.doctor.network import check_factory_and_clock
 from talos_stacks.cli.commands.doctor.proxy import check_proxy
 from talos_stacks.cli.commands.doctor.results import CheckTarget
 from talos_stacks.cli.deployed import plugins as provider_plugins
+from talos_stacks.pulumi_cli.shims import write_script
 from talos_stacks.topology import load
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
@@ -43,7 +44,12 @@ def diagnose(run: Run, *arguments: str) -> dict[str, Any]:
 
 
 def test_failed_checks_include_a_hint(checkout: Path, run: Run) -> None:
+    (checkout / "Pulumi.other.yaml").touch()
     results = diagnose(run)
+    assert (results["stack file"]["state"], results["stack file"]["hint"]) == (
+        "notice",
+        "name one with --stack: lab, other",
+    )
     assert_pinned_keys("doctor", list(results.values()))
     assert results["engine"]["state"] == "good"
     assert results["backend"]["state"] == "bad" and "login s3://BUCKET`" in results["backend"]["cure"]
@@ -65,10 +71,17 @@ def test_missing_stack_is_reported_once(
     (tmp_path / "state").mkdir()
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}/state")
     monkeypatch.setattr("talos_stacks.cli.commands.doctor.network.is_reachable", lambda _: True)
-    results = diagnose(run, "--stack", "lab")
+    results = diagnose(run)  # the only stack needs no --stack
     assert results["backend"]["state"] == "notice" and "is local to this machine" in results["backend"]["says"]
     assert results["stack"]["state"] == "bad" and results["stack"]["cure"].endswith(" stack init lab")
     assert "secrets" not in results and results["machines"]["says"] == "all 5 are reachable"
+
+
+@pytest.mark.parametrize(("code", "state"), [(0, "good"), (1, "notice")])
+def test_denied_namespaces_are_a_notice(code: int, state: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write_script(tmp_path / "unshare", ["/bin/sh", "-c", f"exit {code}"])
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert [result.state for result in check_namespaces(CheckTarget(tmp_path, None, None))] == [state]
 
 
 def test_plugin_is_found_on_path_or_in_the_cache_or_reported_missing(

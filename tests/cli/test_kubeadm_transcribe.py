@@ -80,7 +80,8 @@ def test_output_passes_check_once_the_blanks_are_filled_in(texts: Mapping[str, s
     ]
     file = checkout / "Pulumi.corp.yaml"
     file.write_text(fill_blanks(file.read_text()))
-    assert run("check", "--stack", "corp", "--without-secrets")[:2] == (0, "corp: no findings\n")
+    code, summary, _ = run("check", "--stack", "corp", "--without-secrets")
+    assert code == 0 and summary.startswith("corp: no findings")
 
 
 def test_realistic_cluster_matches_the_golden_files_and_passes_check(checkout: Path, run: Run) -> None:
@@ -91,7 +92,8 @@ def test_realistic_cluster_matches_the_golden_files_and_passes_check(checkout: P
     file = checkout / "Pulumi.corp.yaml"
     assert "kind: # fill in: one of bare-metal, " in file.read_text()
     file.write_text(fill_blanks(file.read_text()).replace("role:", "installDisk: /dev/disk/by-id/x\n        role:"))
-    assert run("check", "--stack", "corp", "--without-secrets")[:2] == (0, "corp: no findings\n")
+    code, summary, _ = run("check", "--stack", "corp", "--without-secrets")
+    assert code == 0 and summary.startswith("corp: no findings")
 
 
 def test_no_encryption_key_is_set_while_kubeadm_api_servers_run(checkout: Path, run: Run) -> None:

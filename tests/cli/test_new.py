@@ -70,7 +70,7 @@ def test_new_project_is_valid_and_prints_next_steps(platform: str, tmp_path: Pat
     project = tmp_path / "mine"
     code, out, err = run("check", "--project", str(project), "--without-secrets")
     assert (code, out) == (0, "mine: no findings\n")
-    assert not [line for line in err.splitlines() if "no stack" in line]
+    assert not [line for line in err.splitlines() if "project:" in line]
     cluster = yaml.safe_load((project / "Pulumi.mine.yaml").read_text())["config"]["talos-stacks:cluster"]
     assert [node["name"] for node in cluster["nodes"]] == [
         *(f"mine-controlplane-{number:02}" for number in (1, 2, 3)),

@@ -53,7 +53,7 @@ def test_diff_is_empty_after_an_update(lab: Rehearsal) -> None:
 def test_check_uses_the_secrets_that_the_lab_set(lab: Rehearsal) -> None:
     assert "talos-stacks:own" not in (lab.project / "Pulumi.lab.yaml").read_text()
     result = run_cli(lab, "check")
-    assert (result.returncode, result.stdout) == (0, "lab: no findings\n")
+    assert result.returncode == 0 and result.stdout.startswith("lab: no findings")
 
 
 def test_diff_shows_patch_change_with_its_source_file(lab: Rehearsal) -> None:

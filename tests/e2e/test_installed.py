@@ -86,7 +86,7 @@ def test_project_from_a_git_url_pins_its_commit(git_url: Path, tmp_path: Path) -
     run(git_url, "talos-stacks", "new", "first", "--platform=bare-metal", *SET_OPTIONS, cwd=tmp_path)
     project = tmp_path / "first"
     assert re.search(r"^talos-stacks @ git\+file://\S+@[0-9a-f]{40}$", (project / "requirements.txt").read_text(), re.M)
-    assert run(git_url, "make", "--silent", "check", cwd=project) == "first: no findings\n"
+    assert run(git_url, "make", "--silent", "check", cwd=project).startswith("first: no findings")
 
 
 def test_fresh_clone_installs_the_release_that_created_it(wheel: Path, tmp_path: Path) -> None:
@@ -104,7 +104,7 @@ def test_update_moves_an_old_project_to_the_wheel(wheel: Path, tmp_path: Path) -
     assert "no machine config changes" in run(wheel, "talos-stacks", "update", "--yes", cwd=project)
     assert not list(project.glob("patches/**/*.yaml*"))
     check = run(wheel, ".venv/bin/talos-stacks", "check", "--without-secrets", cwd=project)
-    assert check == "homelab: no findings\n"
+    assert check.startswith("homelab: no findings")
 
 
 def test_pulumi_new_copies_an_empty_project(wheel: Path, tmp_path: Path) -> None:

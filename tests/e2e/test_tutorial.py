@@ -99,6 +99,8 @@ def test_tutorial_works_as_written(terminal: Terminal) -> None:
             output = terminal.interrupt(pressed["command"], pressed["node"])
         elif step.language == "console":
             output = terminal.run(step.text)
+            if "lab run -- talos-stacks up" in step.text:
+                terminal.run("""echo 'ls "$KUBECONFIG" "$TALOSCONFIG"' | SHELL=/bin/sh talos-stacks lab shell""")
         elif step.language == "text":
             quoted = ".*".join(re.escape(part.strip()) for part in step.text.split("  ...\n"))
             assert re.search(quoted, output, re.DOTALL), f"{step} is not in the output:\n{output}"

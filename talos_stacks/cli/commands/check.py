@@ -96,7 +96,9 @@ def run(options: argparse.Namespace) -> int:
         warnings += [_to_json(None, warning) for warning in project_warnings]
         print_json({"stacks": [result.name for result in results], "findings": findings, "warnings": warnings})
     else:
-        for line in _format_results(results, project_findings):
+        if project_findings or project_warnings:
+            results.append(_StackResult("project", project_findings, warnings=project_warnings))
+        for line in _format_results(results):
             print_result(line)
     return _EXIT_FINDINGS if project_findings or any(result.findings for result in results) else 0
 
@@ -189,18 +191,18 @@ def _check_project(results: list[_StackResult], patches: Path) -> tuple[tuple[Fi
     plans = {result.name: result.plan for result in results if result.has_cluster}
     warnings = tuple(cross_stack_warnings(plans, patches))
     for warning in warnings:
-        warn(f"no stack: {warning}")
+        warn(f"project: {warning}")
     return (*shared_findings(result.findings for result in results), *orphaned_patches(plans, patches)), warnings
 
 
-def _format_results(results: list[_StackResult], project_findings: tuple[Finding, ...]) -> Iterator[str]:
+def _format_results(results: list[_StackResult]) -> Iterator[str]:
     for result in results:
-        yield f"{result.name}: {_format_count(len(result.findings))}"
+        summary = _format_count(len(result.findings))
+        if result.warnings and not result.findings:
+            summary += f", {colorize(plural(len(result.warnings), 'warning'), 'yellow')}"
+        yield f"{result.name}: {summary}"
         for finding in result.findings:
             yield f"  {finding}"
-    if project_findings:
-        yield f"no stack: {_format_count(len(project_findings))}"
-        yield from (f"  {finding}" for finding in project_findings)
 
 
 def _format_count(count: int) -> str:

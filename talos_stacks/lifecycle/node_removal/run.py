@@ -102,6 +102,7 @@ class _Removal:
         self._etcd_member = EtcdMembership(membership, client_pool, wait_options)
         self._reset_boot_id = ""  # the boot ID at the time of the reset request
         self._resets = 0
+        self._is_gone = False  # whether the wait for a response has run out, and none has come since
         self._reset_wait = wait_options
         self._steps: Mapping[RemovalStep, Callable[[], Awaitable[None]]] = {
             RemovalStep.LEAVE: self._leave,
@@ -144,6 +145,7 @@ class _Removal:
 
         async def probe() -> RemovalObservation | Unmet:
             state = await self._state()
+            self._is_gone = self._is_gone and state is RemovalState.UNREACHABLE
             if isinstance(state, Unmet):
                 return state
             member, node = await self._cluster_entries()
@@ -193,6 +195,8 @@ class _Removal:
         if is_ready:
             hint = "make the machine reachable from here, or power it off to remove it without a reset"
             return Unmet("no response, but Kubernetes reports its Node as ready", hint, "the Talos API to respond")
+        if self._is_gone:
+            return None
         # A control plane that failed to leave etcd reboots, even if it was told to power off.
         comes_back = bool(self._reset_boot_id) and (self._membership.reboot or member)
         longest = self._wait_options.timeout / 2 if comes_back else dead_after(self._wait_options.timeout)
@@ -203,6 +207,7 @@ class _Removal:
             what, outcome = "the reset to power the machine off", "treating the machine as powered off"
         if silent < longest:
             return Unmet("no response", "check the node's console", what)
+        self._is_gone = True
         self._wait_options.report(progress.activity(self._machine, f"no response for {silent:.0f} s; {outcome}"))
         return None
 

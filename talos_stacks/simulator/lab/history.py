@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import asdict, dataclass, replace
+from pathlib import Path
 
 from talos_stacks.simulator import journal
 from talos_stacks.simulator.journal import JournalEvent
@@ -20,10 +21,14 @@ _CHANGES = frozenset(
 """The journal events after which a cluster is no longer as it was deployed."""
 
 
+def update_files(run: Run) -> list[Path]:
+    """Return Pulumi's record of each finished update of the lab's stack, newest first."""
+    return sorted((run.folder / "state/.pulumi/history").glob(f"*/{run.stack}/*.history.json"), reverse=True)
+
+
 def is_deployed(run: Run) -> bool:
     """Return whether an update of the lab's stack has succeeded, whoever ran it, and no destroy has since."""
-    files = sorted((run.folder / "state/.pulumi/history").glob(f"*/{run.stack}/*.history.json"), reverse=True)
-    for update in (json.loads(file.read_text()) for file in files):
+    for update in (json.loads(file.read_text()) for file in update_files(run)):
         if update["result"] == "succeeded" and update["kind"] in ("update", "destroy"):
             return bool(update["kind"] == "update")
     return False

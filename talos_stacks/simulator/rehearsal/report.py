@@ -3,6 +3,7 @@
 import json
 import shutil
 import subprocess
+import tempfile
 import textwrap
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -27,6 +28,7 @@ def write_credentials(run: Run) -> list[Path]:
     result = subprocess.run(
         [run.bin / "pulumi", "stack", "output", "--json", "--show-secrets"],
         env=run.environment(),
+        stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
         check=False,
@@ -35,11 +37,9 @@ def write_credentials(run: Run) -> list[Path]:
     written = []
     for name in CREDENTIALS:
         if isinstance(outputs.get(name), str):
-            path = run.folder / name
-            path.touch(mode=0o600)
-            path.chmod(0o600)
-            path.write_text(outputs[name])
-            written.append(path)
+            with tempfile.NamedTemporaryFile("w", dir=run.folder, delete=False) as file:  # a client may be reading
+                file.write(outputs[name])
+            written.append(Path(file.name).replace(run.folder / name))
     return written
 
 

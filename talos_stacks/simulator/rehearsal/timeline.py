@@ -1,4 +1,4 @@
-"""Turn a history into the lanes of the report's timeline: etcd's quorum, the Kubernetes API and each machine."""
+"""Turn a history into the lanes of the report's timeline: etcd, the Kubernetes API, storage and each machine."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -38,6 +38,7 @@ def build_lanes(entries: Sequence[Entry], start: int = 0) -> tuple[Lane, ...]:
     moments += [mark.at for machine_marks in marks.values() for mark in machine_marks]
     moments += [at for gap in history.gaps for at in (gap.start, gap.end)]
     moments += [at for at, _ in (*history.quorums[1:], *history.availability[1:])]
+    moments += [float(entry["at"]) for entry in history.events if entry["event"] == JournalEvent.REDUNDANCY]
     if any(machine.is_busy for machine in changed) or not moments:
         moments.append(history.now)
     window = max(min(moments) - _MARGIN, 0.0), max(moments) + _MARGIN
@@ -45,6 +46,7 @@ def build_lanes(entries: Sequence[Entry], start: int = 0) -> tuple[Lane, ...]:
     lanes = (
         _etcd_lane(history, window),
         _api_lane(history, window),
+        _storage_lane(entries, window),
         *(_machine_lane(machine, marks[machine.name], window) for machine in machines),
     )
     return tuple(lane for lane in lanes if lane.spans)
@@ -76,6 +78,16 @@ def _api_lane(history: History, window: tuple[float, float]) -> Lane:
     ]
     notes = tuple(Mark((gap.start + gap.end) / 2, "lost", format_gap(gap)) for gap in history.gaps)
     return Lane("Kubernetes API", _spans(changes, window), notes=notes)
+
+
+def _storage_lane(entries: Sequence[Entry], window: tuple[float, float]) -> Lane:
+    changes = []
+    for entry in entries:
+        if entry["event"] == JournalEvent.REDUNDANCY and entry["replicas"]:
+            healthy, replicas = entry["healthy"], entry["replicas"]
+            state = "running" if healthy == replicas else "thin" if healthy else "lost"
+            changes.append((float(entry["at"]), state, f"{healthy}/{replicas}"))
+    return Lane("healthy replicas", _spans(changes, window))
 
 
 def _machine_lane(machine: MachineHistory, marks: Sequence[Mark], window: tuple[float, float]) -> Lane:

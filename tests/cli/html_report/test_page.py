@@ -60,6 +60,16 @@ def hung_node() -> list[Entry]:
     return continued((1, "worker-01", "node-cordoned"), (30, "worker-01", "reboot"), (12030, "worker-02", "call"))
 
 
+def with_storage() -> list[dict]:
+    """Return the Talos upgrade, in which a volume loses a replica and gets it back."""
+
+    def redundancy(index: int, healthy: int) -> dict:
+        return {**JOURNAL[index], "machine": "", "event": "redundancy", "healthy": healthy, "replicas": 3}
+
+    changes = [redundancy(TALOS - 1, 3), redundancy((TALOS + KUBERNETES) // 2, 2), redundancy(KUBERNETES - 1, 3)]
+    return sorted([*JOURNAL[:KUBERNETES], *changes], key=lambda entry: entry["n"])
+
+
 def upgrade_page(folder: Path) -> str:
     image = "factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
     versions = {"old": f"{image}:v1.13.9", "new": f"{image}:v1.13.10"}
@@ -78,6 +88,7 @@ def pages(folder: Path) -> dict[str, str]:
         "kubernetes": report_page(folder, JOURNAL[:FAILURE], change(KUBERNETES)),
         "failure": report_page(folder, JOURNAL, change(FAILURE, failure)),
         "refused": report_page(folder, JOURNAL[:TALOS], change(TALOS, refused)),
+        "storage": report_page(folder, with_storage(), change(TALOS)),
         "hung": report_page(folder, hung_node(), change(TALOS, "lab-worker-01 did not come back from its reboot")),
         "names": report_page(folder, long_names, change(TALOS), [PROXY]),
         "many": report_page(folder, many, change(start)),
@@ -93,6 +104,11 @@ def test_timeline_shows_only_the_change_in_its_order() -> None:
     upgrade = ["cordoned", "installing", "cordoned", "booting", "joining", "cordoned"]
     assert [span.state for span in machines[0].spans] == ["running", *upgrade, "running"]
     assert [mark.says for mark in machines[0].marks] == ["kubelet registered", "configured"]
+
+
+def test_timeline_shows_the_storage_that_the_rollout_waits_for() -> None:
+    spans = build_lanes(with_storage(), TALOS)[2].spans
+    assert [(span.state, span.says) for span in spans] == [("running", "3/3"), ("thin", "2/3"), ("running", "3/3")]
 
 
 def test_timeline_of_a_creation_starts_with_the_installation() -> None:

@@ -139,7 +139,7 @@ async def test_dead_worker_is_reported_and_its_node_deleted(cluster: Lab) -> Non
     removal = Removal(cluster, "w1", timeout=8.0)
     await removal.machine.power_off()
     await removal.run()
-    assert any("treating the machine as dead" in line for line in removal.messages)
+    assert sum("treating the machine as dead" in line for line in removal.messages) == 1
     assert not removal.events("reset") and not await removal.has_node()
     cluster.named("w1").wipe()
     await removal.machine.power_on()

@@ -1,6 +1,7 @@
 """`talos-stacks doctor`: check tools, backend and connectivity before the first `up`."""
 
 import argparse
+import os
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict
@@ -11,6 +12,7 @@ from talos_stacks.cli.commands.doctor.bmcs import check_bmcs
 from talos_stacks.cli.commands.doctor.hardware import check_hardware
 from talos_stacks.cli.commands.doctor.machine import (
     check_language_host,
+    check_namespaces,
     check_plugins,
     check_pulumi,
     check_tools,
@@ -26,6 +28,7 @@ from talos_stacks.cli.options import Parsers, add_command, add_output_option, ad
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result
 from talos_stacks.cli.project.stackfile import read
 from talos_stacks.deprecated.json_keys import with_deprecated_keys
+from talos_stacks.project import stack_names
 
 _CHECKS = (
     check_pulumi,
@@ -33,6 +36,7 @@ _CHECKS = (
     check_virtualenv,
     check_plugins,
     check_tools,
+    check_namespaces,
     check_backend,
     check_proxy,
     check_factory_and_clock,
@@ -73,18 +77,22 @@ def add(parsers: Parsers) -> None:
     parser = add_command(
         parsers, "doctor", run, summary="check tools, backend and connectivity", about=_ABOUT, epilog=_EPILOG
     )
-    add_stack_option(parser, "run only the checks that need no stack")
+    add_stack_option(parser, "PULUMI_STACK, or the project's only stack")
     add_output_option(parser)
 
 
 def run(options: argparse.Namespace) -> int:
     """Run all checks concurrently and print their results."""
     folder = resolve_project(options)
-    stack = read(options.stack, folder) if options.stack else None
+    names, name = stack_names(folder), options.stack or os.environ.get("PULUMI_STACK")
+    if not name and len(names) == 1:
+        (name,) = names
+    stack = read(name, folder) if name else None
     prepared = prepare(stack) if stack and stack.has_cluster else None
     subject = CheckTarget(folder, stack, prepared.plan.topology if prepared else None, prepared)
     with ThreadPoolExecutor(len(_CHECKS)) as executor:
         results = list(chain.from_iterable(executor.map(lambda check: tuple(check(subject)), _CHECKS)))
+    results.insert(0, _describe_selection(name, names))
     if options.output == "json":
         print_json(
             [with_deprecated_keys(asdict(result), what="name", says="message", cure="hint") for result in results]
@@ -93,6 +101,13 @@ def run(options: argparse.Namespace) -> int:
         for line in _format_results(results):
             print_result(line)
     return 2 if any(result.state == "bad" for result in results) else 0
+
+
+def _describe_selection(name: str | None, names: Sequence[str]) -> Diagnosis:
+    if name:
+        return Diagnosis("stack file", "good", f"Pulumi.{name}.yaml")
+    hint = f"name one with --stack: {', '.join(names)}" if names else "create one with `talos-stacks new`"
+    return Diagnosis("stack file", "notice", "none is selected, so no secret, machine or platform is checked", hint)
 
 
 def _format_results(results: Sequence[Diagnosis]) -> Iterator[str]:

@@ -63,7 +63,7 @@ def check_virtualenv(subject: CheckTarget) -> Iterator[Diagnosis]:
         )
         return
     python_path = subject.folder / ".venv/bin/python"
-    if not _has_pip(python_path):
+    if not _succeeds(str(python_path), "-m", "pip", "--version"):
         problem = "`python -m pip` fails in .venv, and Pulumi runs it before every preview"
         yield Diagnosis(
             "pip", "bad", problem, f"{python_path} -m ensurepip, or remove .venv and run `talos-stacks update`"
@@ -82,8 +82,7 @@ def check_virtualenv(subject: CheckTarget) -> Iterator[Diagnosis]:
         yield Diagnosis("program", "good", f"talos-stacks {current}, Python {python}")
 
 
-def _has_pip(python: Path) -> bool:
-    command = [str(python), "-m", "pip", "--version"]
+def _succeeds(*command: str) -> bool:
     try:
         return subprocess.run(command, capture_output=True, check=False).returncode == 0  # noqa: S603
     except OSError:
@@ -109,6 +108,17 @@ def check_plugins(subject: CheckTarget) -> Iterator[Diagnosis]:
                 message,
                 "without Internet access, install the offline bundle (docs/how-to/install.md)",
             )
+
+
+def check_namespaces(_: CheckTarget) -> Iterator[Diagnosis]:
+    """Check that the kernel allows the namespaces that isolate the lab. Real stacks need none."""
+    hint = "real stacks are not affected; see docs/reference/lab.md#allow-namespaces"
+    if not shutil.which("unshare"):
+        yield Diagnosis("lab", "notice", "needs Linux namespaces, which cannot be checked without `unshare`", hint)
+    elif any(_succeeds("unshare", *user, "--net", "--mount", "true") for user in (["--map-root-user"], [])):
+        yield Diagnosis("lab", "good", "the kernel allows its namespaces")
+    else:
+        yield Diagnosis("lab", "notice", "the kernel denies the user and network namespaces for a rehearsal", hint)
 
 
 def check_tools(_: CheckTarget) -> Iterator[Diagnosis]:
