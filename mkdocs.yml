@@ -87,6 +87,7 @@ nav:
       - reference/import.md
       - reference/lab.md
       - reference/versions.md
+      - reference/limits.md
       - reference/performance.md
       - reference/glossary.md
   - Explanation:

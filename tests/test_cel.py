@@ -74,7 +74,7 @@ def test_expression_that_may_be_a_boolean_is_accepted(text: str) -> None:
 
 
 def test_loop_over_a_large_list_is_within_the_limit() -> None:
-    members = [{"state": "up"}] * 3000
+    members = [{"state": "up"}] * 5000
     assert Expression("status.members.all(m, m.state == 'up')").evaluate({"status": {"members": members}}) is True
 
 

@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping
 from functools import cache
 from pathlib import Path
 
+from talos_stacks import limits
 from talos_stacks.findings import Finding, Location, join_names
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.project import DATA, LOCK_FILE
@@ -141,6 +142,6 @@ def _is_file(path: Path) -> bool:
 
 def _read(path: Path) -> bytes:
     try:
-        return path.read_bytes()
+        return limits.read_bytes(path)
     except OSError:  # reported when the file is rendered
         return b""

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from talos_stacks import limits
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.findings import Path as KeyPath
 from talos_stacks.machineconfig.sources import Sources
@@ -41,6 +42,6 @@ def _data_mappings(topology: Topology) -> Iterator[tuple[str, KeyPath, Mapping[s
 
 def _read(path: Path) -> str:
     try:
-        return path.read_text(encoding="utf-8", errors="replace")
+        return limits.read_text(path, errors="replace")
     except OSError:  # reported when the file is rendered
         return ""

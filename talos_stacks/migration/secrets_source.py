@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 
+from talos_stacks import limits
 from talos_stacks.findings import Finding
 from talos_stacks.machinery.importing import ImportedSecrets, SecretsImportError, import_secrets_yaml, secrets_finding
 from talos_stacks.machinery.secrets import encode_pem, write_secrets_yaml
@@ -54,7 +55,7 @@ def secrets_source(topology: Topology, folder: Path, secrets: Mapping[str, str |
         return SecretsSource(path, (finding("is not UTF-8 text", "generate it with `talosctl gen secrets`"),))
     except OSError as error:
         file_name = "" if error.filename in (None, str(path)) else f"{Path(error.filename).name} "
-        return SecretsSource(path, (finding(f"{file_name}cannot be read: {error.strerror}", "make it readable"),))
+        return SecretsSource(path, (finding(f"{file_name}cannot be read: {error.strerror}", limits.read_hint(error)),))
     if imported is None:
         return SecretsSource(path, missing=missing)
     warnings = tuple(finding(problem.message, problem.hint) for problem in imported.warnings)
@@ -69,7 +70,7 @@ def pki_files(folder: Path) -> dict[str, str]:
     """Read the files that exist in a kubeadm PKI directory, keyed by name. Raises OSError."""
     # Text outside the PEM blocks may be in any encoding.
     paths = {name: folder / name for name in pki.FILES}
-    return {name: path.read_text(errors="surrogateescape") for name, path in paths.items() if path.is_file()}
+    return {name: limits.read_text(path, errors="surrogateescape") for name, path in paths.items() if path.is_file()}
 
 
 def _missing_input(source: str, path: Path, secrets: Mapping[str, str | None]) -> Iterator[tuple[str, str]]:
@@ -102,4 +103,4 @@ def _import(source: str, path: Path, secrets: Mapping[str, str | None]) -> Impor
         return None
     if not path.is_file():  # a pipe would block, and only its first reader would get the content
         raise SecretsImportError([secrets_finding("", "is not a regular file", "save the secrets to a regular file")])
-    return import_secrets_yaml(path.read_text(encoding="utf-8-sig"))
+    return import_secrets_yaml(limits.read_text(path))

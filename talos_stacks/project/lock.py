@@ -12,6 +12,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from talos_stacks import limits
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.project import LOCK_FILE
 
@@ -57,7 +58,7 @@ class ProjectLock:
 def read_lock(project: Path) -> ProjectLock | None:
     """Return the project's lock, or None if it has no lock file. Raises FindingsError if the file is invalid."""
     try:
-        values = json.loads((project / LOCK_FILE).read_text(encoding="utf-8-sig"))
+        values = json.loads(limits.read_text(project / LOCK_FILE))
     except (FileNotFoundError, NotADirectoryError):
         return None
     except OSError as error:

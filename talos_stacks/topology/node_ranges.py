@@ -57,11 +57,12 @@ def expand_nodes(cluster: Any) -> NodeList:
     errors: list[Finding] = []
     expanded: list[tuple[int, Any]] = []
     members: dict[str, int] = {}
+    in_ranges = sum(_count(raw) for raw in nodes)
     for index, raw in enumerate(nodes):
         if not isinstance(raw, Mapping) or "count" not in raw:
             expanded.append((index, raw))
             continue
-        if error := _range_error(raw, index):
+        if error := _range_error(raw, index, in_ranges):
             errors.append(error)
             expanded.append((index, {key: value for key, value in raw.items() if key not in RANGE_KEYS}))
             continue
@@ -114,12 +115,20 @@ def _with_defaults(cluster: Mapping[str, Any], entry: Entry) -> Entry:
     return Entry(values, key_paths)
 
 
-def _range_error(raw: Mapping[str, Any], index: int) -> Finding | None:
+def _count(raw: object) -> int:
+    count = mapping(raw).get("count")
+    return count if isinstance(count, int) and 0 < count <= MAX_COUNT else 0
+
+
+def _range_error(raw: Mapping[str, Any], index: int, in_ranges: int) -> Finding | None:
     for (key, minimum), noun in zip(RANGE_KEYS.items(), ("node count", "starting number"), strict=True):
         value = raw.get(key, minimum)
         if isinstance(value, bool) or not isinstance(value, int) or not minimum <= value <= MAX_COUNT:
             hint = f"use an integer from {minimum} to {MAX_COUNT}"
             return Finding.at(("nodes", index, key), value, f"is not a valid {noun}", hint)
+    if in_ranges > MAX_COUNT:
+        message = f"makes {in_ranges} nodes with the other ranges"
+        return Finding.at(("nodes", index, "count"), raw["count"], message, f"use at most {MAX_COUNT} in all")
     return None
 
 

@@ -61,7 +61,7 @@ def _read_rendering(folder: Path) -> tuple[str, RenderedStack]:
         file = folder / SECRETS_FILE
         objects = parse_secrets(file.read_text(encoding="utf-8")) if file.exists() else {}
         return str(manifest["stack"]), RenderedStack(secrets, nodes, objects)
-    except (OSError, ValueError, LookupError, TypeError, ConfigError):
+    except (OSError, ValueError, LookupError, TypeError, RecursionError, ConfigError):
         raise CliError(f"the rendering in {folder} cannot be read; render it again") from None
 
 

@@ -28,6 +28,6 @@ def restore_environment(folder: Path) -> None:
     from importlib.metadata import version  # slow to import
 
     # Pulumi creates a .venv that is still missing from requirements.txt, and `check` reports an invalid lock file.
-    with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
+    with contextlib.suppress(OSError, ValueError, KeyError, TypeError, RecursionError):
         if json.loads((folder / LOCK_FILE).read_bytes())["version"] == version(PROJECT):
             link_environment(folder)

@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any, TypeAlias
 
+from talos_stacks import limits
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.project.stack import StackRef
 from talos_stacks.cli.project.texts import read_text_file
@@ -35,16 +36,19 @@ def read_inventory(stack: StackRef) -> dict[str, Record]:
     if not (stack.folder / name).exists():
         return {}
     try:
-        machines = json.loads(read_text_file(stack.folder / name))
+        if not (stack.folder / name).is_file():
+            raise ValueError("it is not a regular file")
+        machines = limits.parse_nested(json.loads, read_text_file(stack.folder / name))
         _validate(machines, {"machines": list}, "the file")
         for index, machine in enumerate(machines["machines"]):
             _validate(machine, _FIELDS, f"machines[{index}]")
             for key, fields in (("disks", DISK_FIELDS), ("links", LINK_FIELDS)):
                 for position, device in enumerate(machine[key]):
                     _validate(device, fields, f"machines[{index}].{key}[{position}]")
-    except ValueError as error:
+    except (ValueError, OSError) as error:
+        problem = error.strerror if isinstance(error, OSError) else error
         fix = f"restore it, or delete it and run `talos-stacks discover --write --stack {stack.name}`"
-        raise CliError(f"{name} is invalid: {error}; {fix}") from None
+        raise CliError(f"{name} is invalid: {problem}; {fix}") from None
     return {machine["address"]: machine for machine in machines["machines"]}
 
 
@@ -58,3 +62,9 @@ def _validate(value: object, fields: Mapping[str, type], location: str) -> None:
     for key, kind in fields.items():
         if not isinstance(value, dict) or not isinstance(value.get(key), kind):
             raise ValueError(f"{location} needs {key} of type {kind.__name__}")
+        if (
+            kind is list
+            and fields in (DISK_FIELDS, LINK_FIELDS)
+            and not all(isinstance(item, str) for item in value[key])
+        ):
+            raise ValueError(f"{location}.{key} must be a list of strings")

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from talos_stacks import limits
 from talos_stacks.cli.errors import CliError
 from talos_stacks.findings import Location
 from talos_stacks.machinery.errors import ConfigError
@@ -30,7 +31,7 @@ def check(folder: Path) -> None:
 
 
 def _read_keys(path: Path) -> Mapping[str, Entry]:
-    root = next(iter(parse_entries(path.read_text(encoding="utf-8-sig"))), None)
+    root = next(iter(parse_entries(limits.read_text(path))), None)
     if root is None or not isinstance(root.node, MappingNode):
         raise CliError(f"{FILE}: must be a map with the keys name and runtime")
     return {name: entry for name, (entry, _) in keys_of(root, root.node).items()}

@@ -3,13 +3,14 @@
 import sys
 from pathlib import Path
 
+from talos_stacks import limits
 from talos_stacks.cli.errors import CliError
 
 
 def read_text_file(path: Path) -> str:
     """Return a file's text without a byte order mark. Raises CliError if it is not UTF-8."""
     try:
-        return path.read_text(encoding="utf-8-sig")
+        return limits.read_text(path, limits.DATA_BYTES)
     except UnicodeDecodeError:
         raise CliError(f"{path} is not UTF-8 text; convert it to UTF-8") from None
 
@@ -19,6 +20,8 @@ def read_input(name: str) -> str:
     if name != "-":
         return read_text_file(Path(name))
     try:
-        return sys.stdin.read().encode().decode("utf-8-sig")  # depending on the locale, either step can fail
+        text = sys.stdin.read(limits.DATA_BYTES + 1)
+        limits.require_size("standard input", len(text), limits.DATA_BYTES)
+        return text.encode().decode("utf-8-sig")  # depending on the locale, any step can fail
     except UnicodeError:
         raise CliError("standard input is not UTF-8 text; convert it to UTF-8") from None

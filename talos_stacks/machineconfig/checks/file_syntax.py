@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
 
+from talos_stacks import limits
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.checks.files import component_files
 from talos_stacks.machineconfig.final_config import FinalConfig
@@ -73,8 +74,8 @@ def containerd_settings(final: FinalConfig) -> Iterator[tuple[str, Path, dict[st
     """Yield the location and the values of each part of containerd's config that parses."""
     for file in _containerd_parts(final):
         try:
-            yield file.title, file.path, tomllib.loads(file.text)
-        except tomllib.TOMLDecodeError:
+            yield file.title, file.path, limits.parse_nested(tomllib.loads, file.text)
+        except ValueError:
             continue
 
 
@@ -159,7 +160,7 @@ def _problem(format_name: str, text: str) -> str:
 
 def _toml_problem(text: str) -> str:
     try:
-        tomllib.loads(text)
+        limits.parse_nested(tomllib.loads, text)
     except tomllib.TOMLDecodeError as error:
         match = re.search(r"\(at line (\d+)", str(error))
         lines = text.rstrip().split("\n")
@@ -167,6 +168,10 @@ def _toml_problem(text: str) -> str:
         is_repeated = str(error).startswith(("Cannot declare", "Cannot overwrite"))
         problem = "repeats a table or key" if is_repeated else "cannot be parsed"
         return "" if has_placeholder(lines[line - 1]) else f"its line {line} {problem}"
+    except limits.NestingError as error:
+        return str(error)
+    except ValueError:
+        return "it has a number with too many digits"
     return ""
 
 
@@ -182,9 +187,11 @@ def _yaml_problem(text: str) -> str:
 
 def _json_problem(text: str) -> str:
     try:
-        json.loads(text)
+        limits.parse_nested(json.JSONDecoder(parse_int=str).decode, text)
     except json.JSONDecodeError as error:
         return f"its line {error.lineno} cannot be parsed"
+    except limits.NestingError as error:
+        return str(error)
     return ""
 
 

@@ -10,7 +10,7 @@ from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from talos_stacks.machinery.errors import ConfigError, YamlSyntaxError
 from talos_stacks.machinery.problems import ConfigProblem
-from talos_stacks.machinery.yaml.limits import MAX_DEPTH, check_depth, check_size, line
+from talos_stacks.machinery.yaml.limits import MAX_DEPTH, check_depth, check_entries, check_size, line
 from talos_stacks.machinery.yaml.lookalikes import describe_lookalike
 from talos_stacks.machinery.yaml.resolve import PLAIN, STRING
 
@@ -76,8 +76,13 @@ class _SlowComposer(_DeferredResolver, yaml.SafeLoader):
         return not (char.isspace() or char == "\0")
 
 
-def compose(text: str) -> list[Node]:
-    """Parse a text into one node per document. Raises ConfigError for invalid YAML."""
+def compose(text: str, *, is_dump: bool = False) -> list[Node]:
+    """Parse a text into one node per document. Raises ConfigError for invalid YAML.
+
+    A dump of a cluster's objects may have any number of entries.
+    """
+    if not is_dump:
+        check_entries(text, _Composer)
     has_anchors = _ANCHOR_OR_DIRECTIVE.search(text) is not None
     try:
         documents = _compose_with(_Composer, text, has_anchors)

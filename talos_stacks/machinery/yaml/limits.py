@@ -1,15 +1,20 @@
 """Limit the nesting depth of YAML documents, and their size after alias expansion."""
 
-from itertools import chain
+from functools import lru_cache
+from itertools import chain, islice
+from typing import Any
 
+import yaml
 from yaml.nodes import Node, ScalarNode, SequenceNode
 
+from talos_stacks.limits import DEPTH, YAML_ENTRIES
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import ConfigProblem
 
-MAX_DEPTH = 100
+MAX_DEPTH = DEPTH
 # The maximum size of a document after its aliases are expanded.
 MAX_NODES = 100_000
+_ENTRY_TOKENS = (yaml.ValueToken, yaml.BlockEntryToken, yaml.FlowEntryToken, yaml.DocumentStartToken)
 
 
 def line(node: Node) -> int:
@@ -21,6 +26,23 @@ def line(node: Node) -> int:
 def node_error(node: Node, message: str) -> ConfigError:
     """Return an error at the line of a node."""
     return ConfigError(ConfigProblem(message, line=line(node)))
+
+
+def check_entries(text: str, loader: Any) -> None:
+    """Reject a text with too many entries, before any node is built."""
+    if len(text) > YAML_ENTRIES and _has_too_many_entries(text, loader):
+        raise ConfigError(f"it exceeds the limit of {YAML_ENTRIES:,} keys and list items")
+
+
+@lru_cache(maxsize=8)
+def _has_too_many_entries(text: str, loader: Any) -> bool:
+    if sum(map(text.count, ":-,")) <= YAML_ENTRIES:
+        return False
+    entries = (token for token in yaml.scan(text, loader) if isinstance(token, _ENTRY_TOKENS))
+    try:
+        return any(islice(entries, YAML_ENTRIES, None))
+    except (yaml.YAMLError, UnicodeEncodeError):  # the parser reports these
+        return False
 
 
 def check_depth(document: Node) -> None:

@@ -91,6 +91,8 @@ def _parse_integer(digits: str) -> int | None:
     sign = -1 if digits[0] == "-" else 1
     body = digits.lstrip("+-").lower()
     base = {"0x": 16, "0b": 2, "0o": 8}.get(body[:2], 8 if len(body) > 1 and body[0] == "0" else 10)
+    if base == 10 and len(body) > len(str(1 << 64)):  # Python rejects thousands of digits
+        return None
     number = sign * int(body[2:] if body[1:2] in ("x", "b", "o") else body, base)
     limit = 1 << 63 if digits[0] in "+-" else 1 << 64
     return number if -(1 << 63) <= number < limit else None

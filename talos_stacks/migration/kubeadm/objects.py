@@ -64,7 +64,7 @@ def read_texts(texts: Mapping[str, str]) -> tuple[Object, ...]:
 
 
 def _load(text: str) -> Iterator[Any]:
-    for document in compose(text):
+    for document in compose(text, is_dump=True):
         normalize_booleans(document)
         yield value_of(document)
 

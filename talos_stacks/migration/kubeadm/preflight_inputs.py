@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from talos_stacks import limits
 from talos_stacks.findings import Finding, FindingsError, did_you_mean
 from talos_stacks.machineconfig import final_config as configuration
 from talos_stacks.machineconfig import plan
@@ -105,7 +106,7 @@ def _read(folder: Path, source: str, key: str, hint: str) -> tuple[Object, ...]:
     location, path = ("kubeadm", key), folder / source
     try:
         names = [f"{source}/{item.name}" for item in path.iterdir() if item.is_file()] if path.is_dir() else [source]
-        texts = {name: (folder / name).read_text(encoding="utf-8-sig") for name in sorted(names)}
+        texts = {name: limits.read_text(folder / name, limits.DATA_BYTES) for name in sorted(names)}
     except OSError as error:
         raise FindingsError([Finding.at(location, source, f"cannot be read: {error.strerror}", hint)]) from None
     except UnicodeDecodeError:

@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from talos_stacks import findings
+from talos_stacks import findings, limits
 from talos_stacks.findings import Finding, nearest
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.problems import ConfigProblem
@@ -93,7 +93,7 @@ def read(name: str, folder: Path, *, merge: bool = True) -> StackFileContents:
         with yaml_errors(path.name):
             own = _read_or_explain(name, path)
     except OSError as error:
-        raise StackFileError(path.name, None, f"cannot be read: {error.strerror}", "make it readable") from None
+        raise StackFileError(path.name, None, f"cannot be read: {error.strerror}", limits.read_hint(error)) from None
     return _with_shared_settings(own) if merge and has_extends(own.config.get("cluster")) else own
 
 
@@ -121,7 +121,7 @@ def settings_files(name: str, folder: Path) -> tuple[Path, ...]:
 def project_file_errors(folder: Path, config: Mapping[str, Any]) -> list[Finding]:
     """Report the settings in Pulumi.yaml that have no effect on a stack with this config."""
     try:
-        root, _ = parse_root(PROJECT_FILE, (folder / PROJECT_FILE).read_bytes())
+        root, _ = parse_root(PROJECT_FILE, limits.read_bytes(folder / PROJECT_FILE))
         return list(find_ignored_settings(root, config, partial(reads_config_key, folder)))
     except (OSError, ConfigError, StackFileError):  # an inline program needs no such file, and Pulumi validates it
         return []
@@ -154,7 +154,7 @@ def _with_shared_settings(own: StackFileContents) -> StackFileContents:
 
 
 def _read(name: str, path: Path) -> StackFileContents:
-    root, node = parse_root(path.name, path.read_bytes())
+    root, node = parse_root(path.name, limits.read_bytes(path))
     top = {key: entry for key, (entry, _) in keys_of(root, node).items()}
     if misplaced := keys_outside_parts(path.name, root, lambda key: reads_config_key(path.resolve().parent, key)):
         raise MisplacedKeysError(misplaced)
