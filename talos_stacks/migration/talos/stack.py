@@ -14,7 +14,7 @@ from talos_stacks.migration.talos.install_disk import UNKNOWN_DISK, install_disk
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.network import network_of
-from talos_stacks.releases.compatibility import NEWEST_TALOS, OLDEST_TALOS
+from talos_stacks.releases.compatibility import NEWEST_TALOS, NEXT_TALOS, OLDEST_TALOS
 from talos_stacks.releases.talos_features import can_generate
 from talos_stacks.releases.versions import Contract, ImageRef, Version
 from talos_stacks.topology.platforms import PLATFORMS
@@ -39,9 +39,12 @@ def stack_of(machines: Sequence[Machine], bundle: Bundle, known: KnownSecrets | 
     images = derive_images(machines, talos, PLATFORMS[platform["kind"]].settings.image_platform, known)
     cluster = first.configuration.find("cluster") or {}
     network = {**(first.virtual.network if first.virtual else {}), **network_of(machines, cluster, contract)}
+    versions: dict[str, Any] = {"talos": str(talos), "kubernetes": str(kubernetes), "contract": str(contract)}
+    if any(machine.talos and machine.talos.contract == NEXT_TALOS for machine in machines):
+        versions["allowUntested"] = True
     return {
         "name": re.sub(r"[^a-z0-9-]", "-", first.cluster.lower())[:63].strip("-"),
-        "versions": {"talos": str(talos), "kubernetes": str(kubernetes), "contract": str(contract)},
+        "versions": versions,
         "secrets": {"importFrom": "machineSecrets"},
         "endpoint": _with_port(first.configuration.endpoint),
         "network": network,

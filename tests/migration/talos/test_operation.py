@@ -15,6 +15,7 @@ from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machineconfig.schematic import installed_release, installed_schematic
 from talos_stacks.migration.talos import images_in
+from talos_stacks.releases.compatibility import NEXT_TALOS
 from talos_stacks.releases.versions import ImageRef, Version
 from talos_stacks.simulator.image_factory.schematic import canonicalize, schematic_id
 from tests.migration.talos.clusters import NAME, PLAIN, STATIC, VIP_ON_DHCP, ExampleCluster, configurations
@@ -58,6 +59,11 @@ def test_any_installer_becomes_an_image_that_upgrades(repository: str, image: An
     assert imported.cluster["images"] == {"default": image} and "installer" not in imported.waived
     upgraded = imported.plan(versions(talos="v1.13.9"))
     assert imported.config(upgraded).find("machine", "install", "image") == f"{repository}:v1.13.9"
+
+
+def test_cluster_that_already_runs_the_next_talos_is_allowed_to(tmp_path: Path) -> None:
+    imported = import_example(ExampleCluster(image=f"factory.talos.dev/installer/{PLAIN}:{NEXT_TALOS}.0"), tmp_path)
+    assert imported.cluster["versions"]["allowUntested"] is True
 
 
 def test_schematic_keeps_its_contents_order_and_id(tmp_path: Path) -> None:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from talos_stacks import limits
 from talos_stacks.cli.commands.import_.programs import Program
 from talos_stacks.cli.commands.import_.source_secrets import Secret
 from talos_stacks.cli.errors import CliError
@@ -73,7 +74,7 @@ def read_source(path: Path, folder: Path, *, with_vals: bool = False) -> SourceF
 
     A missing file counts as empty, because the tool decides whether that is an error.
     """
-    stored = path.read_text(encoding="utf-8-sig", errors="replace") if path.is_file() else ""
+    stored = limits.read_text(path, limits.DATA_BYTES, errors="replace") if path.is_file() else ""
     text = stored
     try:
         if is_encrypted(stored):

@@ -6,6 +6,7 @@ import sys
 import tarfile
 from pathlib import Path, PurePosixPath
 
+from talos_stacks import limits
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import SINGLE_STACK, Parsers, add_command, add_stack_option, selected_stack
@@ -101,7 +102,7 @@ def _read_token(source: str) -> str:
             "the file named by --token does not exist; if you passed the token itself, it is now in the shell's"
             " history, so delete it with `kubeadm token delete` and create another"
         )
-    return Path(source).read_text(errors="replace")
+    return limits.read_text(Path(source), limits.DATA_BYTES, errors="replace")
 
 
 def _store(stack: StackFile, bundle: Bundle) -> None:
