@@ -14,7 +14,7 @@ INTEGRATION = (
     "tests/cli/test_update.py",
     "tests/topology/test_misplaced_keys.py::test_every_shift_that_changes_the_meaning_is_reported_at_its_line",
     "tests/docs/test_site.py",
-    "tests/test_project.py::test_file_history",
+    "tests/project/test_project.py::test_file_history",
     "tests/migration/kubeadm/test_real_kubeadm.py",
     "tests/migration/talos/test_encrypted_values.py",
     "tests/simulator/machine/test_kubectl.py",

@@ -15,7 +15,7 @@ from talos_stacks.releases.talos_features import Since
 from talos_stacks.releases.versions import Contract, ImageRef, Version
 from talos_stacks.simulator.image_factory.registry import served_minor_version
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = ROOT / "talos_stacks"
 HAND_WRITTEN_TABLES = (
     "releases/talos_features.py",
