@@ -35,7 +35,7 @@ def assert_moved_with_one_boot(stack: Rehearsal, since: int) -> None:
     assert stack.machines_with("boot", since) == stack.machines_with("moved", since) == [NODE]
     assert stack.journal("wiped") == stack.journal("deleted") == stack.journal("violation") == []
     outputs = stack.outputs(secrets=True)
-    for name in ("endpoint", "nodes", "talosconfig"):
+    for name in ("endpoint", "nodes", "talosconfig", "kubeconfig"):
         assert ("10.31.0.150" in str(outputs[name]), "10.30.0.111" in str(outputs[name])) == (True, False), name
 
 

@@ -43,7 +43,7 @@ class DeployedVm:
     @property
     def has_cloud_init_address(self) -> bool:
         """Whether the cloud-init drive configures only the first network device, with a static address."""
-        configs = (self.outputs.get("initialization") or {}).get("ipConfigs") or ()
+        configs = (self.outputs.get("initialization") or {}).get("ipConfigs") or []
         if len(configs) != 1:
             return False
         return any("/" in (get(configs[0], family, "address") or "") for family in ("ipv4", "ipv6"))

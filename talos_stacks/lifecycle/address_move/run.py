@@ -101,7 +101,7 @@ class NodeMove:
         task = self._task_at(self._move.new)
         async with operation_context(task.timeout, self._credentials, self._report) as context:
             await NodeOutage(task, *context).restore(self._prior)
-        self._report(progress.notice(self._move.new, f"has moved from {self._move.old_address}"))
+        self._report(progress.activity(self._move.new, f"has moved from {self._move.old_address}"))
 
     async def _try_address(self, location: Location, *, needs_lease: bool) -> None:
         """Try only the network of the new config: Talos rejects a trial of a setting that needs a reboot."""

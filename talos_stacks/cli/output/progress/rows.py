@@ -28,6 +28,7 @@ _PLANNED_STEPS = {
     StepKind.REMOVAL: Step("leaving the cluster", "left the cluster"),
     StepKind.KUBEADM_REMOVAL: Step("leaving the kubeadm cluster", "left the kubeadm cluster"),
     StepKind.JOIN: Step("configuring", "configured"),
+    StepKind.MOVE: Step("moving", "moved"),
     StepKind.MACHINE: Step("changing the machine", "machine changed", True),
     StepKind.UPGRADE: Step("upgrading", "runs Talos {version}", True),
     StepKind.KUBERNETES: Step("upgrading Kubernetes", "runs Kubernetes {version}"),
@@ -41,6 +42,7 @@ _NODE_STEPS = {
     (tokens.RELEASE, "update"): _PLANNED_STEPS[StepKind.UPGRADE],
     (tokens.CONFIGURATION_APPLY, "create"): _PLANNED_STEPS[StepKind.JOIN],
     (tokens.CONFIGURATION_APPLY, "update"): _PLANNED_STEPS[StepKind.CONFIG],
+    (tokens.MEMBERSHIP, "update"): _PLANNED_STEPS[StepKind.MOVE],
     (tokens.MEMBERSHIP, "delete"): _PLANNED_STEPS[StepKind.REMOVAL],
     (tokens.DEPARTURE, "create"): _PLANNED_STEPS[StepKind.KUBEADM_REMOVAL],
 }
@@ -148,7 +150,9 @@ class Progress:
         elif step.running not in row.queued:
             row.queued.append(step.running)
         row.running[urn] = step._replace(done=step.done.format(version=(state.get("inputs") or {}).get("version")))
-        row.activity, row.since, row.started = "", now, now
+        if step is not _PLANNED_STEPS[StepKind.MOVE]:  # Its resource only records a move that began earlier.
+            row.started = now
+        row.activity, row.since = "", now
 
     def _end(self, urn: str, now: float, *, has_failed: bool) -> Iterator[tuple[Row, str, float]]:
         if owner := self._owners.pop(urn, None):
