@@ -62,6 +62,10 @@ def later_states(lab):
 
 def test_fault_in_the_first_cluster_spares_the_others_and_the_same_command_resumes(lab):
     share(lab, "versions", talos="v1.13.10")
+    preview = cli(lab, "preview --all", code=2)
+    assert preview.count("v1.13.9 (") == 1 and "rebooted: lab (1 node), west (1 node), east (1 node)" in preview
+    assert "note: west" not in preview
+
     lab.fault("lab-1", "image-missing")
     since, states = len(lab.journal()), later_states(lab)
     assert "The rollout stopped at lab.\n  not started   west, east" in cli(lab, "up --all --yes", code=1)

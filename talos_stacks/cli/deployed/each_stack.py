@@ -7,14 +7,13 @@ import multiprocessing
 import os
 import signal
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping
 from concurrent.futures import Future, ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from talos_stacks.cli.deployed.backend import pulumi_executable
 from talos_stacks.cli.errors import describe_error
 from talos_stacks.cli.project.environment import restore_environment
 from talos_stacks.cli.project.stackfile import StackFile, read
@@ -35,16 +34,15 @@ class Unreadable:
 
 
 def read_each(
-    function: Callable[[StackFile], T], folder: Path, names: Sequence[str], *, at_once: int
+    readers: Mapping[str, Callable[[StackFile], T]], folder: Path, *, at_once: int
 ) -> dict[str, T | Unreadable]:
-    """Call a module-level function for each stack, and return the results in the order of ``names``."""
-    if not names:
+    """Call each stack's reader, and return the results in the same order. Both must be picklable."""
+    if not readers:
         return {}
     restore_environment(folder)
-    pulumi_executable()  # installs it once
     context = multiprocessing.get_context(_START_METHOD)
-    with ProcessPoolExecutor(min(at_once, len(names)), context, _exit_on_interrupt) as pool:
-        futures = {name: pool.submit(_read_one, function, folder, name) for name in names}
+    with ProcessPoolExecutor(min(at_once, len(readers)), context, _exit_on_interrupt) as pool:
+        futures = {name: pool.submit(_read_one, function, folder, name) for name, function in readers.items()}
         return {name: _result(future) for name, future in futures.items()}
 
 

@@ -33,7 +33,7 @@ def problems(monkeypatch):
     """What is wrong with each stack."""
     found = {}
 
-    def observe(function, folder, names, at_once):
+    def observe(names, folder, at_once):
         return {name: Readiness(found.get(name, ())) for name in names}
 
     monkeypatch.setattr(order_gate, "read_each", observe)

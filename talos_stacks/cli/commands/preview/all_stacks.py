@@ -31,7 +31,9 @@ def preview_all(options: argparse.Namespace) -> int:
     """Print the merged preview, and return the exit code."""
     reject_with_all(options)
     order = StackOrder.read(resolve_project(options))
-    results = read_each(partial(_preview, refresh=options.refresh), order.folder, order.names, at_once=PREVIEWS_AT_ONCE)
+    backend.pulumi_executable()  # installs it once
+    readers = dict.fromkeys(order.names, partial(_preview, refresh=options.refresh))
+    results = read_each(readers, order.folder, at_once=PREVIEWS_AT_ONCE)
     previews = [
         _entry(Preview(name, errors=(result.error,))) if isinstance(result, Unreadable) else result
         for name, result in results.items()

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from talos_stacks.lifecycle.rollout.steps import PLAN_NOTE
 from talos_stacks.machineconfig.impact import Impact
 
 Json = Mapping[str, Any]
@@ -14,6 +15,7 @@ TITLES = {
     "kubernetes": "Kubernetes",
     "joining": "Nodes that join",
     "again": "Nodes that rejoin after being reset or recreated",
+    "moving": "Nodes that change their address",
     "configurations": "Machine configs",
     "manifests": "Manifests",
     "talosAccess": "Talos API access",
@@ -55,11 +57,12 @@ def merge_changes(previews: Iterable[Json]) -> list[SharedChange]:
 
 
 def merge_messages(previews: Sequence[Json], key: str) -> tuple[str, ...]:
-    """Return the distinct errors, warnings or notes, each after the stacks that have it."""
+    """Return the distinct errors, warnings or notes, each after its stacks. Notes that repeat a plan are left out."""
     stacks: dict[str, list[str]] = {}
     for preview in previews:
         for message in preview[key]:
-            stacks.setdefault(message, []).append(preview["stack"])
+            if not message.startswith(PLAN_NOTE):
+                stacks.setdefault(message, []).append(preview["stack"])
     return tuple(f"{', '.join(names)}: {message}" for message, names in stacks.items())
 
 
@@ -86,6 +89,8 @@ def _node_steps(preview: Json) -> Iterator[tuple[str, str, Json]]:
         for key, text in (("reboots", "rebooted"), ("erases", "erased")):
             if any(step[key] for step in node["steps"]):
                 yield "plan", text, {"machines": [node["node"]]}
+    for node in preview["moving"]:
+        yield "moving", f"{node['node']} from {node['from']} to {node['to']}", {}
     for node in preview["held"]:
         yield "held", f"{node['node']} misses {', '.join(node['misses']) or 'nothing'}", {}
 

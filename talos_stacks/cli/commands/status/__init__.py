@@ -1,8 +1,10 @@
 """`talos-stacks status`: show node, etcd and Kubernetes health, and the changes that `up` still has to make."""
 
 import argparse
+import time
 from concurrent.futures import ThreadPoolExecutor
 
+from talos_stacks.cli.commands.status.exports import exporting
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.errors import CliError
 from talos_stacks.cli.options import (
@@ -13,10 +15,12 @@ from talos_stacks.cli.options import (
     add_output_option,
     add_stack_option,
     add_talosconfig_option,
+    project_folder,
     reject_with_all,
     selected_stack,
     selected_stack_ref,
 )
+from talos_stacks.project import stack_names
 
 _ABOUT = """Query all nodes, etcd and the Kubernetes API concurrently, and show their current state. Only the last
 applied machine configs come from the Pulumi state. A node that does not respond within three seconds is
@@ -80,12 +84,7 @@ def add(parsers: Parsers) -> None:
 def run(options: argparse.Namespace) -> int:
     """Show the status once, or repeatedly with --watch."""
     if options.all:
-        reject_with_all(options, "talosconfig")
-        if options.output == "html":
-            raise CliError("--output html is for one stack; with --all, use text or json")
-        from talos_stacks.cli.commands.status.overview import show_all  # slow to import
-
-        return show_all(options)
+        return _run_all(options)
     stack = selected_stack_ref(options)
     if not stack.path.is_file():  # report a missing stack file before looking for Pulumi
         stack = selected_stack(options)
@@ -94,3 +93,19 @@ def run(options: argparse.Namespace) -> int:
         from talos_stacks.cli.commands.status.display import show  # imports and renders while Pulumi decrypts the state
 
         return show(options, selected_stack(options), resources)
+
+
+def _run_all(options: argparse.Namespace) -> int:
+    reject_with_all(options, "talosconfig")
+    if options.output == "html":
+        raise CliError("--output html is for one stack; with --all, use text or json")
+    folder = project_folder(options).resolve()
+    while True:
+        with exporting(folder, stack_names(folder)) as exports:
+            from talos_stacks.cli.commands.status import overview  # imports while Pulumi decrypts the states
+
+            order = overview.read_order(options)
+        code = overview.show_all(options, order, exports)
+        if not options.watch:
+            return code
+        time.sleep(options.interval)

@@ -83,6 +83,7 @@ def rollout_blockers(desired: DesiredState, observed: ClusterObservation) -> Ite
     """
     topology = desired.topology.without_held_nodes()
     yield from _file_findings(desired)
+    yield from _version_findings(desired, observed)
     yield from _node_findings(topology, observed)
     for node in topology.nodes:
         row = _node_row(node, observed, desired)

@@ -2,15 +2,17 @@
 
 import argparse
 import sys
-import time
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from typing import Any
 
 from talos_stacks.cli.commands.status.collect import observe_cluster
 from talos_stacks.cli.commands.status.desired import DIFFERS
 from talos_stacks.cli.commands.status.display import clear_screen, load_desired
 from talos_stacks.cli.commands.status.evaluate import Status
+from talos_stacks.cli.commands.status.exports import Export
 from talos_stacks.cli.deployed import backend
 from talos_stacks.cli.deployed.cluster_context import run_async
 from talos_stacks.cli.deployed.each_stack import Unreadable, read_each
@@ -19,10 +21,11 @@ from talos_stacks.cli.output.table import format_cell, format_table
 from talos_stacks.cli.output.terminal import colorize, print_json, print_result, warn
 from talos_stacks.cli.project.stack_order import StackOrder
 from talos_stacks.cli.project.stackfile import StackFile
-from talos_stacks.findings import plural
+from talos_stacks.findings import FindingsError, plural
 from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
 from talos_stacks.lifecycle.snapshots.errors import SnapshotError
 from talos_stacks.lifecycle.snapshots.settings import storage_for
+from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.topology import Topology
 
 Row = dict[str, Any]
@@ -37,24 +40,28 @@ _EMPTY: Mapping[str, Any] = {
 """The keys of a row. None means that the value is unknown, or does not apply."""
 
 
-def show_all(options: argparse.Namespace) -> int:
-    """Print the rows once, or repeatedly with --watch, and return the exit code."""
+def read_order(options: argparse.Namespace) -> StackOrder:
+    """Read the stack files, and compile the templates once, so that the stacks' processes inherit them."""
     order = StackOrder.read(resolve_project(options))
+    if topology := next((stack.topology for stack in order.stacks.values() if stack.topology), None):
+        with suppress(FindingsError, OSError):  # the stack's row reports it
+            unchecked_plan(topology, order.folder / "patches")
+    return order
+
+
+def show_all(options: argparse.Namespace, order: StackOrder, exports: Mapping[str, Export]) -> int:
+    """Query the clusters, print their rows, and return the exit code."""
+    readers = {name: partial(_read_row, exports[name]) for name in order.names if name in exports}
+    rows = [_complete_row(name, result) for name, result in read_each(readers, order.folder, at_once=_AT_ONCE).items()]
+    clear_screen(options)
     for error in order.order_errors():
         warn(error)
-    while True:
-        results = read_each(_read_row, order.folder, order.names, at_once=_AT_ONCE)
-        rows = [_complete_row(name, result) for name, result in results.items()]
-        clear_screen(options)
-        if options.output == "json":
-            print_json({"stacks": rows})
-        else:
-            for line in _format_rows(rows):
-                print_result(line)
-        sys.stdout.flush()
-        if not options.watch:
-            break
-        time.sleep(options.interval)
+    if options.output == "json":
+        print_json({"stacks": rows})
+    else:
+        for line in _format_rows(rows):
+            print_result(line)
+    sys.stdout.flush()
     if any(row["error"] for row in rows):
         return 1
     return 2 if any(row["findings"] or row["pending"] for row in rows) else 0
@@ -66,10 +73,10 @@ def _complete_row(name: str, result: Row | Unreadable) -> Row:
     return {**_EMPTY, "stack": name, **result}
 
 
-def _read_row(stack: StackFile) -> Row:
+def _read_row(export: Export, stack: StackFile) -> Row:
     if not stack.has_cluster:
-        return {"state": "foundation", "pending": None if backend.decrypted_resources(stack) else ["create it"]}
-    context, desired = load_desired(stack, lambda: backend.decrypted_resources(stack))
+        return {"state": "foundation", "pending": None if export.result() else ["create it"]}
+    context, desired = load_desired(stack, export.result)
     observed = run_async(lambda: observe_cluster(desired.topology, context.credentials, desired.secrets))
     status = Status.of(stack.name, desired, observed, lambda: backend.is_updating(stack))
     certificate, expiry = min(status.cluster["certificates"].items(), key=lambda item: item[1])

@@ -115,7 +115,7 @@ def _describe_skipped_order(stack: StackFile) -> Iterator[str]:
 def _observe(
     function: Callable[[StackFile], Readiness], order: StackOrder, names: Iterable[str]
 ) -> dict[str, Readiness]:
-    results = read_each(function, order.folder, [*names], at_once=PREVIEWS_AT_ONCE)
+    results = read_each(dict.fromkeys(names, function), order.folder, at_once=PREVIEWS_AT_ONCE)
     return {
         name: Readiness(tuple(result.error.splitlines())) if isinstance(result, Unreadable) else result
         for name, result in results.items()
